@@ -1,16 +1,18 @@
-//! The agent that has the store: ours, where sessions of locks are leases, or Consul's, which ends them for other reasons, too.
+//! The agent that has the store: ours, where sessions of locks are leases on its disk or in etcd, or Consul's, which ends
+//! them for other reasons, too.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
-use tidings_core::store::{Change, Commit, Entry, Failure, Session, SessionId, Store};
+use tidings_core::store::{Change, Commit, Condition, Entry, Failure, Operation, Session, SessionId, Store};
 use tidings_core::{Node, StreamAction, StreamEvent, Time};
 use tidings_sim::{Rider, RiderInput, RiderOutput, RiderStream, SeededRng};
 
 use super::Setup;
 use super::api::{self, Call, SessionFields, answer};
+use super::etcd::{self, Etcd};
 use super::history::{Shared, Stage};
 use crate::clock::Clock;
 use crate::discovery::store::agent::{Answer, Request};
@@ -20,7 +22,7 @@ use crate::durable::DurableStore;
 const WAIT: Duration = Duration::from_secs(55);
 /// Those that wait for an answer get a keep-alive in these intervals.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
-/// Consul ends a session before its time after so long, on average.
+/// Consul or etcd ends a session before its time after so long, on average.
 const INVALIDATION: Duration = Duration::from_secs(60);
 /// The share of renewals right after which it does.
 const INVALIDATED_AFTER_RENEWAL: f64 = 0.03;
@@ -28,8 +30,10 @@ const INVALIDATED_AFTER_RENEWAL: f64 = 0.03;
 /// How a session ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sessions {
-    /// One TTL after its last renewal was received, or by its owner. Leases of our agents, etcd and ZooKeeper do.
+    /// One TTL after its last renewal was received, or by its owner. Leases of our agents and ZooKeeper do.
     Leases,
+    /// The same, but etcd also revokes live leases. The agent then keeps their keys locked for a while.
+    Etcd,
     /// Also at any other moment: its node has failed or left, or a check is critical. Then no client gets the lock for
     /// the lock-delay.
     Consul,
@@ -44,6 +48,8 @@ pub(super) enum Mistake {
     ShortDelay,
     /// A lease ends before its time.
     ShortLease,
+    /// The keys of a lease that etcd has revoked are free at once, as in version 0.2.0.
+    TrustsRevocation,
     /// A store that is moved counts from the beginning.
     RestartsIndex,
 }
@@ -65,9 +71,11 @@ pub(super) struct Agent {
     draw: SeededRng,
     clock: Clock,
     store: DurableStore<Reply>,
+    /// Only with [`Sessions::Etcd`].
+    etcd: Option<Etcd>,
     queries: Vec<BlockingQuery>,
     next_keep_alive: Time,
-    /// When Consul ends a session before its time.
+    /// When Consul or etcd ends a session before its time.
     next_invalidation: Time,
     out: VecDeque<RiderOutput>,
 }
@@ -88,6 +96,9 @@ impl Rider for Agent {
             RiderInput::Persisted { result, .. } => {
                 let replies = self.store.on_persisted(now, result.is_ok(), |_, _, _| ());
                 let is_written = replies.is_ok();
+                if let Some(etcd) = self.etcd.as_mut().filter(|_| !is_written) {
+                    etcd.on_write_failed(now);
+                }
                 for (stream, result) in replies.unwrap_or_else(|undone| undone) {
                     let refusal = || answer(StatusCode::INTERNAL_SERVER_ERROR, "the disk is full");
                     self.reply((stream, if is_written { result } else { refusal() }));
@@ -95,6 +106,7 @@ impl Rider for Agent {
             }
             _ => {}
         }
+        self.clean_up_leases(now);
         self.answer_queries(now);
         self.out.extend(self.store.poll_write(now));
     }
@@ -105,7 +117,8 @@ impl Rider for Agent {
 
     fn poll_timeout(&self) -> Option<Time> {
         let queries = self.queries.iter().map(|query| query.until.min(self.next_keep_alive));
-        let next = queries.chain(self.store.next_end()).chain([self.next_invalidation]).min();
+        let leases = self.etcd.as_ref().and_then(Etcd::poll_timeout);
+        let next = queries.chain(self.store.next_end()).chain(leases).chain([self.next_invalidation]).min();
         next.map(|next| self.clock.moment(next))
     }
 }
@@ -117,7 +130,8 @@ impl Agent {
         let draw = draw.part(history.borrow_mut().number());
         let (store, next_invalidation) = (DurableStore::of(Store::new(), None), Time::MAX);
         let (queries, next_keep_alive, out) = (Vec::new(), Time::ZERO, VecDeque::new());
-        Agent { setup, history, draw, clock, store, queries, next_keep_alive, next_invalidation, out }
+        let etcd = (setup.sessions == Sessions::Etcd).then(Etcd::default);
+        Agent { setup, history, draw, clock, store, etcd, queries, next_keep_alive, next_invalidation, out }
     }
 
     fn has(&self, mistake: Mistake) -> bool {
@@ -131,6 +145,12 @@ impl Agent {
         } else {
             DurableStore::open(now, log, None)
         };
+        if let Some(etcd) = &mut self.etcd {
+            for session in self.store.ahead.sessions() {
+                etcd.keep_alive(now, session);
+                etcd.record_renewal(now, session.id);
+            }
+        }
         self.plan_invalidation(now);
     }
 
@@ -151,6 +171,7 @@ impl Agent {
         while let Some(commit) = self.store.expire(now) {
             self.settle(now, Some(commit), None);
         }
+        self.clean_up_leases(now);
         if now >= self.next_invalidation {
             self.plan_invalidation(now);
             let holders = self.store.ahead.with_prefix(b"").filter_map(|entry| entry.session);
@@ -161,14 +182,33 @@ impl Agent {
         }
     }
 
+    fn clean_up_leases(&mut self, now: Time) {
+        let Some(etcd) = &mut self.etcd else { return };
+        for session in etcd.clean_up(now, &self.store.ahead) {
+            let commit = self.store.ahead.destroy_session(now, session);
+            self.settle(now, commit, None);
+        }
+    }
+
+    /// Whether etcd no longer has the session, although its keys may still be locked.
+    fn is_revoked(&self, id: SessionId) -> bool {
+        self.etcd.as_ref().is_some_and(|etcd| !etcd.is_live(id))
+    }
+
     fn plan_invalidation(&mut self, now: Time) {
-        if self.setup.sessions == Sessions::Consul {
+        if self.setup.sessions != Sessions::Leases {
             self.next_invalidation = now + self.draw.between(Duration::ZERO, 2 * INVALIDATION);
         }
     }
 
     fn invalidate(&mut self, now: Time, session: SessionId) {
-        if !self.history.borrow().is_calm {
+        if self.history.borrow().is_calm {
+            return;
+        }
+        if let Some(etcd) = &mut self.etcd {
+            etcd.revoke(session);
+        }
+        if self.etcd.is_none() || self.has(Mistake::TrustsRevocation) {
             let commit = self.store.ahead.destroy_session(now, session);
             self.settle(now, commit, None);
         }
@@ -200,8 +240,18 @@ impl Agent {
             Call::Read { key, is_prefix, after: None } => {
                 return self.reply((stream, api::read(&self.store.durable, &key, is_prefix)));
             }
+            Call::Write(Operation::Put { condition: Condition::Lock(id), .. }) if self.is_revoked(id) => {
+                (None, answer(StatusCode::INTERNAL_SERVER_ERROR, Failure::InvalidSession(id).to_string()))
+            }
             Call::Write(operation) => {
+                let locker = match operation {
+                    Operation::Put { condition: Condition::Lock(id), .. } => Some(id),
+                    _ => None,
+                };
                 let (outcome, commit) = self.store.ahead.transact(now, &[operation]);
+                if let (Some(etcd), Some(id), Ok(_)) = (&mut self.etcd, locker, &outcome) {
+                    etcd.record_renewal(now, id);
+                }
                 let failure = outcome.err().and_then(|failed| Some(failed.into_iter().next()?.failure));
                 (
                     commit,
@@ -216,6 +266,9 @@ impl Agent {
             }
             Call::Begin(fields) => {
                 let session = self.session(&fields);
+                if let Some(etcd) = &mut self.etcd {
+                    etcd.keep_alive(now, &session);
+                }
                 let id = format!("{{\"ID\":\"{}\"}}", session.id);
                 let commit = self.store.ahead.create_session(now, session).expect("it is new");
                 (Some(commit), answer(StatusCode::OK, id))
@@ -228,28 +281,36 @@ impl Agent {
 
     fn renew(&mut self, now: Time, stream: RiderStream, id: SessionId) {
         self.store.durable.renew_session(now, id);
-        if self.store.ahead.renew_session(now, id).is_none() {
+        let is_live = !self.is_revoked(id);
+        let Some(session) = self.store.ahead.renew_session(now, id).filter(|_| is_live) else {
             return self.reply((stream, answer(StatusCode::NOT_FOUND, "no such session")));
+        };
+        if let Some(etcd) = &mut self.etcd {
+            etcd.keep_alive(now, session);
+            etcd.record_renewal(now, id);
         }
         self.reply((stream, answer(StatusCode::OK, "[]")));
         if self.store.ahead.held_by(id).next().is_some() {
             self.history.borrow_mut().renewal_is(Stage::Received);
         }
-        if self.setup.sessions == Sessions::Consul && self.draw.chance(INVALIDATED_AFTER_RENEWAL) {
+        if self.setup.sessions != Sessions::Leases && self.draw.chance(INVALIDATED_AFTER_RENEWAL) {
             self.invalidate(now, id);
         }
     }
 
     /// A session as each kind of agent makes it. The store ends it after twice its TTL.
     fn session(&self, fields: &SessionFields) -> Session {
+        let id = self.history.borrow_mut().session_id();
         let (ttl, lock_delay) = match self.setup.sessions {
+            Sessions::Etcd => {
+                return Session { behavior: fields.behavior(), ..etcd::session(id, fields.lease()) };
+            }
             Sessions::Leases if self.has(Mistake::ShortLease) => (fields.lease() / 3, Duration::ZERO),
             Sessions::Leases => (fields.lease() / 2, Duration::ZERO),
             Sessions::Consul if self.has(Mistake::ForgetsDelay) => (fields.ttl(), Duration::ZERO),
             Sessions::Consul if self.has(Mistake::ShortDelay) => (fields.ttl(), fields.lock_delay() / 2),
             Sessions::Consul => (fields.ttl(), fields.lock_delay()),
         };
-        let id = self.history.borrow_mut().session_id();
         Session { ttl, lock_delay, behavior: fields.behavior(), ..Session::new(id) }
     }
 }

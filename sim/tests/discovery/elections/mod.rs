@@ -7,6 +7,7 @@
 mod agent;
 mod api;
 mod contender;
+mod etcd;
 mod faults;
 mod history;
 mod relay;
@@ -130,7 +131,7 @@ impl Setup {
     fn free_after(&self, loss: Loss) -> Duration {
         // Consul's shortest TTL is 10 s, and its sessions end after twice that. Its longest lock-delay is 60 s.
         let (session, lock_delay) = match self.sessions {
-            Sessions::Leases => (self.ttl, Duration::ZERO),
+            Sessions::Leases | Sessions::Etcd => (self.ttl, Duration::ZERO),
             Sessions::Consul => {
                 (self.ttl.max(Duration::from_secs(20)), self.ttl.min(Duration::from_secs(60)))
             }
@@ -167,7 +168,7 @@ fn many_faults(seed: u64, sessions: Sessions, mistake: Option<Mistake>) -> Resul
 fn never_more_at_work_than_allowed() {
     let (mut runs, mut terms) = (0, 0);
     each_seed(0..30, |seed| {
-        for sessions in [Sessions::Leases, Sessions::Consul] {
+        for sessions in [Sessions::Leases, Sessions::Etcd, Sessions::Consul] {
             terms +=
                 many_faults(seed, sessions, None).unwrap_or_else(|wrong| panic!("{sessions:?}, {wrong}"));
             runs += 1;
@@ -178,10 +179,10 @@ fn never_more_at_work_than_allowed() {
 
 #[test]
 fn the_next_one_has_the_lock_in_time() {
-    each_seed(0..100, |seed| {
+    each_seed(0..150, |seed| {
         let mut draw = SeededRng::of(seed, Purpose::Script, 1);
         let loss = [Loss::Holder, Loss::Store, Loss::Nothing][draw.index(3)];
-        let sessions = [Sessions::Leases, Sessions::Consul][draw.index(2)];
+        let sessions = [Sessions::Leases, Sessions::Etcd, Sessions::Consul][draw.index(3)];
         let (holders, ttl) = (1 + draw.index(2), Duration::from_secs(10 + 10 * draw.below(2)));
         let (work, works_once) = match loss {
             Loss::Nothing => ([Duration::ZERO, 3 * ttl], false),
@@ -202,7 +203,7 @@ fn the_next_one_has_the_lock_in_time() {
 
 #[test]
 fn each_mistake_is_found() {
-    use Sessions::{Consul, Leases};
+    use Sessions::{Consul, Etcd, Leases};
     for (sessions, mistake, check) in [
         (Leases, Mistake::Contender(contender::Mistake::ResignsEarly), "at work"),
         (Leases, Mistake::Contender(contender::Mistake::CountsFromAnswer), "at work"),
@@ -211,6 +212,7 @@ fn each_mistake_is_found() {
         (Consul, Mistake::Agent(agent::Mistake::ForgetsDelay), "at work"),
         (Consul, Mistake::Agent(agent::Mistake::ShortDelay), "at work"),
         (Leases, Mistake::Agent(agent::Mistake::ShortLease), "at work"),
+        (Etcd, Mistake::Agent(agent::Mistake::TrustsRevocation), "at work"),
         (Leases, Mistake::Agent(agent::Mistake::RestartsIndex), "token"),
         (Leases, Mistake::MovesEarly, "at work"),
     ] {

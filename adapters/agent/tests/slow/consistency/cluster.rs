@@ -32,6 +32,8 @@ pub(crate) struct Cluster {
     down: Vec<String>,
     /// Faults that have begun, when they end, and the process that was stopped.
     current: Vec<(u64, Fault, Option<Pid>)>,
+    /// Jobs whose leases are revoked as soon as they have a holder and etcd has a quorum.
+    to_revoke: Vec<String>,
     /// What was done when.
     pub(crate) log: String,
 }
@@ -65,7 +67,15 @@ impl Cluster {
             agent
         });
         let (agents, down, current) = (agents.collect(), Vec::new(), Vec::new());
-        Cluster { dir: dir.to_owned(), agents, etcd, down, current, log: String::new() }
+        Cluster {
+            dir: dir.to_owned(),
+            agents,
+            etcd,
+            down,
+            current,
+            to_revoke: Vec::new(),
+            log: String::new(),
+        }
     }
 
     /// What candidates of an election name as their store; `None`: there is no etcd.
@@ -115,6 +125,10 @@ impl Cluster {
             Trouble::KillHolder => commands.signal(target, Signal::SIGKILL, true),
             Trouble::PauseHolder => commands.signal(target, Signal::SIGSTOP, true),
             Trouble::PauseWorker => commands.signal(target, Signal::SIGSTOP, false),
+            Trouble::Revoke => {
+                self.to_revoke.push(target.to_owned());
+                None
+            }
             _ if !inside => return,
             Trouble::Fill => {
                 self.fill();
@@ -133,6 +147,20 @@ impl Cluster {
         };
         self.log += &format!("{} {fault}: {stopped:?}\n", now());
         self.current.push((now() + (fault.lasts * 1e9) as u64, fault.clone(), stopped));
+    }
+
+    /// Carries out the oldest pending revocation, if that is possible now.
+    pub(crate) fn revoke_leases(&mut self, commands: &Commands) {
+        let is_healthy = |name: &str| self.current.iter().all(|(_, fault, _)| fault.target != name);
+        let healthy = ETCD.iter().zip(&self.etcd).filter(|(name, _)| is_healthy(name));
+        let [(_, member), _, ..] = healthy.collect::<Vec<_>>()[..] else { return };
+        let Some(index) = self.to_revoke.iter().position(|job| commands.keep_working(job)) else { return };
+        let leases = member.leases_of(&self.to_revoke[index]).unwrap_or_default();
+        let revoked = leases.into_iter().filter(|lease| member.revoke(*lease)).count();
+        if revoked > 0 {
+            self.log +=
+                &format!("{} {revoked} leases of {} are revoked\n", now(), self.to_revoke.remove(index));
+        }
     }
 
     fn filler(&self) -> PathBuf {

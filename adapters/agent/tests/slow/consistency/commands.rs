@@ -113,6 +113,13 @@ impl Commands {
         kill(id, signal).ok().map(|()| id)
     }
 
+    /// Keeps the holders of this lock working until they are stopped. Returns whether there are any.
+    pub(crate) fn keep_working(&self, job: &str) -> bool {
+        let holders = self.holders(job);
+        holders.iter().for_each(|work| worker::stay(&self.dir, work.id));
+        !holders.is_empty()
+    }
+
     /// Whether a client has had the lock since.
     pub(crate) fn has_worked(&self, job: &str, since: u64) -> bool {
         worker::notes(&self.dir).iter().any(|work| work.job == job && work.last() >= since)

@@ -1,6 +1,6 @@
 //! Keys, locks and elections under faults, in the manner of Jepsen: three agents, with a store on the disk of one of them
-//! or in an etcd of three members, are killed, paused, cut off and run out of disk, while clients write and commands
-//! contend for locks. Then what was noted is checked.
+//! or in an etcd of three members, are killed, paused, cut off and run out of disk, and etcd revokes live leases, while
+//! clients write and commands contend for locks. Then what was noted is checked.
 //!
 //! | variable | value |
 //! |---|---|
@@ -185,6 +185,7 @@ impl Story {
             while let Some(fault) = next.next_if(|fault| fault.at <= begun.elapsed().as_secs_f64()) {
                 self.cluster.begin(fault, &self.commands);
             }
+            self.cluster.revoke_leases(&self.commands);
             self.tick();
         }
         self.cluster.tend(true);

@@ -51,9 +51,11 @@ pub(crate) enum Trouble {
     PauseHolder,
     /// What runs under a lock is stopped.
     PauseWorker,
+    /// etcd revokes the live leases of a job's holders and contenders.
+    Revoke,
 }
 
-const TROUBLES: [(&str, Trouble); 11] = [
+const TROUBLES: [(&str, Trouble); 12] = [
     ("kill", Trouble::Kill),
     ("reboot", Trouble::Reboot),
     ("pause", Trouble::Pause),
@@ -65,11 +67,12 @@ const TROUBLES: [(&str, Trouble); 11] = [
     ("kill-holder", Trouble::KillHolder),
     ("pause-holder", Trouble::PauseHolder),
     ("pause-worker", Trouble::PauseWorker),
+    ("revoke", Trouble::Revoke),
 ];
 
 impl Trouble {
     pub(crate) fn is_with_job(self) -> bool {
-        matches!(self, Trouble::KillHolder | Trouble::PauseHolder | Trouble::PauseWorker)
+        matches!(self, Trouble::KillHolder | Trouble::PauseHolder | Trouble::PauseWorker | Trouble::Revoke)
     }
 }
 
@@ -114,13 +117,15 @@ pub(crate) fn written(faults: &[Fault]) -> String {
     faults.iter().map(Fault::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// One fault in two seconds, of which several last at the same time.
+/// One fault in two seconds, of which several last at the same time. In etcd, each job also has its leases revoked once
+/// in 25 s.
 pub(crate) fn draw(seed: u64, secs: u64, is_in_etcd: bool, jobs: &[&str]) -> Vec<Fault> {
     let mut draw = Draw::new(seed, 5000);
     let servers: Vec<&str> = if is_in_etcd { [AGENTS, ETCD].concat() } else { AGENTS.to_vec() };
+    let troubles: Vec<Trouble> = TROUBLES.iter().map(|it| it.1).filter(|it| *it != Trouble::Revoke).collect();
     let mut faults: Vec<Fault> = (0..secs / 2)
         .map(|_| {
-            let trouble = draw.pick(&TROUBLES).1;
+            let trouble = draw.pick(&troubles);
             // Only the store of an agent has a disk that can be filled.
             let trouble = if trouble == Trouble::Fill && is_in_etcd { Trouble::Kill } else { trouble };
             let target = match trouble {
@@ -140,6 +145,12 @@ pub(crate) fn draw(seed: u64, secs: u64, is_in_etcd: bool, jobs: &[&str]) -> Vec
             Fault { at, trouble, target: target.to_owned(), lasts }
         })
         .collect();
+    for job in jobs.iter().filter(|_| is_in_etcd) {
+        faults.extend((0..secs.div_ceil(25)).map(|_| {
+            let at = draw.below(secs as usize * 5) as f64 / 10.0;
+            Fault { at, trouble: Trouble::Revoke, target: (*job).to_owned(), lasts: 0.0 }
+        }));
+    }
     faults.sort_by(|one, other| one.at.total_cmp(&other.at));
     faults
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod certificates;
 mod ends;
+mod handover;
 mod holders;
 mod proxy;
 mod recorded;

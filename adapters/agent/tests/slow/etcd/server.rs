@@ -1,13 +1,16 @@
 //! Debian's etcd as processes, each at an address of its own.
 
+use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::commands::until;
 use crate::support::{Host, Server, is_here, own_ip};
 
 /// A member of an etcd, with its data.
@@ -86,7 +89,7 @@ impl Etcd {
 
     /// Deletes all its data while it is stopped.
     pub(crate) fn forget(&self) {
-        std::fs::remove_dir_all(self.dir.path().join("data")).unwrap();
+        fs::remove_dir_all(self.dir.path().join("data")).unwrap();
     }
 
     /// Starts it with the data it has.
@@ -104,7 +107,14 @@ impl Etcd {
 
     /// `STOP` and `CONT` make it slow.
     pub(crate) fn signal(&self, name: &str) {
-        self.server.process().signal(name);
+        let process = self.server.process();
+        process.signal(name);
+        // A stop takes effect only once a thread runs, and on a busy machine others can serve a request before that.
+        if let ("STOP", Ok(threads)) = (name, fs::read_dir(format!("/proc/{}/task", process.id()))) {
+            for stat in threads.flatten().map(|thread| thread.path().join("stat")) {
+                until("etcd stops", || fs::read_to_string(&stat).map_or(true, |stat| stat.contains(") T ")));
+            }
+        }
     }
 
     pub(crate) fn dir(&self) -> &Path {
@@ -117,6 +127,33 @@ impl Etcd {
         let printed = String::from_utf8_lossy(&done.stdout).into_owned();
         assert!(done.status.success(), "{words:?}: {printed}{}", String::from_utf8_lossy(&done.stderr));
         printed
+    }
+
+    /// The leases of the candidates for a lock or an election, oldest first. `None`: etcd does not respond.
+    pub(crate) fn leases_of(&self, name: &str) -> Option<Vec<i64>> {
+        let output = self.command(&["get", "", "--prefix", "--sort-by=CREATE", "-w=json"]).output().ok()?;
+        let found: Value = serde_json::from_slice(&output.stdout).ok()?;
+        let is_candidate = |kv: &&Value| {
+            let [key, value] = ["key", "value"].map(|field| {
+                let bytes = BASE64_STANDARD.decode(kv[field].as_str().unwrap_or_default()).unwrap();
+                String::from_utf8_lossy(&bytes).into_owned()
+            });
+            match key.strip_prefix("tidings/v1/") {
+                // The default session names of `lock` and `elect`.
+                Some(key) => {
+                    let names = [format!(" at '{name}'"), format!("Candidate for {name:?}")];
+                    key.starts_with("s/") && names.iter().any(|name| value.contains(name))
+                }
+                None => key.contains(&format!("/{name}/")),
+            }
+        };
+        let candidates = found["kvs"].as_array().into_iter().flatten().filter(is_candidate);
+        Some(candidates.filter_map(|kv| kv["lease"].as_i64()).collect())
+    }
+
+    /// Revokes a lease behind its owner's back. Returns whether that succeeded.
+    pub(crate) fn revoke(&self, lease: i64) -> bool {
+        self.command(&["lease", "revoke", &format!("{lease:x}")]).output().unwrap().status.success()
     }
 
     /// An `etcdctl` with these words.
