@@ -67,10 +67,11 @@ fn after_a_revoked_lease_the_next_command_starts_once_the_old_one_has_exited() {
     }
     let setup = Setup::new(vec![Etcd::alone(&[])]);
     let etcd = &setup.members[0];
-    let direct = format!("elect -ttl=10s -store={}", setup.url);
+    // Without -once the old leader campaigns again, and may win.
+    let direct = format!("elect -once -ttl=10s -store={}", setup.url);
     let jobs = [
         ("direct", &*direct),
-        ("agent", "elect -ttl=10s"),
+        ("agent", "elect -once -ttl=10s"),
         ("lock", "lock -shell=false"),
         ("two", "lock -n=2 -shell=false"),
     ];
