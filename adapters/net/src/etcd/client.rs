@@ -327,7 +327,7 @@ impl Client {
         let attempts = (first..first + count).map(|index| async move {
             self.open(index % count).await.map_err(|error| (&config.endpoints[index % count], error))
         });
-        let failures = match first_success(attempts, CONNECT_STAGGER).await {
+        let mut failures = match first_success(attempts, CONNECT_STAGGER).await {
             Ok((link, version)) => {
                 listener(ConnectionEvent::Found {
                     version: &version,
@@ -341,8 +341,8 @@ impl Client {
             }
             Err(failures) => failures,
         };
-        // The same order next time keeps the error message the same.
-        state.next = first;
+        // A fixed order keeps the message the same, so that callers do not report one outage repeatedly.
+        failures.sort_by_key(|(endpoint, _)| *endpoint);
         let (mut silent, mut refused) = (Vec::new(), None);
         for (endpoint, error) in failures {
             match error {
