@@ -1,5 +1,7 @@
 //! A client of an etcd cluster, with retries and failover between members.
 
+mod hedge;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -20,10 +22,6 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 /// A request that is cancelled sooner causes no failover.
 const FAILOVER_AFTER: Duration = Duration::from_millis(400);
-/// How long a hedged request waits for a member before it is also sent to the next one.
-const HEDGE_DELAY: Duration = Duration::from_millis(500);
-/// Maximum number of copies of a hedged request. They span an etcd leader election, which takes 1 to 2 s by default.
-const HEDGE_COPIES: usize = 6;
 /// How long a connection attempt runs alone before the next endpoint is tried as well.
 const CONNECT_STAGGER: Duration = Duration::from_millis(250);
 /// Time-out of a request that cannot be retried. etcd itself gives up after 7 s.
@@ -76,11 +74,24 @@ struct Inner {
     config: EtcdConfig,
     listener: EventListener,
     state: Mutex<State>,
-    /// Index of the endpoint that was connected last.
+    /// Index of the endpoint that new requests go to.
     endpoint: watch::Sender<usize>,
+    /// For each endpoint, the connection that hedged requests have opened.
+    spares: Vec<Mutex<Option<Arc<ServerConnection>>>>,
 }
 
 impl Inner {
+    /// Sends new requests over this connection.
+    fn switch_to(&self, state: &mut State, link: Arc<ServerConnection>) {
+        if state.link.as_ref().is_none_or(|current| current.endpoint != link.endpoint) {
+            let endpoint = &self.config.endpoints[link.endpoint];
+            (self.listener)(ConnectionEvent::Found { version: &link.version, endpoint });
+        }
+        self.endpoint.send_replace(link.endpoint);
+        (state.next, state.unavailable) = (link.endpoint + 1, None);
+        (state.link, state.pause, state.is_outage_reported) = (Some(link), PAUSE, false);
+    }
+
     /// Time-out for connecting to one member.
     fn open_time(&self) -> Duration {
         self.config.patience * 2 / 7
@@ -107,7 +118,8 @@ struct ServerConnection {
     channel: Channel,
     /// Index of the endpoint.
     endpoint: usize,
-    opened: Instant,
+    /// The member's version of etcd.
+    version: String,
     token: Mutex<Option<String>>,
     /// New requests go to another member. Those in flight may finish here.
     is_left: AtomicBool,
@@ -142,17 +154,8 @@ impl Client {
     pub fn new(config: EtcdConfig, listener: impl Fn(ConnectionEvent<'_>) + Send + Sync + 'static) -> Client {
         let state = State { link: None, next: 0, unavailable: None, pause: PAUSE, is_outage_reported: false };
         let (listener, state, endpoint) = (Box::new(listener), Mutex::new(state), watch::Sender::new(0));
-        Client { inner: Arc::new(Inner { config, listener, state, endpoint }), is_hedged: false }
-    }
-
-    /// A client on the same connection for small, urgent requests, such as lease renewals. If a retryable request has no
-    /// response after half a second, a copy goes to the next member, and the first response counts.
-    ///
-    /// Waiting for a timeout would take too long: a paused member accepts connections but never responds, and the other
-    /// members lose the requests that they forward to a paused etcd leader.
-    #[must_use]
-    pub fn hedged(&self) -> Client {
-        Client { inner: self.inner.clone(), is_hedged: true }
+        let spares = config.endpoints.iter().map(|_| Mutex::default()).collect();
+        Client { inner: Arc::new(Inner { config, listener, state, endpoint, spares }), is_hedged: false }
     }
 
     /// A call with one answer.
@@ -204,29 +207,7 @@ impl Client {
         if !self.is_hedged || retry == RetryPolicy::Once {
             return self.with_retries(method, message, requests, retry, deadline).await;
         }
-        let copies = (0..HEDGE_COPIES).map(|copy| async move {
-            if copy > 0 {
-                self.leave_slow_member();
-            }
-            match self.with_retries(method, message, requests, retry, deadline).await {
-                Err(error @ EtcdError::Away(_)) => Err(error),
-                // A rejection is a response too.
-                response => Ok(response),
-            }
-        });
-        first_success(copies, HEDGE_DELAY).await.unwrap_or_else(|errors| {
-            Err(errors.into_iter().next().unwrap_or_else(|| EtcdError::Away("no answer in time".to_owned())))
-        })
-    }
-
-    /// Sends new requests to the next member, unless another request has just failed over or is doing so now.
-    fn leave_slow_member(&self) {
-        if self.inner.config.endpoints.len() > 1
-            && let Ok(state) = self.inner.state.try_lock()
-            && let Some(link) = state.link.as_ref().filter(|link| link.opened.elapsed() > FAILOVER_AFTER)
-        {
-            link.leave();
-        }
+        self.with_hedging(method, message, requests, retry, deadline).await
     }
 
     async fn with_retries<A: Message + Default>(
@@ -266,6 +247,18 @@ impl Client {
                 EtcdError::Away(_) => Attempt::Again(error),
                 _ => Attempt::Last(error),
             })?;
+        self.attempt_at(&link, method, message, requests, retry, deadline).await
+    }
+
+    async fn attempt_at<A: Message + Default>(
+        &self,
+        link: &Arc<ServerConnection>,
+        method: &str,
+        message: &impl Message,
+        requests: Requests,
+        retry: RetryPolicy,
+        deadline: Instant,
+    ) -> Result<(A, ResponseStream), Attempt> {
         let token = link.token.lock().await.clone();
         let metadata = Metadata { token, needs_leader: retry != RetryPolicy::Stale };
         let start = Instant::now();
@@ -273,7 +266,7 @@ impl Client {
             RetryPolicy::Once => start + WRITE_TIME,
             RetryPolicy::Stale | RetryPolicy::Repeatable => deadline.min(start + self.inner.answer_time()),
         };
-        let mut guard = ResponseGuard { link: Some(&link), since: start };
+        let mut guard = ResponseGuard { link: Some(link), since: start };
         let answered = timeout_at(end, async {
             let mut answers = link.channel.call(method, message, requests, &metadata).await?;
             let first = answers.next().await?;
@@ -296,7 +289,7 @@ impl Client {
             CallError::Lost(words) => (words, true),
             CallError::Status(status) => match status.remedy() {
                 Recovery::None => return Err(Attempt::Last(status.error())),
-                Recovery::Token => return Err(self.renew_token(&link, metadata.token, status.words).await),
+                Recovery::Token => return Err(self.renew_token(link, metadata.token, status.words).await),
                 Recovery::Again => (status.words, false),
                 Recovery::Unclear => (status.words, true),
             },
@@ -310,7 +303,7 @@ impl Client {
 
     /// The current connection, or a new one to the first member that accepts it.
     async fn link(&self) -> Result<Arc<ServerConnection>, EtcdError> {
-        let Inner { config, listener, state, endpoint } = &*self.inner;
+        let Inner { config, listener, state, .. } = &*self.inner;
         let mut state = state.lock().await;
         if let Some(link) = state.link.as_ref().filter(|link| link.is_good()) {
             return Ok(link.clone());
@@ -328,15 +321,9 @@ impl Client {
             self.open(index % count).await.map_err(|error| (&config.endpoints[index % count], error))
         });
         let mut failures = match first_success(attempts, CONNECT_STAGGER).await {
-            Ok((link, version)) => {
-                listener(ConnectionEvent::Found {
-                    version: &version,
-                    endpoint: &config.endpoints[link.endpoint],
-                });
-                endpoint.send_replace(link.endpoint);
+            Ok(link) => {
                 let link = Arc::new(link);
-                (state.link, state.next, state.unavailable) = (Some(link.clone()), link.endpoint + 1, None);
-                (state.pause, state.is_outage_reported) = (PAUSE, false);
+                self.inner.switch_to(&mut state, link.clone());
                 return Ok(link);
             }
             Err(failures) => failures,
@@ -366,7 +353,7 @@ impl Client {
     }
 
     /// Connects to the endpoint with this index, and checks that it is etcd.
-    async fn open(&self, endpoint: usize) -> Result<(ServerConnection, String), CallError> {
+    async fn open(&self, endpoint: usize) -> Result<ServerConnection, CallError> {
         let deadline = Instant::now() + self.inner.open_time();
         let security = self.inner.config.security.as_ref();
         let channel = Channel::open(&self.inner.config.endpoints[endpoint], security, deadline).await;
@@ -390,8 +377,7 @@ impl Client {
             Err(CallError::Status(_)) => "of an unknown version".to_owned(),
         };
         let token = Mutex::new(self.authenticate(&channel).await?);
-        let (opened, is_left) = (Instant::now(), AtomicBool::new(false));
-        Ok((ServerConnection { channel, endpoint, opened, token, is_left }, version))
+        Ok(ServerConnection { channel, endpoint, version, token, is_left: AtomicBool::new(false) })
     }
 
     /// Gets a token, if credentials are configured.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Backend;
 use super::handover::Handovers;
-use super::records::{StoredSession, upgrade_hold, write_mark};
+use super::records::{StoredSession, is_lease, read_session, upgrade_hold, write_mark};
 use crate::mutex::lock;
 
 /// Number of a session's hold records that a renewal reads. One that is marked as a lease's delays all of its keys.
@@ -71,14 +71,17 @@ impl Leases {
 }
 
 impl Backend {
-    /// Makes a renewal of a lease session visible to all agents. Returns `false` if the session has ended.
-    pub(super) async fn record_renewal(&self, stored: &StoredSession) -> Result<bool, EtcdError> {
-        let (client, layout, id) = (self.client.hedged(), &self.layout, stored.session.id);
+    /// Reads a session and, if it is a lease, shows its renewal to all agents. `None`: the session has ended.
+    pub(super) async fn record_renewal(&self, id: SessionId) -> Result<Option<StoredSession>, EtcdError> {
+        let (client, layout) = (self.client.hedged(), &self.layout);
         let holds = RangeRequest { limit: HOLDS_READ, ..prefix(layout.hold(id, b"")) };
-        let found = client.ranges(vec![holds, one(layout.renewal(id))], RetryPolicy::Repeatable).await?;
-        let (holds, is_recorded) = (&found.ranges[0], !found.ranges[1].is_empty());
-        if holds.is_empty() && !is_recorded {
-            return Ok(true);
+        let ranges = vec![one(layout.session(id)), holds, one(layout.renewal(id))];
+        let found = client.ranges(ranges, RetryPolicy::Repeatable).await?;
+        let Some(session) = found.ranges[0].first() else { return Ok(None) };
+        let stored = read_session(layout, session)?;
+        let (holds, is_recorded) = (&found.ranges[1], !found.ranges[2].is_empty());
+        if !is_lease(&stored.session) || holds.is_empty() && !is_recorded {
+            return Ok(Some(stored));
         }
         // Protects a lock that was acquired through a 0.2.0 agent. The next renewal retries this if it fails.
         if let Some((hold, record)) =
@@ -90,9 +93,9 @@ impl Backend {
         }
         let record = put(layout.renewal(id), write_mark(), stored.lease);
         match client.txn(&txn(vec![there(layout.session(id))], vec![record]), RetryPolicy::Repeatable).await {
-            Ok(response) => Ok(response.succeeded),
+            Ok(response) => Ok(response.succeeded.then_some(stored)),
             // A full etcd still deletes. The holder keeps its lock, and agents stop relying on the record.
-            Err(error) if error.is_full() => client.delete(layout.renewal(id)).await.map(|()| true),
+            Err(error) if error.is_full() => client.delete(layout.renewal(id)).await.map(|()| Some(stored)),
             Err(error) => Err(error),
         }
     }

@@ -54,10 +54,7 @@ impl Backend {
 
     /// Restarts a session's TTL. `None`: there is no such session.
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, EtcdError> {
-        let Some(stored) = self.session(id).await? else { return Ok(None) };
-        if is_lease(&stored.session) && !self.record_renewal(&stored).await? {
-            return Ok(None);
-        }
+        let Some(stored) = self.record_renewal(id).await? else { return Ok(None) };
         let lives = stored.lease == 0 || self.client.hedged().keep_alive(stored.lease).await?;
         Ok(lives.then_some(stored.session))
     }
