@@ -5,12 +5,11 @@
 //! `token/self` and `authorize` take the same route as those requests, so they show the decision that counts.
 
 use http::StatusCode;
-use tidings_core::Status;
 
 use super::ConsulApi;
 use crate::access::announces_rules;
-use crate::store::announce::holders;
 use crate::store::forward::ForwardResult;
+use crate::store::tracker::StoreState;
 use crate::web::answer::{Answer, STORE_HOST};
 use crate::web::request::Request;
 
@@ -21,21 +20,15 @@ pub(super) fn is_requested(request: &Request) -> bool {
     PATHS.contains(&&*request.path) && request.params.has("store-host")
 }
 
-/// The other agent that authorizes requests for the store, if there is exactly one.
-fn name(api: &ConsulApi) -> Option<String> {
-    let mut hosts = holders(&api.catalog, false);
-    let host = hosts.pop_first().filter(|_| hosts.is_empty() && api.store_backend.is_none())?;
-    Some(host.to_string())
-}
-
 /// The store host's response, or the reason why there is none. `None`: no other agent decides.
 pub(super) async fn ask(api: &ConsulApi, request: &Request) -> Option<Answer> {
-    api.catalog.synced().await;
-    let (host, node) = (name(api)?, api.catalog.node());
+    api.control.store().synced().await;
+    let state = api.control.store().state();
+    let host = state.host()?;
     // The forwarder would retry for several seconds in both cases.
-    let answer = if node.view().get(&host).is_none_or(|member| member.status() != Status::Alive) {
+    let answer = if matches!(state, StoreState::Away(_)) {
         Answer::refused("it is down")
-    } else if !announces_rules(&node.registry(), &host) {
+    } else if !announces_rules(&api.catalog.node().registry(), host) {
         Answer::error(StatusCode::NOT_IMPLEMENTED, "its version of Tidings does not support this")
     } else {
         match api.forwarder.answer(false, request).await {
@@ -48,8 +41,11 @@ pub(super) async fn ask(api: &ConsulApi, request: &Request) -> Option<Answer> {
 
 /// Names the store host in a 403 that it sent. Releases up to 0.2.0 do not name themselves.
 pub(super) fn name_in_refusal(api: &ConsulApi, answer: Answer) -> Answer {
-    match (answer.status == StatusCode::FORBIDDEN).then(|| name(api)).flatten() {
-        Some(host) => answer.refused_by(&host),
+    if answer.status != StatusCode::FORBIDDEN {
+        return answer;
+    }
+    match api.control.store().state().host() {
+        Some(host) => answer.refused_by(host),
         None => answer,
     }
 }
