@@ -205,8 +205,10 @@ impl StoreTracker {
             }
         };
         tokio::select! {
-            () = updates => {}
+            // Events first, or an update would report a host that has just been removed as away.
+            biased;
             () = notices => {}
+            () = updates => {}
         }
     }
 
