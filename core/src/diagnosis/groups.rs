@@ -14,7 +14,7 @@ use super::{Peer, StreamTrial};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Tcp {
     Refused,
-    TimedOut,
+    NoConnection,
     NoResponse,
     Untested,
     Works,
@@ -24,7 +24,7 @@ impl Tcp {
     const fn of(peer: &Peer) -> Tcp {
         match peer.stream {
             StreamTrial::Refused => Tcp::Refused,
-            StreamTrial::Silent => Tcp::TimedOut,
+            StreamTrial::Silent => Tcp::NoConnection,
             StreamTrial::Unanswered => Tcp::NoResponse,
             StreamTrial::None => Tcp::Untested,
             StreamTrial::Answered => Tcp::Works,
@@ -38,7 +38,7 @@ impl Tcp {
     const fn predicate(self) -> &'static str {
         match self {
             Tcp::Refused => "is refused",
-            Tcp::TimedOut => "times out",
+            Tcp::NoConnection => "cannot connect",
             Tcp::NoResponse => "connects but gets no response",
             Tcp::Untested => "was not tested",
             Tcp::Works => "passes",

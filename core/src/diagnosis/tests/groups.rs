@@ -55,7 +55,7 @@ fn tcp_is_said_to_pass_only_for_the_peers_that_connected() {
     assert_eq!(without_udp(|_| StreamTrial::Answered), "No datagram to it is answered. TCP passes.");
     assert_eq!(
         without_udp(|from| if from == 3 { StreamTrial::Answered } else { StreamTrial::Silent }),
-        "No datagram to it is answered. From b and c: UDP fails, TCP times out. From d: UDP fails, TCP passes."
+        "No datagram to it is answered. From b and c: UDP fails, TCP cannot connect. From d: UDP fails, TCP passes."
     );
 }
 
