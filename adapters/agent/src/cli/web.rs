@@ -31,6 +31,8 @@ const PORT: u16 = 8500;
 const ANSWER_MAX: usize = 256 << 20;
 /// Time-out of a non-blocking request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for a remote datacenter to respond to a test request, which takes three round trips.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 
 const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
@@ -189,7 +191,7 @@ pub(crate) struct HttpClient {
     /// Prints the agent's first warning only.
     warned: Once,
     /// Warns only once of cached responses from an unreachable datacenter.
-    warned_of_age: Once,
+    warned_of_cache: Once,
 }
 
 /// A raw response with any status.
@@ -285,7 +287,7 @@ pub(crate) fn part(name: &str) -> String {
 
 impl HttpClient {
     const fn new(client: Client) -> HttpClient {
-        HttpClient { client, datacenter: None, warned: Once::new(), warned_of_age: Once::new() }
+        HttpClient { client, datacenter: None, warned: Once::new(), warned_of_cache: Once::new() }
     }
 
     /// Directs all requests to the datacentre of the flag.
@@ -317,9 +319,35 @@ impl HttpClient {
         body: String,
         limit: Duration,
     ) -> Result<Answer, RequestError> {
+        let reads = method == Method::GET;
         let reply = self.request(method, path, body, limit).await?.success()?;
+        if reads {
+            self.probe_datacenter().await;
+        }
         let value = if reply.body.is_empty() { Value::Null } else { reply.json()? };
         Ok(Answer { index: reply.index, value })
+    }
+
+    /// Warns if the remote datacenter does not respond now. The agent takes up to 9 s to notice a cut link, and serves its
+    /// cached responses as current until then.
+    async fn probe_datacenter(&self) {
+        let Some(datacenter) = self.datacenter.as_ref().filter(|_| !self.warned_of_cache.is_completed())
+        else {
+            return;
+        };
+        let path = format!("/v1/status/leader?dc={datacenter}");
+        let reply = self.client.ask(Method::GET, &path, Bytes::new(), PROBE_TIMEOUT).await;
+        if !reply.is_ok_and(|reply| !reply.status.is_server_error()) {
+            self.warn_of_cache("which may be outdated");
+        }
+    }
+
+    fn warn_of_cache(&self, detail: &str) {
+        let Some(datacenter) = &self.datacenter else { return };
+        let datacenter = percent_decode_str(datacenter).decode_utf8_lossy();
+        let warning =
+            format!("datacenter {} is not responding; this is a cached response", EscapedText(&datacenter));
+        self.warned_of_cache.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}, {detail}"));
     }
 
     /// Sends a request with the time-out `limit`.
@@ -358,14 +386,8 @@ impl HttpClient {
         if let Some(warning) = warning.filter(|_| reads) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
         }
-        let age = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-        if let Some((datacenter, age)) = self.datacenter.as_deref().zip(age) {
-            let datacenter = percent_decode_str(datacenter).decode_utf8_lossy();
-            let warning = format!(
-                "datacenter {} is not responding; this is a cached response, last confirmed {age} s ago",
-                EscapedText(&datacenter)
-            );
-            self.warned_of_age.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}"));
+        if let Some(age) = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
+            self.warn_of_cache(&format!("last confirmed {age} s ago"));
         }
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =

@@ -36,11 +36,13 @@ async fn a_datacenter_that_does_not_respond_is_down_and_its_cached_data_has_a_wa
     assert_eq!(run(&one, &["services", "-datacenter=dc2"]).await.1, "");
 
     two.signal("STOP");
-    assert_eq!(state_of_dc2(&one).await, "down");
+    let (state, (_, warning)) = tokio::join!(state_of_dc2(&one), run(&one, &["services", "-datacenter=dc2"]));
+    assert_eq!(state, "down");
+    assert!(warning.starts_with("Warning: datacenter dc2 is not responding; this is a cached"), "{warning}");
     until(one.http(), path, |it| it.headers.contains_key("age")).await;
     let (services, warning) = run(&one, &["services", "-datacenter=dc2"]).await;
     assert!(services.starts_with("web"), "{services}");
-    assert!(warning.starts_with("Warning: datacenter dc2 is not responding; this is a cached"), "{warning}");
+    assert!(warning.contains("cached response, last confirmed"), "{warning}");
 
     two.signal("CONT");
     until(one.http(), path, |it| !it.headers.contains_key("age")).await;
