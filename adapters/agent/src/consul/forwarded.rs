@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::{ConsulApi, dispatch, query_sync, routes};
 use crate::log::ConditionLog;
-use crate::operations::datacenters;
+use crate::operations::{datacenters, examine};
 use crate::store::StoreError;
 use crate::store::forward::{STORE_ID, read_request, waiting_max, write_answer};
 use crate::web::answer::{self, Answer};
@@ -87,6 +87,10 @@ pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request
             let found =
                 datacenters::own_findings(&api.federation, api.catalog.node(), request.params.has("pool"));
             reply.answer(write_answer(Answer::written(answer::written(&found.await))));
+        }
+        Ok(request) if request.path == examine::store::PATH => {
+            let found = examine::store::own_finding(&api.control);
+            reply.answer(write_answer(Answer::written(answer::written(&found))));
         }
         Ok(request) => for_store(&api, &limits, request, reply).await,
         Err(error) => reply.refuse(format!("the request cannot be read: {error}")),

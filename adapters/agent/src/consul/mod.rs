@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `routes` | the table: method, path, right, handler, and what of the catalog a look-up depends on |
 //! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
-//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `snapshot`, `status`, `txn`, `txn_registry` | handlers, by path |
+//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `problems`, `query`, `session`, `snapshot`, `status`, `txn`, `txn_registry` | handlers, by path |
 //! | `judge`, `acl` | access control: the right of a row, what handlers judge; the tokens in force |
 //! | `store_host` | asks the store host what its ACLs say about a token |
 //! | `control` | the operations that RPC offers too |
@@ -46,6 +46,7 @@ mod metrics;
 mod near;
 mod overview;
 mod overview_feed;
+mod problems;
 mod query;
 mod query_execute;
 mod query_store;

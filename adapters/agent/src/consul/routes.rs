@@ -8,7 +8,8 @@ use http::Method;
 
 use super::{
     ConsulApi, acl, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv,
-    metrics, overview, overview_feed, query, query_execute, session, snapshot, status, txn, unsupported,
+    metrics, overview, overview_feed, problems, query, query_execute, session, snapshot, status, txn,
+    unsupported,
 };
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};
@@ -77,6 +78,7 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/agent/host", Read(Operator), host::host),
     route!(GET "/v1/agent/members", Sees(&[Node]), agent::members),
     route!(GET "/v1/agent/overview", Sees(&[Node, Service]), overview_feed::overview).crossing(POLLED),
+    route!(GET "/v1/agent/problems", Sees(&[Node]), problems::problems).crossing(Crossing::Passed),
     route!(PUT "/v1/agent/join/*", Write(Agent), agent::join),
     route!(PUT "/v1/agent/leave", Write(Agent), agent::leave),
     route!(PUT "/v1/agent/force-leave/*", Write(Operator), agent::force_leave),

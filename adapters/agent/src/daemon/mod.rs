@@ -43,6 +43,7 @@ use crate::handlers::Handlers;
 use crate::joining::rejoin;
 use crate::listen::{self, RpcListener};
 use crate::log::Log;
+use crate::operations::examine::store::RecentFinding;
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
@@ -144,6 +145,7 @@ impl Agent {
             hub: hub.clone(),
             process: process.clone(),
             federation: federation.clone(),
+            store_finding: RecentFinding::default(),
             caller: Caller::default(),
         };
         let parts = parts.serve(config, &operator, rpc_addr).await?;

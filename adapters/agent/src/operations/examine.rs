@@ -1,12 +1,17 @@
 //! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
-mod join;
+pub(crate) mod access;
+pub(crate) mod join;
+pub(crate) mod store;
 
 use serde::{Deserialize, Serialize};
 use tidings_core::diagnosis::{self, Diagnosis, diagnose};
 use tidings_core::{Command, Reply};
 
 use super::{Operator, datacenters};
+
+/// Maximum number of hosts, addresses or errors in one list within a sentence.
+const LISTED_MAX: usize = 8;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -16,7 +21,7 @@ pub(crate) struct Request {}
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Answer {
-    /// Most severe first, resolved ones last.
+    /// A problem of the store first, then the most severe ones. Resolved ones come last.
     pub(crate) findings: Vec<Finding>,
     /// The number of omitted findings.
     pub(crate) more: usize,
@@ -29,7 +34,7 @@ pub(crate) struct Answer {
     pub(crate) untried: Vec<String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Finding {
     /// The kind of problem, such as `udp`.
@@ -57,19 +62,27 @@ impl Finding {
 }
 
 pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer, String> {
-    let home = operator.control.node().command(Command::Examine);
-    let (home, border) = tokio::join!(home, datacenters::findings(&operator));
+    let control = &operator.control;
+    let home = control.node().command(Command::Examine);
+    let (home, store, border) = tokio::join!(home, store::finding(control), datacenters::findings(&operator));
     match home {
         Ok(Reply::Examined(evidence)) => {
             let mut answer = Answer::from(diagnose(&evidence));
-            answer.findings.splice(..0, join::finding(&operator.control));
-            answer.findings.extend(border);
+            answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
+            answer.findings.extend(access::finding(control).into_iter().chain(border));
             answer.findings.sort_by_key(|finding| finding.past);
             Ok(answer)
         }
         Ok(other) => Err(format!("an answer to another command: {other:?}")),
         Err(error) => Err(error.to_string()),
     }
+}
+
+/// Joins the first [`LISTED_MAX`] items, and counts the rest.
+fn abridged<'a>(items: impl ExactSizeIterator<Item = &'a str>, separator: &str) -> String {
+    let more = items.len().saturating_sub(LISTED_MAX);
+    let listed = items.take(LISTED_MAX).collect::<Vec<_>>().join(separator);
+    if more == 0 { listed } else { format!("{listed}{separator}and {more} more") }
 }
 
 impl From<Diagnosis> for Answer {

@@ -51,6 +51,7 @@ pub(crate) struct Operator {
     pub(crate) hub: Hub,
     pub(crate) process: Process,
     pub(crate) federation: Federation,
+    pub(crate) store_finding: examine::store::RecentFinding,
     /// The client for which an operation runs. The servers set it for each request.
     pub(crate) caller: Caller,
 }

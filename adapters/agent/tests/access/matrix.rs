@@ -20,6 +20,7 @@ const ROUTES: &str = r#"
 /v1/agent/members | GET /v1/agent/members | node:read | accessbox
 /v1/agent/overview | GET /v1/agent/overview | node:read | ext1
 /v1/agent/overview | GET /v1/agent/overview | node+service:read | service:web
+/v1/agent/problems | GET /v1/agent/problems | valid | 200
 /v1/agent/join/* | PUT /v1/agent/join/ | agent:write | 500
 /v1/agent/leave | PUT /v1/agent/leave | agent:write | 200
 /v1/agent/force-leave/* | PUT /v1/agent/force-leave/absent | operator:write | 500

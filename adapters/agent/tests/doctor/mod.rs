@@ -1,10 +1,13 @@
 //! What `doctor`, `/v1/agent/problems` and the readiness endpoint say about agents that are real processes.
 
+mod access;
+mod etcd;
 mod join;
+mod store;
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -30,11 +33,15 @@ impl Host {
 
     /// Starts an agent, and waits until its servers are listening. It may still be joining.
     fn start(self, dir: &Path, name: &str, flags: &[&str]) -> Process {
+        self.start_with(Command::new(env!("CARGO_BIN_EXE_tidings")), dir, name, flags)
+    }
+
+    fn start_with(self, mut command: Command, dir: &Path, name: &str, flags: &[&str]) -> Process {
         let Host { gossip, rpc, http } = self;
         let own =
             format!("agent -node={name} -bind={gossip} -rpc-addr={rpc} -http-addr={http} -profile=local");
-        let words: Vec<String> = own.split(' ').chain(flags.iter().copied()).map(str::to_owned).collect();
-        let process = Process::start(dir, &words);
+        let process =
+            Process::spawn(command.args(own.split(' ')).args(flags).current_dir(dir).stderr(Stdio::piped()));
         process.wait_for("Serf agent running!", 1);
         process
     }

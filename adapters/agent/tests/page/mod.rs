@@ -7,6 +7,7 @@ mod cluster;
 mod datacenters;
 mod feed;
 mod large;
+mod problems;
 mod services;
 mod store;
 

@@ -1,10 +1,37 @@
-// What is wrong, from members and checks.
+// What is wrong: the problems that the agent reports, such as a missing store, and those of members and checks.
 
+import { ApiError, get, pause } from "./api.js";
 import { cluster, rank, worst, worstFirst } from "./cluster.js";
+import { redraw } from "./dom.js";
+import { connection } from "./feed.js";
 import { checkSince, memberEntries, memberSince, now } from "./history.js";
 
 /** A member that had to refute so many suspicions within this time is unsteady, although it is alive. */
 export const UNSTEADY = { suspicions: 3, time: 600_000 };
+
+const POLL_INTERVAL = 3000;
+/** The agent takes up to 7 s to give up on an unreachable etcd. */
+const POLL_TIMEOUT = 20_000;
+
+/** The latest response of `/v1/agent/problems`, which lists the store first. */
+let findings = [];
+
+export async function followAgentProblems() {
+  for (;;) {
+    try {
+      findings = connection.error ? findings : await get("/v1/agent/problems", { timeout: POLL_TIMEOUT });
+    } catch (error) {
+      // The feed reports an outage, and the page keeps its last state. A 0.2.0 gateway rejects this route.
+      findings = error instanceof ApiError && error.status < 500 ? [] : findings;
+    }
+    redraw();
+    await pause(POLL_INTERVAL);
+  }
+}
+
+function ofFinding(finding) {
+  return { key: `finding ${finding.trouble}`, state: finding.trouble === "access" ? "warning" : "critical", finding };
+}
 
 /** The recent refutations of an unsteady member; `null` for any other. */
 function unsteadiness(node) {
@@ -48,7 +75,7 @@ function ofChecks(node, instance) {
   );
 }
 
-/** `wrong`, worst first, and apart from that what is in `maintenance`. */
+/** `wrong` has the agent's own findings and then the rest, worst first. Planned work is in `maintenance`. */
 export function findProblems() {
   const all = [];
   for (const node of cluster.nodes.values()) {
@@ -61,5 +88,6 @@ export function findProblems() {
   }
   const found = all.filter(Boolean).sort(worstFirst);
   const isPlanned = (it) => it.state === "maintenance";
-  return { wrong: found.filter((it) => !isPlanned(it)), maintenance: found.filter(isPlanned) };
+  const wrong = [...findings.map(ofFinding), ...found.filter((it) => !isPlanned(it))];
+  return { wrong, maintenance: found.filter(isPlanned) };
 }

@@ -2,16 +2,14 @@
 
 use tidings_core::JoinFailure;
 
-use super::Finding;
+use super::{Finding, abridged};
 use crate::control::Control;
 use crate::control::join_state::{Attempt, JoinMethod};
 
-/// Maximum number of addresses or errors listed for each join method.
-const LISTED_MAX: usize = 8;
 /// Consul's default ports for gossip in a datacenter and for its servers' RPC.
 const CONSUL_PORTS: [&str; 2] = [":8301", ":8300"];
 
-pub(super) fn finding(control: &Control) -> Option<Finding> {
+pub(crate) fn finding(control: &Control) -> Option<Finding> {
     let node = control.node();
     let attempts = control.join_state().unsuccessful(&node.view());
     if attempts.is_empty() {
@@ -57,13 +55,6 @@ fn describe(method: JoinMethod, attempt: &Attempt) -> String {
             format!("{source}: {}.", abridged(reasons, "; "))
         }
     }
-}
-
-/// Joins the first [`LISTED_MAX`] items, and counts the rest.
-fn abridged<'a>(items: impl ExactSizeIterator<Item = &'a str>, separator: &str) -> String {
-    let more = items.len().saturating_sub(LISTED_MAX);
-    let listed = items.take(LISTED_MAX).collect::<Vec<_>>().join(separator);
-    if more == 0 { listed } else { format!("{listed}{separator}and {more} more") }
 }
 
 fn names_consul_port(attempt: &Attempt) -> bool {

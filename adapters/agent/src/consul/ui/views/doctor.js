@@ -41,12 +41,24 @@ function finding({ trouble, members: names, seen, by, advice, past }) {
   );
 }
 
+/** A finding as an item of the problem list. */
+export function findingItem({ key, state, finding: { trouble, members: names, seen, advice } }) {
+  const [subject, ...kind] = trouble.split("-");
+  return h(
+    "li",
+    { key },
+    badge(state, subject),
+    h("span.subject", kind.length > 0 && `${kind.join(" ")}: `, members(names)),
+    h("p", seen, " ", advice),
+  );
+}
+
 function report({ findings, more, members: all, witnesses, silent, mute, untried }) {
   const gap = (names, why) => names.length > 0 && [" Not all is known of ", members(names), `: ${why}.`];
   return [
     findings.length
       ? h("ul.findings", findings.map(finding))
-      : h("p", badge("passing", "The doctor found nothing wrong between members.")),
+      : h("p", badge("passing", "The doctor found nothing wrong.")),
     h(
       "p.soft.small",
       more > 0 && `There are ${count(more, "more finding")}. `,

@@ -8,6 +8,7 @@ import { accusers } from "../journal.js";
 import { UNSTEADY } from "../problems.js";
 import { href } from "../routes.js";
 import { badge, button, hiddenText, lasting, link, nodeLink, serviceLink } from "../widgets.js";
+import { findingItem } from "./doctor.js";
 
 /** Problems that are shown before the user expands the list, and then with each press. */
 const [FIRST_PROBLEMS, MORE_PROBLEMS] = [6, 50];
@@ -67,6 +68,9 @@ function checksExplanation({ node, instance, checks }) {
 }
 
 function item(problem) {
+  if (problem.finding) {
+    return findingItem(problem);
+  }
   const { key, state, node, instance, since, checks } = problem;
   const subject = instance
     ? [link(href.service(instance.service), instance.service), " on ", nodeLink(node.name)]

@@ -1,0 +1,35 @@
+//! The finding for agents whose ACLs differ. The same token then gets different decisions, depending on the agent.
+
+use super::{Finding, abridged};
+use crate::access::{Mode, RuleGroup, hosts_by_rules};
+use crate::control::Control;
+use crate::store::tracker::StoreState;
+
+pub(crate) fn finding(control: &Control) -> Option<Finding> {
+    let groups = hosts_by_rules(control.node());
+    let (_largest, others) = groups.split_first().filter(|(_, others)| !others.is_empty())?;
+    let descriptions: Vec<String> = groups.iter().map(describe).collect();
+    let mut seen = format!(
+        "Agents have {} different sets of access rules: {}.",
+        groups.len(),
+        abridged(descriptions.iter().map(String::as_str), "; ")
+    );
+    let state = control.store().state();
+    let is_here = matches!(state, StoreState::Here { .. });
+    if let Some(host) = if is_here { Some(&*control.node().config().name) } else { state.host() } {
+        seen += &format!(" Requests for keys and sessions are authorized by the store host, {host}.");
+    }
+    let advice = "Deploy the same `access` files to every agent, and run `tidings reload` on each. The largest group may be \
+                  the outdated one: `tidings token list` shows the tokens of an agent.";
+    let members = others.iter().flat_map(|group| group.hosts.iter().cloned()).collect();
+    Some(Finding::new("access", members, seen, advice))
+}
+
+fn describe(group: &RuleGroup) -> String {
+    let mode = match group.mode {
+        Mode::Off => "no access control",
+        Mode::Trial => "audit mode",
+        Mode::Enforced => "enforced",
+    };
+    format!("{} ({mode})", abridged(group.hosts.iter().map(String::as_str), ", "))
+}

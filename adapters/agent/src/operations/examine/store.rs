@@ -1,0 +1,152 @@
+//! Findings about the store. Gossip can be healthy while every request for keys, sessions and locks fails.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Method;
+use tidings_core::{CommandError, RequestError};
+use tidings_tokio::Error;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::Finding;
+use crate::control::Control;
+use crate::store::StoreBackend;
+use crate::store::etcd::EtcdHealth;
+use crate::store::forward::{read_answer, write_request};
+use crate::store::tracker::StoreState;
+use crate::web::answer::Body;
+use crate::web::params::Params;
+use crate::web::request::Request;
+
+/// The path at which the store host gives its [`own_finding`] to other members. HTTP does not serve it.
+pub(crate) const PATH: &str = "/member/store/finding";
+/// Time for the store host to accept that request, and for the whole exchange.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long [`RecentFinding`] reuses a result.
+const REUSE_TIME: Duration = Duration::from_secs(2);
+
+const UNREACHABLE: &str = "store-unreachable";
+const WRITE_FAILED: &str = "store-error";
+
+/// The last result of [`finding`], so that clients that poll cannot multiply the probes of the store. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct RecentFinding(Arc<Mutex<Option<Checked>>>);
+
+struct Checked {
+    at: Instant,
+    finding: Option<Finding>,
+}
+
+impl RecentFinding {
+    pub(crate) async fn get(&self, control: &Control) -> Option<Finding> {
+        let mut last = self.0.lock().await;
+        if last.as_ref().is_none_or(|last| last.at.elapsed() >= REUSE_TIME) {
+            let finding = finding(control).await;
+            *last = Some(Checked { at: Instant::now(), finding });
+        }
+        last.as_ref()?.finding.clone()
+    }
+}
+
+/// Probes the store that this agent uses. `None` if it works, or if the cluster has never had one.
+pub(super) async fn finding(control: &Control) -> Option<Finding> {
+    // An agent without a catalog has no store, and its tracker never starts.
+    if control.node().config().registry.enabled {
+        let _ = timeout(RESPONSE_TIMEOUT, control.store().synced()).await;
+    }
+    match control.store().state() {
+        StoreState::Private => of_etcd(control, &*control.store().backend()?).await,
+        StoreState::At { host } => of_host(control, host).await,
+        _ => own_finding(control),
+    }
+}
+
+/// What this agent knows to be wrong with the cluster's store, without contacting any other.
+pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
+    const ALL_FAIL: &str = "Requests for keys, sessions and locks fail.";
+    let state = control.store().state();
+    let details = as_sentence(&state.problem()?);
+    let (trouble, members, seen) = match state {
+        StoreState::Away(away) => {
+            ("store-missing", vec![away.host], format!("The store is missing. {ALL_FAIL}"))
+        }
+        StoreState::Several(hosts) => {
+            ("store-duplicate", hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
+        }
+        StoreState::Replaced(replaced) => {
+            let seen = format!("Its store is not the one that the cluster has been using. {ALL_FAIL}");
+            ("store-replaced", vec![replaced.host], seen)
+        }
+        StoreState::Here { .. } => (
+            WRITE_FAILED,
+            vec![control.node().config().name.clone()],
+            "The store cannot write to its disk.".into(),
+        ),
+        StoreState::Starting | StoreState::None | StoreState::Private | StoreState::At { .. } => return None,
+    };
+    Some(Finding::new(trouble, members, seen, details))
+}
+
+/// Asks the store host, over the same kind of connection that forwarded requests use.
+async fn of_host(control: &Control, host: String) -> Option<Finding> {
+    let request = write_request(&Request::of_agent(Method::GET, PATH.to_owned()), &Params::default());
+    let exchange = async { control.node().ask_member(&host, request, ACCEPT_TIMEOUT).await?.whole().await };
+    let reason = match timeout(RESPONSE_TIMEOUT, exchange).await {
+        Ok(Ok(response)) => {
+            let Body::Written(json) = read_answer(&response).ok()?.body else { return None };
+            return serde_json::from_slice(json.plain()).ok()?;
+        }
+        Ok(Err(Error::Command(CommandError::Request(
+            RequestError::NotReached { reason, .. } | RequestError::AnswerLost { reason, .. },
+        )))) => reason,
+        // Version 0.2.0 rejects the request, which shows that the host is reachable.
+        Ok(Err(_)) => return None,
+        Err(_) => format!("no response within {} s", RESPONSE_TIMEOUT.as_secs()),
+    };
+    let own = &control.node().config().name;
+    let seen = format!("It hosts the store, but {own} cannot send requests to it: {reason}.");
+    let advice = format!(
+        "Check that its agent is running, and that firewalls allow TCP from {own} to its gossip port."
+    );
+    Some(Finding { by: vec![own.clone()], ..Finding::new(UNREACHABLE, vec![host], seen, advice) })
+}
+
+async fn of_etcd(control: &Control, backend: &StoreBackend) -> Option<Finding> {
+    let StoreBackend::Etcd(etcd) = backend else { return None };
+    let (trouble, seen, advice) = match etcd.health().await {
+        EtcdHealth::Healthy => (
+            "store-restore",
+            "A restore into etcd has not finished, so keys may be missing.".to_owned(),
+            as_sentence(&backend.unfinished_restore().await?),
+        ),
+        EtcdHealth::Full => (
+            "store-full",
+            "etcd has reached its quota (\"database space exceeded\"), and rejects writes, sessions and locks.".to_owned(),
+            "Run `etcdctl compact REVISION`, `etcdctl defrag` and `etcdctl alarm disarm`. To prevent this, start etcd with \
+             --auto-compaction-retention=1h."
+                .to_owned(),
+        ),
+        EtcdHealth::Unreachable(reason) => (
+            UNREACHABLE,
+            format!("It cannot reach etcd, or etcd has no quorum: {reason}."),
+            "Check the endpoints in `store`, and run `etcdctl endpoint health` on this host.".to_owned(),
+        ),
+        EtcdHealth::Rejected(reason) => (
+            WRITE_FAILED,
+            format!("etcd rejects its writes: {reason}."),
+            "Check this agent's etcd user, password and permissions, and run `etcdctl alarm list`.".to_owned(),
+        ),
+    };
+    Some(Finding::new(trouble, vec![control.node().config().name.clone()], seen, advice))
+}
+
+/// Capitalizes an error message, and ends it with a period.
+fn as_sentence(message: &str) -> String {
+    let mut sentence = format!("{}.", message.trim_end_matches('.'));
+    if let Some(first) = sentence.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    sentence
+}

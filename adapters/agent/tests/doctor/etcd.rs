@@ -1,0 +1,35 @@
+//! Problems of a real etcd.
+
+use std::process::{Command, Stdio};
+
+use super::{Host, until};
+use crate::support::web::request;
+use crate::support::{Process, is_here, own_ip};
+
+#[test]
+fn a_full_etcd_and_an_unreachable_one_are_listed_first() {
+    if !is_here("etcd", "--version", "etcd-server") {
+        return;
+    }
+    let (dir, ip, host) = (tempfile::tempdir().unwrap(), own_ip(), Host::new());
+    let flags = format!(
+        "--quota-backend-bytes=1000000 --listen-client-urls=http://{ip}:2379 --advertise-client-urls=http://{ip}:2379 \
+         --listen-peer-urls=http://{ip}:2380"
+    );
+    let etcd =
+        Process::spawn(Command::new("etcd").args(flags.split(' ')).current_dir(&dir).stderr(Stdio::null()));
+    let _agent = host.start(dir.path(), "a", &[&format!("-store=etcd://{ip}:2379")]);
+    host.wait_until_healthy();
+
+    // Writing an unchanged value takes no space.
+    let mut values = (0..).map(|n| format!("{n:08}").repeat(50_000));
+    until(|| match request(host.http, "PUT", "/v1/kv/key", &values.next().unwrap()).status {
+        200 => Err("etcd accepts writes".to_owned()),
+        _ => Ok(()),
+    });
+    let finding = host.first_finding("a (store-full): etcd has reached its quota");
+    assert!(finding.contains("--auto-compaction-retention"), "{finding}");
+
+    drop(etcd);
+    host.first_finding("a (store-unreachable): It cannot reach etcd");
+}
