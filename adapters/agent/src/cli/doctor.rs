@@ -69,7 +69,7 @@ fn text(answer: &Answer) -> String {
     let _ = write!(text, "{verdict}: {witnesses} of {members} members reported how they reach the others.");
     for (who, why) in [
         (&answer.silent, "did not answer in time, though others reach them"),
-        (&answer.mute, "send no reports, like Serf's agents; others reach them"),
+        (&answer.mute, "sent no report (Serf agents never do); others reach them"),
         (&answer.untried, "were not tried this time"),
     ] {
         if !who.is_empty() {
@@ -134,7 +134,7 @@ b\\x1b[2J (udp, lately): No datagram to it is answered.
   Let UDP in.
 
 1 thing is wrong: 2 of 4 members reported how they reach the others.
-Not all is known of serf: they send no reports, like Serf's agents; others reach them.";
+Not all is known of serf: they sent no report (Serf agents never do); others reach them.";
         assert_eq!(text(&answer), expected);
     }
 

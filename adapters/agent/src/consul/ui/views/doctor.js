@@ -64,7 +64,7 @@ function report({ findings, more, members: all, witnesses, silent, mute, untried
       more > 0 && `There are ${count(more, "more finding")}. `,
       `${share(witnesses, all)} members reported how they reach the others.`,
       gap(silent, "no report in time"),
-      gap(mute, "no reports are sent, as by Serf"),
+      gap(mute, "no report (Serf agents never send one)"),
       gap(untried, "not probed this time"),
     ),
   ];
