@@ -99,11 +99,12 @@ impl JoinState {
     }
 
     pub(crate) fn on_event(&self, event: &Event, node: &Handle) {
+        let is_peer = |member: &Member| member.name() != node.config().name;
         match event {
-            Event::Members(event) if event.kind == MemberEventKind::Join => {
-                if event.members.iter().any(|member| member.name() != node.config().name) {
-                    lock(&self.0).on_joined();
-                }
+            Event::Members(event)
+                if event.kind == MemberEventKind::Join && event.members.iter().any(is_peer) =>
+            {
+                lock(&self.0).on_joined();
             }
             // Once joined, an unreachable seed is not a failure.
             Event::SeedsTried(round) if round.alone && (round.itself || !round.failures.is_empty()) => {
