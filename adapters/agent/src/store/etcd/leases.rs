@@ -9,19 +9,16 @@ use std::time::Duration;
 
 use tidings_core::Time;
 use tidings_core::store::SessionId;
-use tidings_net::etcd::calls::{one, prefix, put, there, txn, unchanged};
-use tidings_net::etcd::messages::{DELETED, Event, RangeRequest};
+use tidings_net::etcd::calls::{prefix, put, there, txn, unchanged};
+use tidings_net::etcd::messages::{DELETED, Event, KeyValue, RangeRequest};
 use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use super::Backend;
 use super::handover::Handovers;
-use super::records::{StoredSession, is_lease, read_session, upgrade_hold, write_mark};
+use super::records::{StoredSession, upgrade_hold, write_mark};
 use crate::mutex::lock;
-
-/// Number of a session's hold records that a renewal reads. One that is marked as a lease's delays all of its keys.
-const HOLDS_READ: i64 = 8;
 
 /// [`Handovers`] with this agent's clock. Supports one caller of [`next_due`](Self::next_due).
 pub(super) struct Leases {
@@ -71,18 +68,13 @@ impl Leases {
 }
 
 impl Backend {
-    /// Reads a session and, if it is a lease, shows its renewal to all agents. `None`: the session has ended.
-    pub(super) async fn record_renewal(&self, id: SessionId) -> Result<Option<StoredSession>, EtcdError> {
-        let (client, layout) = (self.client.hedged(), &self.layout);
-        let holds = RangeRequest { limit: HOLDS_READ, ..prefix(layout.hold(id, b"")) };
-        let ranges = vec![one(layout.session(id)), holds, one(layout.renewal(id))];
-        let found = client.ranges(ranges, RetryPolicy::Repeatable).await?;
-        let Some(session) = found.ranges[0].first() else { return Ok(None) };
-        let stored = read_session(layout, session)?;
-        let (holds, is_recorded) = (&found.ranges[1], !found.ranges[2].is_empty());
-        if !is_lease(&stored.session) || holds.is_empty() && !is_recorded {
-            return Ok(Some(stored));
-        }
+    /// Shows a renewal of a lease session to all agents. Returns `false` if the session has ended.
+    pub(super) async fn record_renewal(
+        &self,
+        stored: &StoredSession,
+        holds: &[KeyValue],
+    ) -> Result<bool, EtcdError> {
+        let (client, layout, id) = (self.client.hedged(), &self.layout, stored.session.id);
         // Protects a lock that was acquired through a 0.2.0 agent. The next renewal retries this if it fails.
         if let Some((hold, record)) =
             holds.iter().find_map(|kv| Some((kv, upgrade_hold(kv, &stored.session)?)))
@@ -93,9 +85,13 @@ impl Backend {
         }
         let record = put(layout.renewal(id), write_mark(), stored.lease);
         match client.txn(&txn(vec![there(layout.session(id))], vec![record]), RetryPolicy::Repeatable).await {
-            Ok(response) => Ok(response.succeeded.then_some(stored)),
+            Ok(response) => Ok(response.succeeded),
             // A full etcd still deletes. The holder keeps its lock, and agents stop relying on the record.
-            Err(error) if error.is_full() => client.delete(layout.renewal(id)).await.map(|()| Some(stored)),
+            Err(error) if error.is_full() => {
+                client.delete(layout.renewal(id)).await?;
+                // If the session ended before the delete, agents count from its previous renewal.
+                Ok(self.session(id).await?.is_some())
+            }
             Err(error) => Err(error),
         }
     }

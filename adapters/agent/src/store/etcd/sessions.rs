@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tidings_core::store::{Session, SessionId};
 use tidings_net::etcd::calls::{created_at, delete, one, prefix, put, txn, unchanged};
+use tidings_net::etcd::messages::RangeRequest;
 use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +16,8 @@ use crate::store::session_invalidation::SERF_HEALTH;
 /// How long creating a session is retried while its node record changes.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(7);
 const PAUSE: Duration = Duration::from_millis(100);
+/// Number of a session's hold records that a renewal reads. One that is marked as a lease's delays all of its keys.
+const HOLDS_READ: i64 = 8;
 
 impl Backend {
     /// Creates a session, whose ID must be new.
@@ -54,8 +57,21 @@ impl Backend {
 
     /// Restarts a session's TTL. `None`: there is no such session.
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, EtcdError> {
-        let Some(stored) = self.record_renewal(id).await? else { return Ok(None) };
-        let lives = stored.lease == 0 || self.client.hedged().keep_alive(stored.lease).await?;
+        let (client, layout) = (self.client.hedged(), &self.layout);
+        let holds = RangeRequest { limit: HOLDS_READ, ..prefix(layout.hold(id, b"")) };
+        let ranges = vec![one(layout.session(id)), holds, one(layout.renewal(id))];
+        let found = client.ranges(ranges, RetryPolicy::Repeatable).await?;
+        let Some(session) = found.ranges[0].first() else { return Ok(None) };
+        let stored = read_session(layout, session)?;
+        let (holds, has_record) = (&found.ranges[1], !found.ranges[2].is_empty());
+        let lives = if is_lease(&stored.session) && (has_record || !holds.is_empty()) {
+            // Concurrently, because a renewal has little time on a slow etcd.
+            let (is_recorded, is_alive) =
+                tokio::try_join!(self.record_renewal(&stored, holds), client.keep_alive(stored.lease))?;
+            is_recorded && is_alive
+        } else {
+            stored.lease == 0 || client.keep_alive(stored.lease).await?
+        };
         Ok(lives.then_some(stored.session))
     }
 
@@ -94,7 +110,7 @@ impl Backend {
         done
     }
 
-    async fn session(&self, id: SessionId) -> Result<Option<StoredSession>, EtcdError> {
+    pub(super) async fn session(&self, id: SessionId) -> Result<Option<StoredSession>, EtcdError> {
         let found =
             self.client.hedged().ranges(vec![one(self.layout.session(id))], RetryPolicy::Repeatable).await?;
         found.ranges[0].first().map(|kv| read_session(&self.layout, kv)).transpose()
