@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 
 use crate::error::{Malformed, Refusal};
 use crate::node::Node;
-use crate::swim::claims::merge::allowed;
+use crate::swim::claims::admission::allowed;
 use crate::swim::owned;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::claim::{Accusation, AliveClaim};

@@ -12,7 +12,7 @@ use crate::lamport::LamportTime;
 use crate::serf::Serf;
 use crate::serf::members::intent::IntentKind;
 use crate::swim::Swim;
-use crate::swim::claims::merge::allowed;
+use crate::swim::claims::admission::allowed;
 use crate::swim::table::member::{Identity, Member, State, Status, Versions};
 
 impl Serf {

@@ -1,16 +1,12 @@
 //! Merges claims into the member table. Only this file changes a member's state (`core/docs/gossip.md#precedence`).
 
-use alloc::string::ToString;
 use core::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::config::valid_name;
 use crate::context::Context;
-use crate::error::Refusal;
 use crate::event::Event;
 use crate::swim::claims::address_change::AddressChange;
-use crate::swim::claims::incarnation_limit;
 use crate::swim::claims::precedence::{VersionedState, overrides, refutation};
 use crate::swim::detection::restart::{is_restarting, set_restarting};
 use crate::swim::detection::suspicion::Suspicion;
@@ -18,7 +14,6 @@ use crate::swim::spreading::gossip::Waiter;
 use crate::swim::table::claim::{Accusation, AliveClaim};
 use crate::swim::table::member::{Incarnation, Member, State, Status};
 use crate::swim::table::members::Name;
-use crate::swim::table::meta::foreign_datacenter;
 use crate::swim::{Notice, Swim};
 use crate::timers::Key;
 use crate::trace::{Cause, Decision};
@@ -112,38 +107,6 @@ impl Swim {
             parts.push_with(|out| alive.encode(out));
         }
         self.packets.finish(cx, claim.addr, identity.versions.protocol_max >= CRC_SINCE);
-    }
-
-    /// Whether versions, name and address of a claim are allowed, and the table has room for it.
-    fn admit(&self, cx: &Context, claim: &AliveClaim<'_>) -> Result<(), Refusal> {
-        if !claim.versions.are_consistent() {
-            return Err(Refusal::Version { node: claim.name.to_string() });
-        }
-        if claim.name.is_empty() {
-            return Err(Refusal::Other("a member without a name"));
-        }
-        if cx.config.members.validate_names && !valid_name(claim.name) {
-            return Err(Refusal::Other("a member's name holds characters that are not allowed"));
-        }
-        datacenter_refusal(cx, claim.name, claim.meta).map_or(Ok(()), Err)?;
-        if !allowed(cx, claim.addr) {
-            return Err(Refusal::NotAllowed(claim.addr.ip()));
-        }
-        if self.members.len() >= cx.config.members.max && self.members.get(claim.name).is_none() {
-            return Err(Refusal::Full("the table of members"));
-        }
-        Ok(())
-    }
-
-    /// The incarnation at which a claim is accepted; refuses the claim if there is none.
-    fn admit_incarnation(&self, cx: &mut Context, name: &str, claimed: Incarnation) -> Option<Incarnation> {
-        let held = || self.members.get(name).map_or(0, |member| member.incarnation);
-        let accepted = incarnation_limit::accepted_incarnation(held, claimed);
-        if let (None, Cause::Packet(source) | Cause::Stream(source)) = (accepted, &cx.cause) {
-            let source = *source;
-            cx.refuse(source, Refusal::Other("an incarnation that cannot be true"));
-        }
-        accepted
     }
 
     fn accept_alive(&mut self, cx: &mut Context, claim: &AliveClaim<'_>, known: Option<Member>) {
@@ -464,31 +427,4 @@ fn overrides_held(cx: &Context, state: State, incarnation: Incarnation, member: 
 enum Accuse {
     Suspect,
     Dead,
-}
-
-/// The refusal for a member whose meta names another data centre.
-pub(crate) fn datacenter_refusal(cx: &Context, name: &str, meta: &[u8]) -> Option<Refusal> {
-    let ours = &cx.config.members.datacenter;
-    let theirs = foreign_datacenter(meta, ours)?;
-    Some(Refusal::Datacenter { node: name.into(), theirs: theirs.into(), ours: ours.clone() })
-}
-
-/// Whether members may have this address.
-pub(crate) fn allowed(cx: &Context, addr: SocketAddr) -> bool {
-    let networks = &cx.config.security.allowed;
-    networks.is_empty() || networks.iter().any(|(network, bits)| within(addr.ip(), *network, *bits))
-}
-
-fn within(ip: core::net::IpAddr, network: core::net::IpAddr, bits: u8) -> bool {
-    use core::net::IpAddr::{V4, V6};
-
-    match (ip, network) {
-        (V4(ip), V4(network)) => {
-            (ip.to_bits() ^ network.to_bits()).checked_shr(32 - u32::from(bits)).unwrap_or(0) == 0
-        }
-        (V6(ip), V6(network)) => {
-            (ip.to_bits() ^ network.to_bits()).checked_shr(128 - u32::from(bits)).unwrap_or(0) == 0
-        }
-        _ => false,
-    }
 }

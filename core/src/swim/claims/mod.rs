@@ -12,6 +12,7 @@
 
 mod address_change;
 pub(super) mod address_conflict;
+pub(crate) mod admission;
 mod incarnation_limit;
 pub(crate) mod merge;
 pub(super) mod own_failures;

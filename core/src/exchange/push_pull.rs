@@ -1,0 +1,205 @@
+//! Sending and merging full states, which involves both SWIM and Serf (`core/docs/gossip.md#pushpull`).
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::error::{Malformed, Refusal};
+use crate::input::StreamId;
+use crate::node::Node;
+use crate::output::StreamAction;
+use crate::state_cache::{CacheKey, Counts, SentState};
+use crate::swim::claims::admission::datacenter_refusal;
+use crate::swim::joining::streams::Purpose;
+use crate::swim::table::member::{Member, State};
+use crate::wire::frame::{self, PushPull, Side, StreamRefusal};
+use crate::wire::message::PushNode;
+use crate::wire::serf_message::{self, SerfType};
+
+impl Node {
+    /// Sends this node's full state as a push/pull.
+    pub(super) fn send_state(&mut self, id: StreamId, join: bool, side: Side) {
+        // Each encrypted state is unique, so it cannot be cached.
+        let bytes = if self.state_cache.is_some() && self.swim.packets.keyring().is_empty() {
+            self.shared_state(join, side)
+        } else {
+            let (message, sealed) = (self.own_state(join, None), self.is_encrypted(id));
+            self.swim.packets.close_frame(&mut self.cx, &message, side, sealed)
+        };
+        self.cx.stream(id, StreamAction::Send(bytes));
+    }
+
+    /// The digest of this node's registry; empty without one.
+    fn registry_digest(&self) -> Vec<u8> {
+        self.registry.as_ref().map_or_else(Vec::new, |registry| registry.digest().to_vec())
+    }
+
+    /// The encoded state; `first` precedes all members.
+    pub(super) fn own_state(&self, join: bool, first: Option<&Member>) -> Vec<u8> {
+        let mut user_state = Vec::new();
+        self.serf.encode_state(self.swim.members.trie().iter(), &self.registry_digest(), &mut user_state);
+        let mut message = Vec::new();
+        let nodes = first.and_then(PushNode::of).into_iter().chain(self.swim.state_nodes());
+        frame::encode_push_pull(join, nodes, &user_state, &mut message);
+        message
+    }
+
+    /// As [`own_state`](Self::own_state), but framed, and taken from the state cache if possible.
+    fn shared_state(&mut self, join: bool, side: Side) -> Bytes {
+        let config = self.cx.config.clone();
+        let mut serf_state = Vec::new();
+        self.serf.encode_clocks(&self.registry_digest(), &mut serf_state);
+        let key = CacheKey { join, side, config: &config, serf_state };
+        let view = self.swim.members.view();
+        if let Some(bytes) = self.state_cache.as_mut().and_then(|states| states.sent(view, &key)) {
+            return bytes;
+        }
+        let message = self.own_state(join, None);
+        let bytes = self.swim.packets.close_frame(&mut self.cx, &message, side, false);
+        if let Some(states) = &mut self.state_cache {
+            states.insert(SentState::new(bytes.clone(), message.len(), self.swim.members.view(), key));
+        }
+        bytes
+    }
+
+    /// Merges a cached state without decoding it. Returns `false` if it has to be decoded.
+    pub(super) fn on_shared_state(&mut self, id: StreamId, data: &[u8]) -> bool {
+        let Some(sent) = self.state_cache.as_mut().and_then(|states| states.received(data)) else {
+            return false;
+        };
+        let Some(stream) = self.swim.streams.current(id) else { return false };
+        let side = stream.decoder.side();
+        let first = stream.decoder.is_unused() && !matches!(stream.purpose, Purpose::Ping { .. });
+        let plain = self.swim.packets.keyring().is_empty();
+        let view = self.swim.members.view();
+        if !first || !plain || !sent.is_compatible(side, &self.cx.config, view) {
+            return false;
+        }
+        let relevant = sent.relevant_members(view, self.swim.suspects());
+        if self.swim.verify_versions(relevant.iter().filter_map(PushNode::of)).is_err() {
+            // The refusal must name the first incompatible member of the full state.
+            return false;
+        }
+        let Some(frame) = sent.with_members(&relevant) else { return false };
+        self.on_frame(id, &frame);
+        let known = sent.counts().minus(Counts::of(&relevant));
+        self.cx.metrics.alive_in += known.alive;
+        self.cx.metrics.suspect_in += known.suspect;
+        self.cx.metrics.dead_in += known.left;
+        self.serf.clocks.member.witness(sent.latest());
+        true
+    }
+
+    /// Replies with this node's current state, then merges the peer's.
+    pub(super) fn answer_push_pull(&mut self, id: StreamId, state: &PushPull<'_>) {
+        if let Some(refusal) = self.other_cluster(state) {
+            return self.refuse_stream(id, StreamRefusal { refusal, reply: true });
+        }
+        self.send_state(id, state.join, Side::Accepted);
+        match self.merge(id, state, false) {
+            Ok(_) => self.swim.drop_stream(&mut self.cx, id),
+            Err(refusal) => self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
+        }
+    }
+
+    pub(super) fn on_push_pull_reply(&mut self, id: StreamId, state: &PushPull<'_>) {
+        let Some(stream) = self.swim.streams.current(id) else { return };
+        let join = if let Purpose::Join { id } = stream.purpose { Some(id) } else { None };
+        let ignore_old = join.is_some_and(|join| !self.swim.join_replays(join));
+        let peer = self.swim.streams.get_mut(id).map(|stream| stream.peer);
+        let itself = join.is_some() && self.is_itself(state);
+        match self.merge(id, state, ignore_old) {
+            Ok(digest) => {
+                self.swim.stream_done(&mut self.cx, id, itself);
+                if join.is_some() && !itself {
+                    self.swim.exchange_after_join(&mut self.cx);
+                }
+                if let Some(peer) = peer {
+                    let Node { cx, swim, registry, .. } = self;
+                    registry.iter_mut().for_each(|it| it.on_peer_digest(cx, swim, peer, digest));
+                }
+            }
+            Err(refusal) => {
+                let peer = self.swim.streams.get_mut(id).map(|stream| stream.peer);
+                let reason = format!("{refusal}");
+                if let Some(peer) = peer {
+                    self.cx.refuse(peer, refusal);
+                }
+                self.swim.stream_failed(&mut self.cx, id, &reason);
+            }
+        }
+    }
+
+    /// Whether a state must be this node's own: any other node would list itself. Always `false` once this node knows
+    /// live members.
+    fn is_itself(&self, state: &PushPull<'_>) -> bool {
+        if self.swim.others_alive() {
+            return false;
+        }
+        let own = |node: Result<PushNode<'_>, _>| {
+            node.is_ok_and(|node| *node.name == *self.swim.me && node.addr == self.swim.addr.ip())
+        };
+        state.nodes.clone().next().is_some() && state.nodes.clone().all(own)
+    }
+
+    /// Why a state is that of another cluster, if it is.
+    fn other_cluster(&self, state: &PushPull<'_>) -> Option<Refusal> {
+        if self.cx.config.members.datacenter.is_empty() {
+            return None;
+        }
+        let mut alive = state.nodes.clone().filter_map(Result::ok).filter(|node| node.state == State::Alive);
+        alive.find_map(|node| datacenter_refusal(&self.cx, node.name, node.meta))
+    }
+
+    /// Merges a peer's members, then its Serf state. Returns its registry digest, empty if it has no registry.
+    pub(super) fn merge<'a>(
+        &mut self,
+        id: StreamId,
+        state: &PushPull<'a>,
+        ignore_old: bool,
+    ) -> Result<&'a [u8], Refusal> {
+        let Some(stream) = self.swim.streams.current(id) else { return Ok(&[]) };
+        let peer = stream.peer;
+        let mut odd = 0usize;
+        for node in state.nodes.clone() {
+            odd += usize::from(node.is_err());
+        }
+        for _ in 0..odd.min(8) {
+            self.cx.refuse(peer, Refusal::Other("a member record that cannot be decoded"));
+        }
+        let nodes = || state.nodes.clone().filter_map(Result::ok);
+        self.other_cluster(state).map_or(Ok(()), Err)?;
+        self.swim.verify_versions(nodes())?;
+        self.cx.metrics.push_pulls += 1;
+        if !(ignore_old && bug!(self.cx, LearnsNothing)) {
+            self.swim.merge_nodes(&mut self.cx, peer, nodes());
+        }
+        self.deliver_notices();
+        if state.user_state.is_empty() {
+            return Ok(&[]);
+        }
+        let registry = match decode_state(state.user_state) {
+            Ok(state) => {
+                self.serf.merge_state(&mut self.cx, &mut self.swim, &state, ignore_old);
+                self.serf.resend_prunes(&mut self.cx, &mut self.swim, (peer, id.is_accepted()), &state);
+                state.registry
+            }
+            Err(refusal) => {
+                self.cx.refuse(peer, refusal);
+                &[]
+            }
+        };
+        self.deliver_notices();
+        Ok(registry)
+    }
+}
+
+fn decode_state(bytes: &[u8]) -> Result<serf_message::PushPull<'_>, Refusal> {
+    match bytes.split_first() {
+        Some((&kind, body)) if kind == SerfType::PushPull as u8 => serf_message::PushPull::decode(body)
+            .map_err(|error| Refusal::Malformed { what: SerfType::PushPull.as_str(), error }),
+        Some((&kind, _)) => Err(Refusal::UnknownSerfType(kind)),
+        None => Err(Refusal::Malformed { what: SerfType::PushPull.as_str(), error: Malformed::Empty }),
+    }
+}
