@@ -235,7 +235,8 @@ impl<R> Carrier<'_, R> {
         let (from, to) = (found.ends[side].host, found.ends[1 - side].host);
         let net = &self.traffic.net;
         let is_open = net.passes(from, to, Transport::Stream);
-        let rejects = net.rejects && !is_open && self.hosts[from].blocked == 0;
+        let is_refused = if is_open { net.is_firewalled(from, to) } else { net.rejects };
+        let rejects = is_refused && self.hosts[from].blocked == 0;
         let passes = is_open && net.held_by(from, to).is_none() && self.hosts[from].blocked == 0;
         let end = &mut found.ends[side];
         if rejects && matches!(end.unsent.front(), Some(Part::Open)) {

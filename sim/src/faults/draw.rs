@@ -102,12 +102,17 @@ impl FaultKind {
             | Self::DropNth { .. } => Group::Packets,
             Self::Delay { .. } | Self::Rate { .. } | Self::Mtu { .. } => Group::Delay,
             Self::Block { .. }
+            | Self::Reject { .. }
             | Self::SlowStreams { .. }
             | Self::Clog { .. }
             | Self::SwizzleClog { .. }
             | Self::ResetStreams { .. } => Group::Links,
             Self::Partition { .. } | Self::Flap { .. } | Self::Mend { .. } => Group::Partitions,
-            Self::Crash { .. } | Self::CrashAt { .. } | Self::PowerLoss { .. } => Group::Process,
+            Self::Crash { .. }
+            | Self::CrashAt { .. }
+            | Self::PowerLoss { .. }
+            | Self::RestartAlone { .. }
+            | Self::ReuseAddress { .. } => Group::Process,
             Self::Freeze { .. }
             | Self::FreezeAt { .. }
             | Self::BlockIo { .. }

@@ -12,7 +12,7 @@ use tidings_core::{StreamId, Time};
 
 use super::plan::{Faults, Planned, Undo};
 use super::sort::sort;
-use super::{FaultKind, LinkPick, Pick};
+use super::{FaultKind, LinkPick, Pick, Replacement};
 use crate::host::{Host, HostInput};
 use crate::net::condition::Change;
 use crate::net::stream::Part;
@@ -39,6 +39,8 @@ pub(crate) enum Effect {
     Rearm(HostId),
     /// A host that does not run starts again, and joins through `contacts`.
     Restart { host: HostId, contacts: Vec<HostId> },
+    /// Another process starts on a host.
+    Replace(HostId, Replacement),
     /// The open streams of a host are reset.
     ResetStreams(HostId),
     /// A link fault ends, and releases the packets that it delayed.
@@ -99,6 +101,13 @@ impl<R> Injector<'_, R> {
                 self.planned().hosts = self.pick(members);
                 self.step(0);
             }
+            FaultKind::Reject { links } => {
+                let links = links.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
+                let firewall = self.net.impose(LinkFault::firewall(links, self.draw()));
+                self.planned().undo.push(Undo::Lift(firewall));
+            }
+            FaultKind::RestartAlone { members, retry } => self.start_restart_alone(members, *retry),
+            FaultKind::ReuseAddress { members, after } => self.start_address_reuse(members, *after),
             FaultKind::Naps { members, .. } => self.start_naps(members),
             FaultKind::CrashAt { members, moment, .. } | FaultKind::FreezeAt { members, moment } => {
                 let hosts = self.pick(members);
@@ -268,6 +277,7 @@ impl<R> Injector<'_, R> {
         match undo {
             Undo::Lift(condition) => self.effects.push(Effect::Lift(condition)),
             Undo::Restart { host, comes_back, contacts } => self.bring_back(host, comes_back, contacts),
+            Undo::Replace(host, replacement) => self.effects.push(Effect::Replace(host, replacement)),
             Undo::Thaw(host) => {
                 self.hosts[host].frozen -= 1;
                 self.hosts[host].eased = Some(now);

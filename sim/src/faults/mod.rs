@@ -11,6 +11,7 @@ mod inject;
 mod pick;
 mod plan;
 mod process;
+mod replacement;
 mod shape;
 mod sort;
 mod steps;
@@ -33,6 +34,7 @@ pub use self::forged::Lie;
 pub(crate) use self::inject::{Effect, Injector};
 pub use self::pick::{LinkPick, Pick};
 pub(crate) use self::plan::Faults;
+pub(crate) use self::replacement::{MISSING_SEED, Replacement, is_stranger, stranger_name};
 pub use self::shape::Shape;
 pub(crate) use self::sort::{SORTS, sort};
 use crate::defaults::{is_default, yes};
@@ -324,6 +326,26 @@ pub enum FaultKind {
         every: Duration,
         #[serde(default = "forged::all", skip_serializing_if = "forged::is_all")]
         lies: Vec<ForgedMessage>,
+    },
+    /// A firewall rejects new connections from `links.from` to `links.to`, so the port looks closed. Datagrams and open
+    /// connections are unaffected.
+    Reject {
+        #[serde(default, skip_serializing_if = "is_default")]
+        links: LinkPick,
+    },
+    /// Processes end. When the fault ends they restart without state and join no member, as a seed host does. With
+    /// `retry`, they look for a seed that does not exist at this interval.
+    RestartAlone {
+        members: Pick,
+        #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
+        retry: Option<Duration>,
+    },
+    /// Processes end, and `after` this time a node of another cluster starts at each one's address. When the fault ends,
+    /// the members come back without state.
+    ReuseAddress {
+        members: Pick,
+        #[serde(with = "crate::span")]
+        after: Duration,
     },
 }
 

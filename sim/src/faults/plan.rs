@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Output, Time};
 
 use super::crash_point::{CrashPoint, Doomed};
-use super::{Fault, FaultKind, RestartMode};
+use super::{Fault, FaultKind, Replacement, RestartMode};
 use crate::action_log::ScriptClock;
 use crate::net::{ConditionId, HostId, Net};
 use crate::rng::{Purpose, SeededRng};
@@ -19,6 +19,7 @@ const PICKS: u64 = 0;
 pub(super) enum Undo {
     Lift(ConditionId),
     Restart { host: HostId, comes_back: RestartMode, contacts: Vec<HostId> },
+    Replace(HostId, Replacement),
     Thaw(HostId),
     UnblockIo(HostId),
     Service(HostId, Duration),
@@ -37,6 +38,7 @@ impl Undo {
         match self {
             Self::Lift(_) => None,
             Self::Restart { host, .. }
+            | Self::Replace(host, _)
             | Self::Thaw(host)
             | Self::UnblockIo(host)
             | Self::Service(host, _)

@@ -7,6 +7,7 @@ use super::RestartMode;
 use super::inject::{Effect, Injector};
 use super::plan::Undo;
 use crate::net::HostId;
+use crate::rng::SeededRng;
 
 /// Number of members through which a restarted host joins.
 const CONTACTS: usize = 3;
@@ -20,8 +21,7 @@ impl<R> Injector<'_, R> {
             return;
         }
         let mut draw = self.draw().part(CONTACT_PICKS + host as u64);
-        let mut contacts = draw.choose(self.hosts.len(), CONTACTS + 1);
-        contacts.retain(|contact| *contact != host);
+        let contacts = self.choose_contacts(host, &mut draw);
         let disk = &mut self.hosts[host].disk;
         if comes_back == RestartMode::OldState {
             disk.put_aside();
@@ -31,6 +31,17 @@ impl<R> Injector<'_, R> {
         }
         self.effects.push(Effect::Stop { host, powered });
         self.planned().undo.push(Undo::Restart { host, comes_back, contacts });
+    }
+
+    /// The members through which a restarted host joins.
+    pub(super) fn contacts(&self, host: HostId) -> Vec<HostId> {
+        self.choose_contacts(host, &mut self.draw().part(CONTACT_PICKS + host as u64))
+    }
+
+    fn choose_contacts(&self, host: HostId, draw: &mut SeededRng) -> Vec<HostId> {
+        let mut contacts = draw.choose(self.hosts.len(), CONTACTS + 1);
+        contacts.retain(|contact| *contact != host);
+        contacts
     }
 
     /// Whether the fault has just ended a host's process.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use super::inject::Injector;
+use super::inject::{Effect, Injector};
 use super::plan::Undo;
-use super::{FaultKind, Pick, Shape};
+use super::{FaultKind, Pick, Replacement, Shape};
 use crate::net::condition::Change;
 use crate::net::{HostId, Latency, Links};
 
@@ -55,6 +55,10 @@ impl<R> Injector<'_, R> {
                     self.send_forgery(host, step, &lies);
                 }
                 self.step_later(every, next);
+            }
+            FaultKind::ReuseAddress { .. } => {
+                self.effects
+                    .extend(hosts.into_iter().map(|host| Effect::Replace(host, Replacement::Stranger)));
             }
             FaultKind::CrashAt { comes_back, .. } => {
                 if let Some(host) = hosts.get(step as usize) {

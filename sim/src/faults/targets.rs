@@ -21,6 +21,7 @@ impl FaultKind {
             | Self::Mtu { links, .. }
             | Self::Block { links, .. }
             | Self::SlowStreams { links, .. }
+            | Self::Reject { links }
             | Self::Clog { links } => vec![&mut links.from, &mut links.to],
             Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } => match shape {
                 Shape::Apart(members) | Shape::OneWay(members) => vec![members],
@@ -31,6 +32,8 @@ impl FaultKind {
             | Self::Crash { members, .. }
             | Self::CrashAt { members, .. }
             | Self::PowerLoss { members, .. }
+            | Self::RestartAlone { members, .. }
+            | Self::ReuseAddress { members, .. }
             | Self::Freeze { members }
             | Self::FreezeAt { members, .. }
             | Self::BlockIo { members }

@@ -144,6 +144,8 @@ impl Sort {
 pub struct LinkFault {
     links: Links,
     change: Change,
+    /// New connections on these links are refused.
+    rejects: bool,
     draw: SeededRng,
     /// Datagrams so far, of the protocol and of applications.
     seen: [u64; 2],
@@ -164,7 +166,20 @@ impl LinkFault {
     /// A change to these links, with its own RNG stream.
     #[must_use]
     pub fn new(links: Links, change: Change, draw: SeededRng) -> Self {
-        LinkFault { links, change, draw, seen: [0; 2], bursts: BTreeSet::new(), busy_until: BTreeMap::new() }
+        let (bursts, busy_until) = (BTreeSet::new(), BTreeMap::new());
+        LinkFault { links, change, rejects: false, draw, seen: [0; 2], bursts, busy_until }
+    }
+
+    /// A firewall that refuses new connections on these links, and lets everything else pass.
+    pub(crate) fn firewall(links: Links, draw: SeededRng) -> Self {
+        LinkFault {
+            rejects: true,
+            ..Self::new(links, Change::Block { datagrams: false, streams: false }, draw)
+        }
+    }
+
+    pub(super) fn rejects(&self, from: HostId, to: HostId) -> bool {
+        self.rejects && from != to && self.links.contain(from, to)
     }
 
     pub(super) fn blocks(&self, from: HostId, to: HostId, carriage: Transport) -> bool {

@@ -210,6 +210,11 @@ impl Net {
             || self.conditions.iter().all(|(_, condition)| !condition.blocks(from, to, carriage))
     }
 
+    /// Whether a firewall refuses new connections from one host to another now.
+    pub(crate) fn is_firewalled(&self, from: HostId, to: HostId) -> bool {
+        !self.is_spared(from, to) && self.conditions.iter().any(|(_, condition)| condition.rejects(from, to))
+    }
+
     /// The link fault that clogs this link, if any.
     #[must_use]
     pub fn held_by(&self, from: HostId, to: HostId) -> Option<ConditionId> {

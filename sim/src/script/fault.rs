@@ -54,6 +54,8 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
         FaultKind::Pauses { on, off, .. } | FaultKind::Naps { on, off, .. } => {
             often("on", *on).and_then(|()| often("off", *off))
         }
+        FaultKind::RestartAlone { retry: Some(retry), .. } => often("retry", *retry),
+        FaultKind::ReuseAddress { after, .. } => awaited(format!("{path}.after"), *after),
         FaultKind::SlowCpu { service, .. } => longer("service", *service),
         FaultKind::CoarseTimers { grain, .. } => longer("grain", *grain),
         FaultKind::ClockJump { by, .. }

@@ -135,6 +135,10 @@ pub struct Random {
     /// The chance, 0.0 to 1.0, that the hosts are dealt to zones with delays between them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: f64,
+    /// The chance, 0.0 to 1.0, of one accident on top of the other faults: a firewall that rejects connections, a seed that
+    /// restarts without state, or an address that another cluster takes over.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accidents: f64,
 }
 
 /// Members whose settings differ from the rest.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Random, Route, Script, Settings, Variant};
-use crate::faults::{Core, Fate, Fault, Group, Pick, Shape, draw_members};
+use crate::faults::{Core, Fate, Fault, FaultKind, Group, LinkPick, Pick, Shape, draw_members};
 use crate::net::Latency;
 use crate::rng::{Purpose, SeededRng};
 use crate::workload::{Task, Work};
@@ -19,6 +19,7 @@ const GROUP_STREAM: u64 = u64::MAX - 2;
 const SETTINGS_STREAM: u64 = u64::MAX - 3;
 const ZONE_STREAM: u64 = u64::MAX - 4;
 const RINGS_STREAM: u64 = u64::MAX - 5;
+const ACCIDENT_STREAM: u64 = u64::MAX - 6;
 /// The chance that a group of faults takes part in a seed: seeds are sparse, middling or dense.
 const DENSITIES: [f64; 3] = [0.25, 0.5, 0.9];
 /// Weight of faults that corrupt or forge packets. It is low because they suspend some invariants.
@@ -55,6 +56,10 @@ impl Script {
             script.members = size(min, script.members, draw.part(SIZE_STREAM).unit());
         }
         add_faults(&mut script, &random, &draw);
+        let mut rng = draw.part(ACCIDENT_STREAM);
+        if rng.chance(random.accidents) {
+            add_accident(&mut script, &mut rng);
+        }
         for number in 0..random.work as u64 {
             let mut rng = draw.part(STREAMS_FROM + number);
             let at = rng.between(Duration::ZERO, script.time * 3 / 4);
@@ -133,6 +138,32 @@ fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
         let lasts = rng.between(Duration::from_millis(200), (script.time - at).min(Duration::from_secs(60)));
         let what = group.draw_fault(&mut rng, script.members);
         script.fault.push(Fault { at, lasts: Some(lasts), stream: Some(STREAMS_FROM + number), what });
+    }
+}
+
+/// Adds an accident. Each needs a certain timing or a pair of faults, which independent draws would almost never produce.
+fn add_accident(script: &mut Script, rng: &mut SeededRng) {
+    let ms = Duration::from_millis;
+    let victim = Pick::These(vec![rng.index(script.members)]);
+    let (members, at) = (victim.clone(), rng.between(script.time / 3, script.time * 3 / 4));
+    let mut add = |at, lasts, what| script.fault.push(Fault { at, lasts, stream: None, what });
+    match rng.below(5) {
+        0 => {
+            let links = LinkPick { from: Pick::All, to: victim, both: false };
+            add(Duration::ZERO, None, FaultKind::Reject { links });
+            add(at, Some(rng.between(ms(2000), ms(3000))), FaultKind::Freeze { members });
+        }
+        1 => {
+            let links = LinkPick { from: draw_members(rng), to: draw_members(rng), both: rng.chance(0.5) };
+            add(at, None, FaultKind::Reject { links });
+        }
+        // So short that the cluster still considers the member alive.
+        2 => add(at, Some(rng.between(ms(50), ms(1000))), FaultKind::RestartAlone { members, retry: None }),
+        3 => {
+            let retry = Some(rng.between(ms(5000), ms(30_000)));
+            add(at, Some(rng.between(ms(5000), ms(20_000))), FaultKind::RestartAlone { members, retry });
+        }
+        _ => add(at, None, FaultKind::ReuseAddress { members, after: rng.between(ms(100), ms(10_000)) }),
     }
 }
 
@@ -273,8 +304,9 @@ mod tests {
 
     #[test]
     fn every_expanded_script_is_a_script() {
-        let script =
-            script("members_min = 5\nfaults = 12\nwork = 8\ncore = 0.5\nsettings = 0.7\nzones = 0.5");
+        let script = script(
+            "members_min = 5\nfaults = 12\nwork = 8\ncore = 0.5\nsettings = 0.7\nzones = 0.5\naccidents = 0.5",
+        );
         let script = script.unwrap();
         for seed in 0..400 {
             let expanded = script.expand(seed);

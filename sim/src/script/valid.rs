@@ -95,6 +95,7 @@ const WITH_REGISTRY: &str = "allowed only with a `[registry]` section";
 fn drawn(random: &Random, members: usize) -> Checked {
     share("random.core", random.core)?;
     share("random.settings", random.settings)?;
+    share("random.accidents", random.accidents)?;
     share("random.zones", random.zones)?;
     let some = random.members_min.is_none_or(|min| (1..=members).contains(&min));
     demand(some, "random.members_min", format!("allowed are 1 to members, which is {members}"))?;

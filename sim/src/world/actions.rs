@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::registry::command::RegistryCommand;
-use tidings_core::{Command, Time, Token};
+use tidings_core::{Command, Seeds, Time, Token};
 
 use super::{Start, World};
-use crate::faults::{Core, Effect, Fault, FaultKind, Injector};
+use crate::faults::{
+    Core, Effect, Fault, FaultKind, Injector, MISSING_SEED, Replacement, is_stranger, stranger_name,
+};
 use crate::host::{HostInput, Machine};
 use crate::net::{HostId, address};
 use crate::registry::CheckLuck;
@@ -149,6 +151,7 @@ impl<R: Rider> World<R> {
                 let event = SimEvent::Restart { host, life, contacts };
                 self.schedule.push(self.now(), Cause::Host(host), event);
             }
+            Effect::Replace(host, replacement) => self.replace(host, replacement),
             Effect::ResetStreams(host) => {
                 for connection in self.traffic.connections_of(host) {
                     self.cut(connection);
@@ -182,6 +185,32 @@ impl<R: Rider> World<R> {
         self.start(host, if remembers { Start::Restored } else { Start::Fresh });
         if !contacts.is_empty() {
             self.join(host, contacts);
+        }
+    }
+
+    /// Starts a process with an empty disk on a host, unless something else has restarted the host meanwhile.
+    fn replace(&mut self, host: HostId, replacement: Replacement) {
+        if is_stranger(&self.hosts[host]) && matches!(replacement, Replacement::Original { .. }) {
+            self.stop(host, true);
+        }
+        let machine = &mut self.hosts[host];
+        if machine.node.is_some() {
+            return;
+        }
+        machine.disk.wipe();
+        let name = match &replacement {
+            Replacement::Alone { .. } => machine.name().to_owned(),
+            Replacement::Stranger => stranger_name(machine),
+            Replacement::Original { name, .. } => name.clone(),
+        };
+        Arc::make_mut(&mut machine.config).name = name;
+        self.start(host, Start::Fresh);
+        match replacement {
+            Replacement::Alone { retry: Some(interval) } => {
+                self.command(host, Command::Seek(Seeds::new([MISSING_SEED], interval)));
+            }
+            Replacement::Original { contacts, .. } => _ = self.join(host, &contacts),
+            Replacement::Alone { retry: None } | Replacement::Stranger => {}
         }
     }
 
