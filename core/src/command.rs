@@ -125,6 +125,9 @@ pub enum Command {
     Request(RequestCommand),
     /// Rejoin through members known from a snapshot: one by one, until one
     /// answers. Answered by [`Reply::Joined`].
+    ///
+    /// An address may belong to another cluster by now. So the node that answers is joined only if it is the named member,
+    /// or knows a member that this node knows.
     Rejoin {
         /// `name/address` entries, tried in this order.
         addresses: Vec<String>,
@@ -159,13 +162,16 @@ pub struct Seeds {
     pub interval: Duration,
     /// Deliver user events from before the cluster was found.
     pub replay: bool,
+    /// The addresses are `name/address` entries of former members, as for [`Command::Rejoin`]. A node of another cluster
+    /// that has taken over one of them is not joined.
+    pub former_members: bool,
 }
 
 impl Seeds {
     /// Seeds that are tried again after this time.
     #[must_use]
     pub fn new(addresses: impl IntoIterator<Item = impl Into<String>>, interval: Duration) -> Self {
-        Seeds { addresses: addresses.into_iter().map(Into::into).collect(), interval, replay: false }
+        Seeds { addresses: addresses.into_iter().map(Into::into).collect(), interval, ..Seeds::default() }
     }
 }
 

@@ -357,6 +357,9 @@ pub struct Events {
     /// The events that earlier runs delivered, from their snapshot; `None` (default): only the last one's time is
     /// known.
     pub told: Option<Arc<DeliveredEvents>>,
+    /// When a cluster connects to this node first, deliver the cluster's earlier events too (default off). If this node
+    /// connects first, the `replay` of its [join](crate::Command::Join) decides instead.
+    pub replay: bool,
 }
 
 /// Queries (`core/docs/serf.md#queries`).

@@ -126,8 +126,11 @@ pub struct SeedsTried {
     pub failures: Vec<JoinFailure>,
     /// This node knows no other live member.
     pub alone: bool,
-    /// Time until the next round, or a little more.
+    /// Time until the next round. Jitter adds up to an eighth.
     pub next: Duration,
+    /// How many whole [intervals](crate::Seeds::interval) this node has waited since it last knew another member. Compare a
+    /// retry limit with this number, so that the quick first rounds do not use up the limit.
+    pub retries: u64,
 }
 
 /// What happened to members.

@@ -15,7 +15,7 @@ use crate::output::StreamAction;
 use crate::requests::is_request;
 use crate::swim::joining::streams::Purpose;
 use crate::trace::Cause;
-use crate::wire::frame::{Frame, Side, StreamMessage, StreamRefusal};
+use crate::wire::frame::{self, Frame, Side, StreamMessage, StreamRefusal};
 use crate::wire::message::{Ack, ErrorMessage, MessageType, Ping, Source};
 
 impl Node {
@@ -60,6 +60,16 @@ impl Node {
                 if let Some(message) = self.serf.transferred(id) {
                     self.send_message(id, &message, Side::Dialled);
                 }
+            }
+            Purpose::PortCheck(name) => {
+                let name = name.clone();
+                self.swim.on_port_open(&name);
+                self.swim.drop_stream(&mut self.cx, id);
+            }
+            Purpose::Identify(_) => {
+                let mut message = Vec::new();
+                frame::encode_push_pull(false, core::iter::empty(), &[], &mut message);
+                self.send_message(id, &message, Side::Dialled);
             }
             Purpose::Sync => self.send_state(id, false, Side::Dialled),
             Purpose::Return => {
@@ -207,12 +217,18 @@ impl Node {
                 self.swim.drop_stream(&mut self.cx, id);
             }
             (
-                Purpose::Sync | Purpose::Join { .. } | Purpose::Reconnect | Purpose::Return,
+                Purpose::Sync
+                | Purpose::Join { .. }
+                | Purpose::Identify(_)
+                | Purpose::Reconnect
+                | Purpose::Return,
                 StreamMessage::PushPull(state),
             ) => self.on_push_pull_reply(id, &state),
             (Purpose::Transfer, StreamMessage::PushPull(state)) => {
                 // A push/pull is always answered with the full state, although ours held only an event.
-                if let Err(refusal) = self.merge(id, &state, false) {
+                let is_member =
+                    self.swim.is_own_cluster(state.nodes.clone().filter_map(Result::ok), |_| None);
+                if is_member && let Err(refusal) = self.merge(id, &state, None) {
                     self.cx.refuse(peer, refusal);
                 }
                 self.swim.drop_stream(&mut self.cx, id);

@@ -182,7 +182,8 @@ impl SentState {
     }
 
     /// The records that can affect a node with this view, in the state's order: those that differ, those of members
-    /// that left, and those of its suspects, which may be confirmations.
+    /// that left, those of its suspects, which may be confirmations, and one that both know, which shows that they are in
+    /// the same cluster.
     pub(crate) fn relevant_members<'a>(
         &self,
         view: &View,
@@ -191,6 +192,11 @@ impl SentState {
         let mut relevant = self.left.clone();
         view.all().diff(&self.view, |_, theirs| relevant.extend(theirs.cloned()));
         relevant.extend(suspects.filter_map(|name| self.view.get(view.hash_of(name), name)).cloned());
+        let is_common = |theirs: &&Member| {
+            theirs.state != State::Forgotten
+                && view.find(theirs.name()).is_some_and(|ours| ours.addr() == theirs.addr())
+        };
+        relevant.extend(self.view.iter().find(is_common).cloned());
         relevant.sort_unstable_by(|a, b| (a.hash, a.name()).cmp(&(b.hash, b.name())));
         relevant.dedup_by(|a, b| a.name() == b.name());
         relevant

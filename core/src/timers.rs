@@ -75,6 +75,10 @@ pub(crate) enum Key {
     Suspicion(Arc<str>),
     /// A member has announced a restart: until then fast detection does not apply to it.
     Restart(Arc<str>),
+    /// This node stops counting as recently started.
+    Young,
+    /// Another ping from an unknown member may lead to a reconnect.
+    UnknownPing,
     /// SWIM forgets a dead or left member.
     Forget(Arc<str>),
     /// A name has moved to another address: older claims to it are ignored until then.
@@ -164,6 +168,13 @@ impl Timers {
     pub(crate) fn release_memory(&mut self) {
         self.heap.shrink_to(0);
         self.indexes.shrink_to(0);
+    }
+
+    /// Frees the memory for keyed deadlines if none is set.
+    pub(crate) fn release_if_empty(&mut self) {
+        if self.heap.is_empty() {
+            self.release_memory();
+        }
     }
 
     /// The earliest deadline.

@@ -132,6 +132,11 @@ pub enum Decision {
         /// The accuser.
         from: Arc<str>,
     },
+    /// A firewall rejects connections to the suspect, so its closed port no longer counts as evidence.
+    Firewalled {
+        /// The suspected member.
+        member: Arc<str>,
+    },
     /// Fast detection has ceased to apply to a suspicion, which lasts longer for it.
     SuspicionExtended {
         /// The suspected member.

@@ -113,6 +113,8 @@ fn agents(names: &[(&str, u8)], tagged: bool) -> Agents {
         // Updates wait for the next round, as in Serf.
         config.gossip.eager = false;
         config.gossip.rings = false;
+        // A new Serf agent accepts the old events of a cluster that connects to it.
+        config.events.replay = true;
         if name == "e" {
             config.security.keys = vec![KEY.into()];
         } else if tagged {

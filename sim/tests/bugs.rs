@@ -30,6 +30,7 @@ fn suited(bug: Bug, invariant: &str) -> &'static str {
         (_, "L4") => "stumble",
         (_, "L5" | "L6" | "L8" | "L2") => "calm",
         (_, "L9") => "newcomers",
+        (_, "S8" | "M20" | "M21" | "L11" | "L12") => "accidents",
         (_, "M15") => "double",
         (_, invariant) if invariant.starts_with('R') => "services",
         _ => "dozen",

@@ -44,5 +44,5 @@ fn threads_make_no_difference() {
 #[test]
 fn every_build_gives_the_recorded_digests() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();
-    assert_eq!(digests, ["9fa5b70888190fdf", "c22b83fb08ab5919", "da51757ee1371cd2"]);
+    assert_eq!(digests, ["c87a640a5734dd17", "fbb05f68155cfe4b", "c75d4258874e7a2b"]);
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use tidings_core::testing::bugs::Bug;
 use tidings_sim::Script;
 
 /// Each script's first line is `# seed N: invariant`, as `shrink` prints it.
@@ -20,5 +21,23 @@ fn nothing_that_was_found_comes_back() {
         if let Some(violation) = outcome.violation {
             panic!("{}: {violation}", path.display());
         }
+    }
+}
+
+/// With its fix switched off, each script breaks the invariant that its first line names.
+#[test]
+fn the_scripts_of_accidents_fail_without_their_fixes() {
+    for (text, bug) in [
+        (include_str!("../scripts/found/old-events-at-a-new-host.toml"), Bug::ReplaysToNewcomers),
+        (include_str!("../scripts/found/address-reused.toml"), Bug::MergesStrangers),
+        (include_str!("../scripts/found/paused-behind-a-firewall.toml"), Bug::OverlooksFirewalls),
+        (include_str!("../scripts/found/seed-restarted.toml"), Bug::IgnoresUnknownPings),
+        (include_str!("../scripts/found/quick-retries-counted.toml"), Bug::HurriesRetries),
+    ] {
+        let mut script = Script::parse(text).unwrap();
+        script.config.bugs = vec![bug];
+        let violation =
+            tidings_sim::run::run(&script, 1).violation.unwrap_or_else(|| panic!("{bug:?} passes"));
+        assert_eq!(text.lines().next(), Some(&*format!("# seed 1: {}", violation.invariant)));
     }
 }

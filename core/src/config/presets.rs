@@ -111,6 +111,7 @@ impl Config {
                 told_singly: Vec::new(),
                 order_within: Duration::ZERO,
                 told: None,
+                replay: false,
             },
             queries: Queries {
                 buffer: 512,

@@ -1,7 +1,7 @@
 //! Sending and merging full states, which involves both SWIM and Serf (`core/docs/gossip.md#pushpull`).
 
-use alloc::format;
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use bytes::Bytes;
 
@@ -11,11 +11,15 @@ use crate::node::Node;
 use crate::output::StreamAction;
 use crate::state_cache::{CacheKey, Counts, SentState};
 use crate::swim::claims::admission::datacenter_refusal;
+use crate::swim::joining::join_table::JoinId;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::{Member, State};
 use crate::wire::frame::{self, PushPull, Side, StreamRefusal};
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{self, SerfType};
+
+const ADDRESS_REUSED: Refusal =
+    Refusal::Other("the address of a former member now belongs to a node that is not in the same cluster");
 
 impl Node {
     /// Sends this node's full state as a push/pull.
@@ -93,11 +97,14 @@ impl Node {
 
     /// Replies with this node's current state, then merges the peer's.
     pub(super) fn answer_push_pull(&mut self, id: StreamId, state: &PushPull<'_>) {
-        if let Some(refusal) = self.other_cluster(state) {
+        let nodes = state.nodes.clone().filter_map(Result::ok);
+        let is_misdirected =
+            !state.join && self.swim.is_for_predecessor(nodes) && !bug!(self.cx, MergesStrangers);
+        if let Some(refusal) = self.other_cluster(state).or(is_misdirected.then_some(ADDRESS_REUSED)) {
             return self.refuse_stream(id, StreamRefusal { refusal, reply: true });
         }
         self.send_state(id, state.join, Side::Accepted);
-        match self.merge(id, state, false) {
+        match self.merge(id, state, None) {
             Ok(_) => self.swim.drop_stream(&mut self.cx, id),
             Err(refusal) => self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
         }
@@ -105,30 +112,41 @@ impl Node {
 
     pub(super) fn on_push_pull_reply(&mut self, id: StreamId, state: &PushPull<'_>) {
         let Some(stream) = self.swim.streams.current(id) else { return };
-        let join = if let Purpose::Join { id } = stream.purpose { Some(id) } else { None };
-        let ignore_old = join.is_some_and(|join| !self.swim.join_replays(join));
-        let peer = self.swim.streams.get_mut(id).map(|stream| stream.peer);
+        let (peer, join) = (stream.peer, stream.purpose.join());
+        let expected = match &stream.purpose {
+            Purpose::Identify(member) => Some(member.name.clone()),
+            _ => None,
+        };
         let itself = join.is_some() && self.is_itself(state);
-        match self.merge(id, state, ignore_old) {
-            Ok(digest) => {
-                self.swim.stream_done(&mut self.cx, id, itself);
-                if join.is_some() && !itself {
-                    self.swim.exchange_after_join(&mut self.cx);
-                }
-                if let Some(peer) = peer {
-                    let Node { cx, swim, registry, .. } = self;
-                    registry.iter_mut().for_each(|it| it.on_peer_digest(cx, swim, peer, digest));
-                }
+        let merged = match &expected {
+            Some(name) if !self.is_expected_peer(state, name, peer) => {
+                Err(self.other_cluster(state).unwrap_or(ADDRESS_REUSED))
             }
-            Err(refusal) => {
-                let peer = self.swim.streams.get_mut(id).map(|stream| stream.peer);
-                let reason = format!("{refusal}");
-                if let Some(peer) = peer {
-                    self.cx.refuse(peer, refusal);
-                }
-                self.swim.stream_failed(&mut self.cx, id, &reason);
-            }
+            _ => self.merge(id, state, join),
+        };
+        let Node { cx, swim, registry, .. } = self;
+        let digest = match merged {
+            Ok(digest) => digest,
+            Err(refusal) => return swim.refuse_stream(cx, id, refusal),
+        };
+        swim.stream_done(cx, id, itself);
+        if join.is_some() && !itself {
+            swim.exchange_after_join(cx);
         }
+        if expected.is_none() {
+            registry.iter_mut().for_each(|it| it.on_peer_digest(cx, swim, peer, digest));
+        } else if !itself {
+            // The peer has not seen this node's state yet. If the stream table is full, a periodic push/pull brings it.
+            let _ = swim.dial(cx, peer, Purpose::Reconnect);
+        }
+    }
+
+    /// Whether the node that answered at the address of the former member `name` belongs to this cluster.
+    fn is_expected_peer(&self, state: &PushPull<'_>, name: &str, addr: SocketAddr) -> bool {
+        let remembered =
+            |other: &str| if other == name { Some(addr) } else { self.serf.remembered_addr(other) };
+        self.swim.is_own_cluster(state.nodes.clone().filter_map(Result::ok), remembered)
+            || bug!(self.cx, MergesStrangers)
     }
 
     /// Whether a state must be this node's own: any other node would list itself. Always `false` once this node knows
@@ -157,10 +175,15 @@ impl Node {
         &mut self,
         id: StreamId,
         state: &PushPull<'a>,
-        ignore_old: bool,
+        join: Option<JoinId>,
     ) -> Result<&'a [u8], Refusal> {
         let Some(stream) = self.swim.streams.current(id) else { return Ok(&[]) };
         let peer = stream.peer;
+        if state.nodes.clone().next().is_none() && state.user_state.is_empty() {
+            // The peer only wants to know who is at this address.
+            return Ok(&[]);
+        }
+        let ignore_old = self.swim.skips_old_events(&self.cx, join);
         let mut odd = 0usize;
         for node in state.nodes.clone() {
             odd += usize::from(node.is_err());
@@ -172,7 +195,7 @@ impl Node {
         self.other_cluster(state).map_or(Ok(()), Err)?;
         self.swim.verify_versions(nodes())?;
         self.cx.metrics.push_pulls += 1;
-        if !(ignore_old && bug!(self.cx, LearnsNothing)) {
+        if !(join.is_some() && bug!(self.cx, LearnsNothing)) {
             self.swim.merge_nodes(&mut self.cx, peer, nodes());
         }
         self.deliver_notices();

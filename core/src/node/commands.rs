@@ -20,15 +20,12 @@ impl Node {
                 if serf.leaving.is_leaving() {
                     Err(CommandError::JoinAfterLeave)
                 } else {
-                    let request =
-                        JoinRequest { token, replay, first_only: false, announce: true, seeds: false };
+                    let request = JoinRequest::join(token, replay);
                     return or_reply(cx, token, |cx| swim.join(cx, request, &addresses));
                 }
             }
             Command::Rejoin { addresses } => {
-                let request =
-                    JoinRequest { token, replay: true, first_only: true, announce: false, seeds: false };
-                return or_reply(cx, token, |cx| swim.join(cx, request, &addresses));
+                return or_reply(cx, token, |cx| swim.join(cx, JoinRequest::rejoin(token), &addresses));
             }
             Command::Seek(_) if serf.leaving.is_leaving() => Err(CommandError::JoinAfterLeave),
             Command::Seek(seeds) => {

@@ -88,8 +88,9 @@ impl Node {
         let mut cx = Context::new(config.clone(), seed, now);
         let drawn = cx.rng.u64();
         let hash_seed = cx.config.hash_seed.unwrap_or(drawn);
-        let swim = Swim::new(&mut cx, hash_seed)?;
+        let mut swim = Swim::new(&mut cx, hash_seed)?;
         let serf = Serf::new(&mut cx, hash_seed, snapshot);
+        swim.is_new = !serf.was_member(&cx, snapshot);
         let registry =
             cx.config.registry.enabled.then(|| {
                 Box::new(Registry::new(&mut cx, swim.me.clone(), hash_seed, &snapshot.registrations))
@@ -328,7 +329,7 @@ impl Node {
             Key::Suspicion(name) => swim.on_suspicion_due(cx, &name),
             Key::Forget(name) => swim.on_forget(cx, &name),
             // These timers only matter while they are set.
-            Key::AddressChanged(_) | Key::Restart(_) => {}
+            Key::AddressChanged(_) | Key::Restart(_) | Key::Young | Key::UnknownPing => {}
             Key::AddressConflict(name) => swim.on_address_conflict_due(cx, &name),
             Key::Forward(seq) => swim.on_forward_over(cx, seq),
             Key::Stream(id) => swim.on_stream_over(cx, id),

@@ -46,7 +46,7 @@ impl Serf {
         encode_push_pull(self.clocks.now(), iter::empty(), iter::empty(), events, registry, out);
     }
 
-    /// Merges a peer's state. `ignore_old`: this node joins without replay of earlier events.
+    /// Merges a peer's state. `ignore_old`: this node enters a cluster, and skips its earlier events.
     pub(crate) fn merge_state(
         &mut self,
         cx: &mut Context,
@@ -84,7 +84,8 @@ impl Serf {
             self.joined = cx.now;
         }
         // A former member catches up on missed events, however it rejoins.
-        if ignore_old && !self.has_participated(cx) && state.event_ltime <= self.clocks.event.now() {
+        let is_former = !swim.is_new && self.has_participated(cx);
+        if ignore_old && !is_former && state.event_ltime <= self.clocks.event.now() {
             if swim.others_alive() {
                 self.start_participating(cx, state.event_ltime);
             }
@@ -102,6 +103,7 @@ impl Serf {
             self.on_user_event(cx, &event);
         }
         if swim.others_alive() {
+            swim.is_new = false;
             self.start_participating(cx, LamportTime(1));
         }
     }

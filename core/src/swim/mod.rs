@@ -43,10 +43,12 @@ use crate::swim::claims::address_conflict::AddressConflicts;
 use crate::swim::claims::own_failures::OwnFailures;
 use crate::swim::detection::awareness::Awareness;
 use crate::swim::detection::diagnostic_probe::DiagnosticProbe;
+use crate::swim::detection::firewall::Firewalls;
 use crate::swim::detection::probe_state::ProbeState;
 use crate::swim::detection::stall::Stall;
 use crate::swim::detection::suspicion_table::Suspicions;
 use crate::swim::joining::join_table::{JoinOutcome, Joins};
+use crate::swim::joining::reconnect::start_young_time;
 use crate::swim::joining::seeds::SeedSearch;
 use crate::swim::joining::streams::Streams;
 use crate::swim::packets::Packets;
@@ -118,6 +120,7 @@ pub(crate) struct Swim {
     pub(crate) own_failures: OwnFailures,
     suspicions: Suspicions,
     pub(crate) probing: ProbeState,
+    firewalls: Firewalls,
     pub(crate) stall: Stall,
     /// The running diagnostic probe.
     pub(crate) diagnostic_probe: Option<Box<DiagnosticProbe>>,
@@ -131,6 +134,8 @@ pub(crate) struct Swim {
     pub(crate) own_claim_received: bool,
     /// The search for the cluster, if there are seeds.
     search: Option<Box<SeedSearch>>,
+    /// This node has never merged another member's state, in this run or an earlier one.
+    pub(crate) is_new: bool,
     pub(crate) name_vote_running: bool,
     pub(crate) notices: Vec<Notice>,
 }
@@ -153,6 +158,7 @@ impl Swim {
             own_failures: OwnFailures::default(),
             suspicions: Suspicions::new(hash_seed),
             probing: ProbeState::default(),
+            firewalls: Firewalls::default(),
             stall: Stall::default(),
             diagnostic_probe: None,
             walk: ProbeOrder::default(),
@@ -162,6 +168,7 @@ impl Swim {
             conflicts: AddressConflicts::default(),
             own_claim_received: false,
             search: None,
+            is_new: true,
             name_vote_running: false,
             notices: Vec::new(),
         };
@@ -178,6 +185,7 @@ impl Swim {
         let first = cx.now + cx.rng.part_of(config.probe.interval);
         cx.timers.set_tick(Tick::Probe, first);
         swim.plan_push_pull(cx);
+        start_young_time(cx);
         Ok(swim)
     }
 
@@ -361,6 +369,7 @@ impl Swim {
             self.packets.release_memory();
         }
         self.probing.release_memory();
+        self.firewalls.release_memory(now);
         self.members.release_memory();
         self.joins.release_memory();
         self.conflicts.release_memory();

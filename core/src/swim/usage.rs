@@ -6,13 +6,14 @@ use crate::swim::Swim;
 use crate::swim::claims::address_conflict::CONFLICTS_MAX;
 use crate::swim::detection::confirmation::QUEUED_MAX;
 use crate::swim::detection::diagnostic_probe::WAITING_MAX;
+use crate::swim::detection::firewall::FIREWALLED_MAX;
 use crate::swim::detection::probe_state::FORWARDS_MAX;
 use crate::swim::joining::join_table::JOINS_MAX;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::spreading::rings::{MISSING_MAX, STORED_MAX};
 
 impl Swim {
-    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 19] {
+    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 20] {
         let members = config.members.max;
         let queue = match config.queues.depth_min {
             0 => config.queues.depth_max,
@@ -27,6 +28,7 @@ impl Swim {
             ResourceUsage::new("departed members", self.members.all_departed().len(), members),
             ResourceUsage::new("suspicions", self.suspicions.len(), members),
             ResourceUsage::new("suspects to confirm", self.probing.suspects.len(), QUEUED_MAX),
+            ResourceUsage::new("firewalled members", self.firewalls.members().len(), FIREWALLED_MAX),
             ResourceUsage::new("member queue", self.waiting(Class::Member), members),
             ResourceUsage::new("intent queue", self.waiting(Class::Intent), queue),
             ResourceUsage::new("event queue", self.waiting(Class::Event), queue),

@@ -67,6 +67,16 @@ named! {
     DropsTheFailed = &["R6 member death"],
     /// A service that is registered again stays as it was registered first.
     KeepsTheFirst = &["R7 reads see own writes"],
+    /// A new node delivers old events if the cluster connects to it first.
+    ReplaysToNewcomers = &["S8 no old events"],
+    /// It merges with whichever node has a former member's address.
+    MergesStrangers = &["M20 clusters stay apart"],
+    /// It does not notice that a member refuses connections while it is running.
+    OverlooksFirewalls = &["M21 firewall is no crash"],
+    /// After a restart without state, it waits for a peer's periodic push/pull.
+    IgnoresUnknownPings = &["L11 restarted seed"],
+    /// The quick first rounds of a seed search count as full retries.
+    HurriesRetries = &["L12 retry pace"],
 }
 
 /// A set of bugs.

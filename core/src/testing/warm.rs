@@ -14,6 +14,7 @@ use crate::swim::table::member::{Identity, Member, State, Status, Versions};
 use crate::swim::table::members::Members;
 use crate::swim::table::meta::encode_meta;
 use crate::time::Time;
+use crate::timers::Key;
 use crate::view::View;
 
 /// The Lamport time of all joins.
@@ -83,6 +84,9 @@ impl Node {
         }
         let mut node = Node::restore(config, seed, now, &snapshot)?;
         node.swim.members = Members::converged(view, node.swim.me.clone());
+        node.swim.is_new = false;
+        node.cx.timers.cancel(&Key::Young);
+        node.cx.timers.release_if_empty();
         node.swim.own_failures.on_other_member(&node.cx);
         node.swim.plan_push_pull(&mut node.cx);
         // It joined long ago: drop the outputs of its start.

@@ -380,7 +380,7 @@ fn is_known<R: Rider>(world: &World<R>, host: &Host<R>) -> bool {
 }
 
 /// Whether two members understand each other.
-fn are_compatible(a: &Config, b: &Config) -> bool {
+pub(super) fn are_compatible(a: &Config, b: &Config) -> bool {
     a.security == b.security
 }
 

@@ -365,6 +365,10 @@ pub(super) fn on_trace<R>(
             seen.suspicions.get_mut(&names.id(member))?.on_port_closed(cx.local);
             None
         }
+        Decision::Firewalled { member } => {
+            seen.suspicions.get_mut(&names.id(member))?.on_firewalled();
+            None
+        }
         Decision::SuspicionExtended { member, remaining } => {
             seen.suspicions.get_mut(&names.id(member))?.on_extended(cx.local + *remaining);
             None

@@ -27,6 +27,8 @@
 //! | M17 determinism | The same seed and build give the same trace, to the last byte. |
 //! | M18 told once | On the rings a member sends an update to three live members, four more if it is the originator, and to each once; suspicions, and an owner's own registry records, may be resent. |
 //! | M19 digests | Digests go only to members on the rings, and name only updates that their sender knows. |
+//! | M20 clusters stay apart | A node of another cluster at a former member's address is never merged by a push/pull, unless an application joins that address. |
+//! | M21 firewall is no crash | A member that pauses behind a firewall that has long rejected its connections gets the full suspicion timeout. |
 //! | S1 Lamport | Lamport clocks never fall, show more than every time witnessed, and go on above what the disk holds after a restart. |
 //! | S2 at most once | A member delivers a user event once at most, across restarts too, and none that is older than the deduplication window. |
 //! | S3 no phantom | Every user event and query delivered was issued by a member, with that name and payload. |
@@ -34,6 +36,7 @@
 //! | S5 intent order | A join or leave intent counts only if its Lamport time is newer than the status held; one for an unknown member is kept for its bounded time. |
 //! | S6 size limits | An event, query or response above its size limit is refused where it is issued, and never cut. |
 //! | S7 tags | The tags held for a member are a set that it published, and move forward in the order of its incarnations. |
+//! | S8 no old events | A new node without replay delivers no event from before its first push/pull, whichever side connected. |
 //! | L1 completeness | No view has a crashed member as alive after a full probe cycle, the longest suspicion and the spread bound. |
 //! | L2 convergence | After the last fault all running members come to hold the same members, tags, records and event clock. |
 //! | L3 heal | Members that hold each other dead find each other again without an operator. |
@@ -44,6 +47,8 @@
 //! | L8 spread | Without faults, an event or a change of a service reaches every running member within the spread bound. |
 //! | L9 join | A newcomer and the members that its contact knows know each other within the spread bound. |
 //! | L10 made up for | Without faults, a member has an update 2 s after a digest advertised it. |
+//! | L11 restarted seed | A process that restarted without state knows a member within 2 s of being probed. |
+//! | L12 retry pace | A seed search counts no more retries than intervals have passed, and jitter adds at most an eighth to each pause. |
 //! | R1 owner writes | A record is held only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. |
 //! | R2 version order | The version held of a record never falls, and nothing is held from before the generation that its owner declared void. |
 //! | R3 TTL not early | A check with a TTL does not expire before the owner's clock shows that time since the last refresh. |
@@ -63,6 +68,7 @@
 //! invariants it breaks, and prints a table of both (`cargo test -p tidings-sim-tests --test simulator bugs -- --nocapture`);
 //! `tests/invariants` has hand-made histories for what no single bug breaks.
 
+mod accidents;
 mod audience;
 mod bounds;
 mod claim;
@@ -109,6 +115,7 @@ pub struct Checks {
     /// Activity flags of each host, apart from its larger state.
     busy: Vec<routine::Busy>,
     hosts: Vec<PerHost>,
+    accidents: accidents::Accidents,
     names: names::Names,
     membership: membership::Membership,
     packets: packets::Packets,
@@ -278,12 +285,16 @@ impl Checks {
         if let Observation::Output(Output::Trace(trace)) = observed
             && routine::is_probe(&trace.decision)
         {
+            self.accidents.on_probe(world, host, &trace.decision);
             let PerHost { probes, membership, .. } = &mut self.hosts[host];
             return probes::on_trace(cx, machine, &mut self.names, probes, membership, trace);
         }
         if let Some(found) =
             self.liveness.see(world, host, observed).or_else(|| self.packets.rings.overdue(world))
         {
+            return Some(found);
+        }
+        if let Some(found) = self.accidents.see(world, cx, observed).filter(|_| !self.tainted.any()) {
             return Some(found);
         }
         let Checks { registry, liveness, conflicts, names, tainted, .. } = self;

@@ -22,12 +22,22 @@ pub(super) struct Suspicion {
     accusers: Vec<NameId>,
     /// When each accuser was counted that found the port closed.
     witnesses: Vec<Time>,
+    /// The witnesses no longer count.
+    is_firewalled: bool,
 }
 
 impl Suspicion {
     pub(super) fn new(now: Time, members: usize, is_fast: bool, from: NameId, remaining: Duration) -> Self {
         let (deadline, accusers) = (now + remaining, vec![from]);
-        Suspicion { since: now, members, is_fast, deadline, accusers, witnesses: Vec::new() }
+        Suspicion {
+            since: now,
+            members,
+            is_fast,
+            deadline,
+            accusers,
+            witnesses: Vec::new(),
+            is_firewalled: false,
+        }
     }
 
     /// An accuser counts once, and the time-out never grows by it.
@@ -63,6 +73,14 @@ impl Suspicion {
         !self.witnesses.is_empty()
     }
 
+    /// The deadline that the witnesses had set is void.
+    pub(super) fn on_firewalled(&mut self) {
+        self.is_firewalled = true;
+        if self.has_closed_port() {
+            self.deadline = Time::MAX;
+        }
+    }
+
     pub(super) fn on_extended(&mut self, deadline: Time) {
         (self.is_fast, self.deadline) = (false, deadline);
     }
@@ -80,6 +98,7 @@ impl Suspicion {
         let mut least = shortest(config, members) * 3 / 4;
         if let Some(timeout) = config.suspicion.closed_port
             && self.is_fast
+            && !self.is_firewalled
             && self.witnesses.len() >= if self.members <= 3 { 2 } else { 3 }
         {
             least = least.min(self.witnesses[0].since(self.since) + timeout * 3 / 4);

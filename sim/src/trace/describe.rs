@@ -62,6 +62,11 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
         Decision::PortClosed { member, from } => {
             ("port-closed", about(member), format!("{from} found the TCP port of {member} closed"))
         }
+        Decision::Firewalled { member } => (
+            "firewalled",
+            about(member),
+            format!("a firewall rejects TCP to {member}, so its port is no evidence"),
+        ),
         Decision::SuspicionExtended { member, remaining } => {
             ("suspicion-extended", about(member), format!("of {member}, {remaining:?} left"))
         }

@@ -5,6 +5,7 @@
 #[path = "../../../core/tests/reference/mod.rs"]
 mod wire;
 
+mod accidents;
 mod actor_requests;
 mod catalog;
 mod datacenters;

@@ -141,10 +141,12 @@ fn clusters_of_two_data_centres_stay_two_when_an_address_changes_hands() {
 }
 
 #[test]
-fn without_data_centres_all_are_one_cluster() {
+fn clusters_without_different_datacenters_merge_only_on_a_join() {
     for datacenters in [["", ""], ["ams", "ams"], ["ams", ""]] {
         let mut cluster = address_reused(datacenters);
-        cluster.assert(|c| c.agreement_among(&[0, 1, 3, 4, 5]).is_ok());
+        assert_eq!([0, 1, 3, 4, 5].map(|host| node(&cluster, host).view().len()), [3; 5]);
+        cluster.join(0, &[3]);
+        cluster.eventually(secs(120), |c| c.agreement_among(&[0, 1, 3, 4, 5]).is_ok());
     }
 }
 

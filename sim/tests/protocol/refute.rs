@@ -160,10 +160,16 @@ fn a_ping_to_a_suspect_carries_the_suspicion() {
     }
 }
 
+/// On the rings they get no events, because another cluster may have their address by now.
 #[test]
-fn the_dead_get_gossip_for_a_while() {
-    for (reported, receives) in [(secs(30), true), (secs(1), false)] {
-        let mut cluster = Cluster::lan(4).configure(|_, config| config.gossip.to_the_dead = reported).start();
+fn the_dead_get_random_gossip_for_a_while() {
+    for (rings, reported, receives) in
+        [(false, secs(30), true), (false, secs(1), false), (true, secs(30), false)]
+    {
+        let plan = Cluster::lan(4).configure(move |_, config| {
+            (config.gossip.rings, config.gossip.to_the_dead) = (rings, reported);
+        });
+        let mut cluster = plan.start();
         cluster.crash(3);
         cluster.eventually(secs(60), |c| c.all_hold(3, Some(Status::Failed)));
         cluster.run(secs(2));

@@ -367,6 +367,7 @@ fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Resu
     core.members.coalesce = None;
     core.events.coalesce = Some(Coalesce::default());
     core.events.order_within = EVENT_ORDER;
+    core.events.replay = settings.replay_on_join;
     core.events.size_limit = row::number("user_event_size_limit", settings.user_event_size_limit)?;
     core.queries.size_limit = row::number("query_size_limit", settings.query_size_limit)?;
     core.queries.response_size_limit =

@@ -70,10 +70,10 @@ async fn run_late(
     members.retain(|(name, _)| *name != control.node().config().name);
     let is_cut_off = || members.iter().all(|(name, _)| control.node().view().get(name).is_none());
     while !members.is_empty() && is_cut_off() {
-        match control.join(addresses(&members), false).await {
-            Err(Error::Command(CommandError::Join(_))) => sleep(interval).await,
-            _ => return,
+        if rejoin(&control, members.clone(), None).await != Rejoined::NoAnswer {
+            return;
         }
+        sleep(interval).await;
     }
 }
 
@@ -81,10 +81,18 @@ fn addresses(members: &[(String, SocketAddr)]) -> Vec<String> {
     members.iter().take(SEEDS).map(|(name, addr)| format!("{name}/{addr}")).collect()
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rejoined {
+    Yes,
+    NoAnswer,
+    /// The node has left, or stopped.
+    Stopped,
+}
+
 /// Tries the snapshot's members in staggered attempts until one answers. After a power cut that member may have just
 /// started too, so members that it does not know are also tried. If none answers, `seeds` are retried while this agent is
 /// alone.
-async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
+async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) -> Rejoined {
     let (node, log) = (control.node(), control.log());
     let (mut attempts, mut left) = (JoinSet::new(), known.into_iter());
     // Remaining attempts after the first success; `None`: no success yet.
@@ -124,23 +132,25 @@ async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Opti
                 missing_left.get_or_insert(SEEDS);
             }
             Some(Ok((.., Err(Error::Command(CommandError::Join(_) | CommandError::OnlyItself(_)))))) => {}
-            // The node has left, or stopped.
-            Some(_) => return,
+            Some(_) => return Rejoined::Stopped,
             None if is_last => break,
             None => {}
         }
     }
     if missing_left.is_some() {
-        return;
+        return Rejoined::Yes;
     }
     log.warn("serf", format_args!("Failed to re-join any previously known node"));
     if let Some(seeds) = seeds {
         let _ = node.seek(seeds).await;
     }
+    Rejoined::NoAnswer
 }
 
 /// Seed addresses to retry if no member of the snapshot answers; `None`: the configuration has its own.
 fn seeds(config: &AgentConfig, known: &[(String, SocketAddr)]) -> Option<Seeds> {
     let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
-    (!has_seeds).then(|| Seeds::new(addresses(known), config.retry_interval))
+    let mut seeds = Seeds::new(addresses(known), config.retry_interval);
+    seeds.former_members = true;
+    (!has_seeds).then_some(seeds)
 }

@@ -38,8 +38,8 @@ pub(crate) async fn join(control: Control, config: &AgentConfig) -> Result<(), (
 struct Search<'a> {
     log: &'a Log,
     config: &'a AgentConfig,
-    /// Rounds that may still fail; `None`: unlimited.
-    retries: Option<u64>,
+    /// `None`: unlimited.
+    retries_max: Option<u64>,
     /// The start of the current round was logged.
     begun: bool,
     /// It was logged that this agent is the first.
@@ -48,8 +48,8 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(log: &'a Log, config: &'a AgentConfig) -> Self {
-        let retries = Some(config.retry_max_attempts).filter(|most| *most > 0);
-        Search { log, config, retries, begun: false, first: false }
+        let retries_max = Some(config.retry_max_attempts).filter(|most| *most > 0);
+        Search { log, config, retries_max, begun: false, first: false }
     }
 
     fn log_start(&mut self) {
@@ -65,7 +65,7 @@ impl<'a> Search<'a> {
     /// # Errors
     /// The retries are exhausted.
     fn on_round(&mut self, round: &SeedsTried) -> Result<(), ()> {
-        let SeedsTried { contacted, itself, ref failures, alone, next, .. } = *round;
+        let SeedsTried { contacted, itself, ref failures, alone, next, retries, .. } = *round;
         let next = duration::format(next);
         if contacted > 0 {
             self.log_start();
@@ -77,7 +77,7 @@ impl<'a> Search<'a> {
         }
         if !alone {
             // Once joined, an unreachable seed is not a failure.
-            self.retries = None;
+            self.retries_max = None;
             for failure in failures {
                 self.log.debug("agent", format_args!("{failure}, retrying in {next}"));
             }
@@ -86,12 +86,9 @@ impl<'a> Search<'a> {
             let error = CommandError::Join(failures.clone());
             self.log.warn("agent", format_args!("error joining: {error}"));
             // The first member of a cluster has no peer to join, and does not give up.
-            if let Some(retries) = self.retries.as_mut().filter(|_| !itself) {
-                if *retries == 0 {
-                    self.log.error("agent", format_args!("maximum retry join attempts made, exiting"));
-                    return Err(());
-                }
-                *retries -= 1;
+            if !itself && self.retries_max.is_some_and(|max| retries >= max) {
+                self.log.error("agent", format_args!("maximum retry join attempts made, exiting"));
+                return Err(());
             }
             self.log.warn("agent", format_args!("Join failed: {error}, retrying in {next}"));
         }

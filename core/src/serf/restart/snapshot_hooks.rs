@@ -1,5 +1,7 @@
 //! The Serf layer's calls to the snapshot.
 
+use core::net::SocketAddr;
+
 use crate::config::Config;
 use crate::context::Context;
 use crate::event::MemberEventKind;
@@ -33,6 +35,18 @@ impl Serf {
         self.events.raise_min(delivered.from());
         delivery.resume_after(&delivered);
         snapshot.note_events(delivered);
+    }
+
+    /// Whether the snapshot shows that an earlier run of this node was in a cluster.
+    pub(crate) fn was_member(&self, cx: &Context, restored: &Restored) -> bool {
+        let had_events =
+            if self.is_ordered() { self.has_participated(cx) } else { restored.event_clock.0 > 0 };
+        had_events || restored.alive.iter().any(|(name, _)| *name != cx.config.name)
+    }
+
+    /// The address that the snapshot has for a member.
+    pub(crate) fn remembered_addr(&self, name: &str) -> Option<SocketAddr> {
+        self.snapshot.as_ref()?.members().get(name).copied()
     }
 
     pub(crate) fn snapshot_member(

@@ -188,14 +188,36 @@ impl Swim {
             let (name, from) = (self.shared_name(accusation.node), self.shared_name(accusation.from));
             self.suspicions.confirm(&name, from, is_witness);
             self.awareness.on_failure_confirmed(cx, &name);
-            self.on_accuser_counted(cx, &name, accusation);
-        } else if earlier {
+            return self.on_accuser_counted(cx, &name, accusation);
+        }
+        if accusation.flag == Some(Flag::Firewalled) {
+            self.report_firewall(cx, accusation.node);
+        }
+        if earlier {
             self.schedule_suspicion(cx, &self.shared_name(accusation.node));
         }
     }
 
+    /// Stops counting a suspect's closed port, and tells the cluster. The message repeats an accusation, so that it does not
+    /// count as another confirmation.
+    pub(in crate::swim) fn report_firewall(&mut self, cx: &mut Context, name: &str) {
+        let name = self.shared_name(name);
+        if !self.mark_firewalled(cx, &name) {
+            return;
+        }
+        self.schedule_suspicion(cx, &name);
+        let (Some(suspicion), Some(member)) = (self.suspicions.get(&name), self.members.get(&name)) else {
+            return;
+        };
+        let (from, incarnation) = (suspicion.first_accuser().clone(), member.incarnation);
+        self.gossip_accusation(cx, Accuse::Suspect, &Accusation::new(&name, &from, incarnation), None);
+    }
+
     /// An accusation has begun a suspicion, or confirmed it.
     fn on_accuser_counted(&mut self, cx: &mut Context, name: &Name, accusation: &Accusation<'_>) {
+        if accusation.flag == Some(Flag::Firewalled) || self.firewalls.contains(name) {
+            self.mark_firewalled(cx, name);
+        }
         let is_witness = accusation.flag == Some(Flag::Closed);
         if is_witness {
             self.add_witness(cx, name);
@@ -396,14 +418,18 @@ impl Swim {
     ) {
         let Accusation { node, from, incarnation, flag } = *accusation;
         let Some(member) = self.record_to_gossip(node) else { return };
+        let flag = if is_restarting(cx, &member.identity.name) {
+            // Members that joined after the announcement learn of it here.
+            Some(Flag::Restart)
+        } else if self.suspicions.get(node).is_some_and(Suspicion::is_firewalled) {
+            Some(Flag::Firewalled)
+        } else {
+            flag
+        };
         let bytes = self.packets.encode(|out| match what {
             Accuse::Suspect => {
                 Suspect { node, from, incarnation }.encode(out);
-                // Members that joined after the announcement learn of it here.
-                if let Some(flag) = is_restarting(cx, &member.identity.name).then_some(Flag::Restart).or(flag)
-                {
-                    flag.append_to(out);
-                }
+                flag.into_iter().for_each(|flag| flag.append_to(out));
             }
             Accuse::Dead => Dead { node, from, incarnation }.encode(out),
         });

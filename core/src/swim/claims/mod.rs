@@ -3,6 +3,7 @@
 //! | source | contents |
 //! |---|---|
 //! | `merge.rs` | every change of a member's state, and this node's refutation |
+//! | `admission.rs` | the checks that a claim must pass first |
 //! | `precedence.rs` | which claim overrides which |
 //! | `incarnation_limit.rs` | the bound on forged incarnations |
 //! | `refutations.rs` | resending a refutation that an accuser has missed |

@@ -6,6 +6,7 @@
 //! | `probe_history.rs` | how many recent probes were answered |
 //! | `suspicion.rs`, `suspicion_table.rs` | the time-out of one suspicion; all suspicions and their timers |
 //! | `confirmation.rs` | probing a suspect at once |
+//! | `firewall.rs` | members whose port looks closed while they run |
 //! | `awareness.rs` | local health |
 //! | `stall.rs` | what waits while the socket is blocked |
 //! | `restart.rs` | announced restarts |
@@ -14,6 +15,7 @@
 pub(super) mod awareness;
 pub(super) mod confirmation;
 pub(crate) mod diagnostic_probe;
+pub(super) mod firewall;
 mod probe;
 mod probe_history;
 pub(crate) mod probe_state;

@@ -56,6 +56,7 @@ impl Swim {
             && let Some(neighbour) = self.members.ring_neighbour()
         {
             self.probe(cx, &neighbour, true);
+            self.test_ports(cx, &neighbour.identity);
         } else if let Some(target) = self.walk.next(&self.members, &mut cx.rng, &self.me) {
             self.probe(cx, &target, false);
         }
@@ -150,10 +151,11 @@ impl Swim {
 
     /// The connection for a ping was refused. The probe waits only a moment longer, for an ack through a helper.
     pub(crate) fn on_ping_refused(&mut self, cx: &mut Context, seq: u32) {
-        let is_evidence = self.has_fast_detection() && cx.config.suspicion.closed_port.is_some();
+        let is_evidence = self.trusts_closed_ports(cx);
         if let Some(probe) = self.probing.current.as_mut().filter(|probe| probe.seq == seq)
             && is_evidence
             && !is_restarting(cx, &probe.target.name)
+            && !self.firewalls.contains(&probe.target.name)
         {
             probe.is_refused = true;
             probe.deadline = probe.deadline.min(cx.now + cx.config.probe.timeout / 5);
@@ -226,6 +228,7 @@ impl Swim {
             return;
         }
         self.record_ping(cx, ping.source.node);
+        self.on_sign_of_life(cx, ping.source.node);
         let to = ping.source.socket().unwrap_or(from);
         let ack = Ack { seq: ping.seq, payload };
         match self.dead_record(cx, ping.source.node) {
@@ -238,6 +241,9 @@ impl Swim {
                 parts.push_with(|out| Dead { node, from, incarnation }.encode(out));
                 self.packets.finish(cx, to, member.identity.versions.protocol_max >= CRC_SINCE);
             }
+        }
+        if !ping.node.is_empty() {
+            self.rejoin_if_unknown(cx, ping.source.node, to);
         }
     }
 
@@ -302,6 +308,9 @@ impl Swim {
     pub(crate) fn on_ack(&mut self, cx: &mut Context, from: SocketAddr, seq: u32) -> Option<RoundTrip> {
         if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
             self.awareness.on_success(cx);
+            if probe.is_refused {
+                self.firewalls.insert(&probe.target.name);
+            }
             let answered = match probe.late {
                 false => ProbeOutcome::InTime,
                 true if from == probe.target.addr => ProbeOutcome::Late,
@@ -315,7 +324,7 @@ impl Swim {
             return trip;
         }
         let Some(forward) = self.probing.forwards.remove(&seq) else {
-            if !self.on_diagnostic_ack(cx, seq) {
+            if !self.on_diagnostic_ack(cx, seq) && !self.firewalls.on_ack(cx.now, seq) {
                 self.on_holder_ack(cx, seq);
             }
             return None;

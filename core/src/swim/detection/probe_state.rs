@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::num::NonZeroU16;
 use core::time::Duration;
 
 use crate::context::release_if_empty;
@@ -56,6 +57,8 @@ pub(crate) struct ProbeState {
     pub(crate) next_seq: u32,
     /// With fast detection every other probe is for the ring neighbour: whether the last one was.
     pub(crate) probed_neighbour: bool,
+    /// Identifies the ring neighbor and the period of the last port test; `None`: a test is due.
+    pub(crate) port_tested: Option<NonZeroU16>,
     pub(crate) history: ProbeHistory,
     /// Suspects that this node has to confirm.
     pub(crate) suspects: Vec<Name>,

@@ -26,6 +26,8 @@ pub(crate) struct Suspicion {
     members: usize,
     /// `None`: a closed port is no evidence.
     closed_port: Option<ClosedPort>,
+    /// Some member knows that the suspect's port looks closed while it runs.
+    is_firewalled: bool,
 }
 
 /// Evidence that the suspect's process has ended: the kernel accepts connections for one that is only slow.
@@ -52,7 +54,7 @@ impl Suspicion {
         let needed = needed(&config.suspicion, members);
         let mut accusers = SmallVec::new();
         accusers.push(from);
-        Suspicion { start: now, min, max, needed, accusers, members, closed_port: None }
+        Suspicion { start: now, min, max, needed, accusers, members, closed_port: None, is_firewalled: false }
     }
 
     /// Switches to fast detection: the time-outs of a small cluster, and a closed port as evidence.
@@ -80,6 +82,21 @@ impl Suspicion {
             port.witnesses = port.witnesses.saturating_add(1);
             port.since = port.since.min(now.before(age.min(port.timeout / 4)));
         }
+    }
+
+    /// Stops counting a closed port as evidence. Returns whether that is new.
+    pub(crate) fn mark_firewalled(&mut self) -> bool {
+        self.closed_port = None;
+        !core::mem::replace(&mut self.is_firewalled, true)
+    }
+
+    pub(crate) const fn is_firewalled(&self) -> bool {
+        self.is_firewalled
+    }
+
+    /// The member that raised the suspicion here.
+    pub(crate) fn first_accuser(&self) -> &Arc<str> {
+        &self.accusers[0]
     }
 
     /// How many accusers found the port closed.

@@ -107,6 +107,15 @@ impl Swim {
         }
     }
 
+    /// Stops counting a suspect's closed port as evidence. Returns whether that is new.
+    pub(crate) fn mark_firewalled(&mut self, cx: &mut Context, name: &Name) -> bool {
+        let is_new = self.suspicions.by_name.get_mut(name).is_some_and(Suspicion::mark_firewalled);
+        if is_new {
+            cx.trace(|| Decision::Firewalled { member: name.clone() });
+        }
+        is_new
+    }
+
     /// Sets when a suspect is declared dead, if it does not refute.
     pub(crate) fn schedule_suspicion(&self, cx: &mut Context, name: &Name) {
         let Some(suspicion) = self.suspicions.get(name) else { return };

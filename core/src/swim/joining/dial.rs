@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::evidence::StreamTrial;
 use crate::input::StreamId;
 use crate::output::StreamAction;
+use crate::swim::joining::reconnect::FormerMember;
 use crate::swim::joining::streams::{Purpose, Stream};
 use crate::swim::table::member::{Identity, Member, State};
 use crate::swim::{Notice, Swim};
@@ -29,7 +30,7 @@ impl Swim {
         self.dial_until(cx, to, purpose, cx.now + cx.config.stream.timeout)
     }
 
-    fn dial_until(
+    pub(in crate::swim) fn dial_until(
         &mut self,
         cx: &mut Context,
         to: SocketAddr,
@@ -72,11 +73,6 @@ impl Swim {
         self.dial_until(cx, target.addr, purpose, until).ok()
     }
 
-    /// Opens a stream to a failed member.
-    pub(crate) fn dial_reconnect(&mut self, cx: &mut Context, member: &Member) {
-        let _ = self.dial(cx, member.addr(), Purpose::Reconnect);
-    }
-
     /// Accepts a peer's stream, or closes it if the table is full.
     pub(crate) fn accept(&mut self, cx: &mut Context, id: StreamId, from: SocketAddr) {
         cx.metrics.streams_accepted += 1;
@@ -98,6 +94,8 @@ impl Swim {
     pub(crate) fn close_stream(&mut self, cx: &mut Context, id: StreamId) -> Option<Stream> {
         let stream = self.streams.remove(id)?;
         cx.timers.cancel(&Key::Stream(id));
+        // An idle node opens a stream now and then, and should not keep memory for it.
+        cx.timers.release_if_empty();
         cx.stream(id, StreamAction::Close);
         Some(stream)
     }
@@ -109,35 +107,41 @@ impl Swim {
 
     /// A stream has completed. `itself`: this node was at both ends.
     pub(crate) fn stream_done(&mut self, cx: &mut Context, id: StreamId, itself: bool) {
-        match self.close_stream(cx, id) {
-            Some(Stream { purpose: Purpose::Join { id }, .. }) if itself => self.joined_itself(cx, id),
-            Some(Stream { purpose: Purpose::Join { id }, .. }) => self.join_worked(cx, id),
-            _ => {}
+        match self.close_stream(cx, id).and_then(|stream| stream.purpose.join()) {
+            Some(join) if itself => self.joined_itself(cx, join),
+            Some(join) => self.join_worked(cx, join),
+            None => {}
         }
     }
 
     /// A stream failed, for this reason.
     pub(crate) fn stream_failed(&mut self, cx: &mut Context, id: StreamId, reason: &str) {
         let Some(stream) = self.close_stream(cx, id) else { return };
+        let refused = reason.ends_with("refused") || reason.contains("Connection refused");
         match stream.purpose {
-            Purpose::Join { id } => self.join_failed(cx, id, stream.peer.to_string(), reason.into()),
-            Purpose::Sync | Purpose::Reconnect | Purpose::Return => {
+            Purpose::Join { id } | Purpose::Identify(FormerMember { join: Some(id), .. }) => {
+                self.join_failed(cx, id, stream.peer.to_string(), reason.into());
+            }
+            Purpose::Sync | Purpose::Identify(_) | Purpose::Reconnect | Purpose::Return => {
+                if refused && matches!(stream.purpose, Purpose::Sync) {
+                    self.on_sync_refused(cx, stream.peer);
+                }
                 cx.event(Event::SyncFailed { peer: stream.peer, reason: reason.into() });
             }
+            Purpose::PortCheck(name) if refused => self.on_port_refused(cx, &name),
             Purpose::Registry => {
                 self.notices.push(Notice::SessionFailed { id, peer: stream.peer, reason: reason.into() });
             }
             Purpose::Request => self.notices.push(Notice::RequestFailed { id, reason: reason.into() }),
             Purpose::Transfer => self.notices.push(Notice::TransferFailed(id)),
             Purpose::Ping { seq, .. } => {
-                let refused = reason.ends_with("refused") || reason.contains("Connection refused");
                 if refused {
                     self.on_ping_refused(cx, seq);
                 }
                 let outcome = if refused { StreamTrial::Refused } else { StreamTrial::Silent };
                 self.on_stream_trial(cx, seq, outcome);
             }
-            Purpose::Accepted => {}
+            Purpose::Accepted | Purpose::PortCheck(_) => {}
         }
     }
 

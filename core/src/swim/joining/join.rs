@@ -1,7 +1,7 @@
 //! Entering a cluster: each given address is looked up, dialled, and its state merged
 //! (`core/docs/gossip.md#joining`).
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -11,7 +11,10 @@ use crate::command::{CommandError, JoinFailure};
 use crate::context::Context;
 use crate::input::ResolveId;
 use crate::output::Output;
-use crate::swim::joining::join_table::{JOINS_MAX, Join, JoinId, JoinOutcome, JoinRequest, JoinStep};
+use crate::swim::joining::join_table::{
+    JOINS_MAX, Join, JoinId, JoinOutcome, JoinRequest, JoinStep, OldEvents,
+};
+use crate::swim::joining::reconnect::FormerMember;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::{Notice, Swim};
 use crate::timers::Key;
@@ -22,7 +25,31 @@ const ADDRESSES_MAX: usize = 256;
 impl Swim {
     /// Whether this node is still alone, and is joining without replay.
     pub(crate) fn awaits_first_state(&self) -> bool {
-        self.joins.joins.values().any(|join| !join.replay) && self.members.trie().live() <= 1
+        let skips = |join: &Join| match join.old_events {
+            OldEvents::Deliver => false,
+            OldEvents::Skip => true,
+            OldEvents::SkipIfNew => self.is_new,
+        };
+        self.joins.joins.values().any(skips) && self.members.trie().live() <= 1
+    }
+
+    /// Whether the user events in a peer's state count as old. `join`: the join that asked for the state, if any.
+    pub(crate) fn skips_old_events(&self, cx: &Context, join: Option<JoinId>) -> bool {
+        match join
+            .and_then(|id| self.joins.joins.get(&id))
+            .map_or(OldEvents::SkipIfNew, |join| join.old_events)
+        {
+            OldEvents::Deliver => false,
+            OldEvents::Skip => true,
+            OldEvents::SkipIfNew => self.is_new && !self.wants_replay(cx) && !bug!(cx, ReplaysToNewcomers),
+        }
+    }
+
+    /// Whether the application has asked for old events. A peer that connects first must not take them away.
+    fn wants_replay(&self, cx: &Context) -> bool {
+        cx.config.events.replay
+            || self.seeks_with_replay()
+            || self.joins.joins.values().any(|join| join.old_events == OldEvents::Deliver)
     }
 
     /// Begins a join through `addresses`.
@@ -37,10 +64,11 @@ impl Swim {
         }
         let mut join = Join {
             token: request.token,
-            replay: request.replay,
+            old_events: request.old_events,
             first_only: request.first_only,
             announce: request.announce,
             seeds: request.seeds,
+            expected: BTreeMap::new(),
             todo: VecDeque::new(),
             running: 0,
             contacted: 0,
@@ -49,7 +77,12 @@ impl Swim {
         };
         let mut dialled = Vec::new();
         for address in addresses {
-            match parse(address, cx.config.default_port()) {
+            let former = address.rsplit_once('/').filter(|_| request.former_members);
+            let step = parse(former.map_or(address, |(_, rest)| rest), cx.config.default_port());
+            if let (Some((name, _)), Ok(JoinStep::Dial(addr))) = (former, &step) {
+                join.expected.insert(*addr, name.into());
+            }
+            match step {
                 Ok(JoinStep::Dial(addr)) if request.seeds => dialled.push(addr),
                 Ok(todo) => join.todo.push_back(todo),
                 Err(reason) => join.failures.push(JoinFailure { address: address.clone(), reason }),
@@ -61,11 +94,6 @@ impl Swim {
         self.joins.joins.insert(id, join);
         self.join_on(cx, id);
         Ok(())
-    }
-
-    /// Whether the join replays old events.
-    pub(crate) fn join_replays(&self, id: JoinId) -> bool {
-        self.joins.joins.get(&id).is_some_and(|join| join.replay)
     }
 
     /// Starts what may run now; ends the join when nothing is left.
@@ -83,7 +111,11 @@ impl Swim {
             join.running += 1;
             match todo {
                 JoinStep::Dial(addr) => {
-                    if let Err(reason) = self.dial(cx, addr, Purpose::Join { id }) {
+                    let purpose = match join.expected.get(&addr) {
+                        Some(name) => Purpose::Identify(FormerMember { name: name.clone(), join: Some(id) }),
+                        None => Purpose::Join { id },
+                    };
+                    if let Err(reason) = self.dial(cx, addr, purpose) {
                         self.join_failed(cx, id, addr.to_string(), reason.into());
                         return;
                     }

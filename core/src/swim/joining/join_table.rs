@@ -8,12 +8,24 @@ use core::net::SocketAddr;
 use crate::command::{JoinFailure, Token};
 use crate::context::release_if_empty;
 use crate::input::ResolveId;
+use crate::swim::table::members::Name;
 
 /// Joins under way at the same time, at most.
 pub(crate) const JOINS_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct JoinId(pub(crate) u64);
+
+/// What to do with the user events in a peer's state, which were sent before the push/pull.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OldEvents {
+    /// A join with replay.
+    Deliver,
+    /// A join without replay.
+    Skip,
+    /// Any other push/pull: a member catches up on what it has missed, but a new node has missed nothing.
+    SkipIfNew,
+}
 
 /// What is still to be tried.
 #[derive(Clone, Debug)]
@@ -25,14 +37,15 @@ pub(crate) enum JoinStep {
 #[derive(Clone, Debug)]
 pub(crate) struct Join {
     pub(crate) token: Token,
-    /// Deliver user events from before the join.
-    pub(crate) replay: bool,
+    pub(crate) old_events: OldEvents,
     /// Stop at the first success (re-entering through remembered members).
     pub(crate) first_only: bool,
     /// Announce the join to the cluster when it worked.
     pub(crate) announce: bool,
     /// A round of the seed search, which skips the addresses of known members.
     pub(crate) seeds: bool,
+    /// The former member that is expected at each address. Empty if any node may answer.
+    pub(crate) expected: BTreeMap<SocketAddr, Name>,
     pub(crate) todo: VecDeque<JoinStep>,
     pub(crate) running: usize,
     pub(crate) contacted: usize,
@@ -80,8 +93,36 @@ impl Joins {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JoinRequest {
     pub(crate) token: Token,
-    pub(crate) replay: bool,
+    pub(crate) old_events: OldEvents,
     pub(crate) first_only: bool,
     pub(crate) announce: bool,
     pub(crate) seeds: bool,
+    /// The addresses are `name/address` entries of former members.
+    pub(crate) former_members: bool,
+}
+
+impl JoinRequest {
+    pub(crate) const fn join(token: Token, replay: bool) -> Self {
+        let old_events = if replay { OldEvents::Deliver } else { OldEvents::Skip };
+        JoinRequest {
+            token,
+            old_events,
+            first_only: false,
+            announce: true,
+            seeds: false,
+            former_members: false,
+        }
+    }
+
+    pub(crate) const fn rejoin(token: Token) -> Self {
+        let old_events = OldEvents::SkipIfNew;
+        JoinRequest {
+            token,
+            old_events,
+            first_only: true,
+            announce: false,
+            seeds: false,
+            former_members: true,
+        }
+    }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `join.rs`, `join_table.rs` | a join through given addresses |
 //! | `seeds.rs` | repeated joins through seed addresses |
+//! | `reconnect.rs` | finding former members again, without merging with another cluster |
 //! | `push_pull.rs` | scheduling a push/pull, and merging its members |
 //! | `dial.rs`, `streams.rs` | opening, accepting and closing streams |
 
@@ -11,5 +12,6 @@ mod dial;
 mod join;
 pub(crate) mod join_table;
 mod push_pull;
+pub(crate) mod reconnect;
 pub(super) mod seeds;
 pub(crate) mod streams;

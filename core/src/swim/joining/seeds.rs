@@ -13,7 +13,7 @@ use crate::command::{Seeds, Token};
 use crate::context::Context;
 use crate::event::{Event, SeedsTried};
 use crate::swim::Swim;
-use crate::swim::joining::join_table::{JoinOutcome, JoinRequest};
+use crate::swim::joining::join_table::{JoinOutcome, JoinRequest, OldEvents};
 use crate::timers::Tick;
 use crate::trie::Record as _;
 
@@ -32,8 +32,21 @@ pub(crate) struct SeedSearch {
     rounds: u32,
     /// Rounds that found no member, in a row.
     failed: u32,
+    /// Sum of the pauses after those rounds, without jitter.
+    waited: Duration,
     /// One is under way.
     running: bool,
+}
+
+impl SeedSearch {
+    fn interval(&self) -> Duration {
+        self.seeds.interval.max(INTERVAL_MIN)
+    }
+
+    /// Whole intervals that this node has waited while alone.
+    fn retries(&self) -> u64 {
+        (self.waited.as_nanos() / self.interval().as_nanos()) as u64
+    }
 }
 
 /// Intervals between two rounds: one while the node is alone, then a growing number, since missing members search too.
@@ -56,7 +69,8 @@ impl Swim {
         }
         // The round that is under way ends by itself, and with it this flag.
         let running = self.search.as_ref().is_some_and(|search| search.running);
-        self.search = Some(SeedSearch { seeds, rounds: 0, failed: 0, running }.into());
+        self.search =
+            Some(SeedSearch { seeds, rounds: 0, failed: 0, waited: Duration::ZERO, running }.into());
         cx.timers.set_tick(Tick::Seeds, cx.now);
     }
 
@@ -68,9 +82,19 @@ impl Swim {
         };
         let addresses = search.seeds.addresses.clone();
         // Two parts of a cluster exchange all events, as after a partition.
-        let replay = search.seeds.replay || has_peers;
-        let request =
-            JoinRequest { token: Token(0), replay, first_only: false, announce: !has_peers, seeds: true };
+        let old_events = match (search.seeds.replay, has_peers) {
+            (true, _) => OldEvents::Deliver,
+            (false, true) => OldEvents::SkipIfNew,
+            (false, false) => OldEvents::Skip,
+        };
+        let request = JoinRequest {
+            token: Token(0),
+            old_events,
+            first_only: false,
+            announce: !has_peers,
+            seeds: true,
+            former_members: search.seeds.former_members,
+        };
         let running = self.join(cx, request, &addresses).is_ok();
         if !running {
             // The join table is full.
@@ -81,37 +105,43 @@ impl Swim {
         }
     }
 
+    /// Whether the seeds are to be joined with replay.
+    pub(super) fn seeks_with_replay(&self) -> bool {
+        self.search.as_ref().is_some_and(|search| search.seeds.replay)
+    }
+
     /// A round has ended.
     pub(crate) fn on_seeds_tried(&mut self, cx: &mut Context, ended: JoinOutcome) {
         let Some(search) = &mut self.search else { return };
         search.running = false;
+        let retries = if bug!(cx, HurriesRetries) { search.failed.into() } else { search.retries() };
         let Some(next) = self.plan_round(cx) else { return };
         let JoinOutcome { contacted, itself, failures, .. } = ended;
         let alone = !self.others_alive();
-        cx.event(Event::SeedsTried(SeedsTried { contacted, itself, failures, alone, next }));
+        cx.event(Event::SeedsTried(SeedsTried { contacted, itself, failures, alone, next, retries }));
     }
 
     /// Plans the next round; returns how long it is until then.
     fn plan_round(&mut self, cx: &mut Context) -> Option<Duration> {
         let alone = !self.others_alive();
         let search = self.search.as_mut()?;
-        let interval = search.seeds.interval.max(INTERVAL_MIN);
-        let wait = interval.saturating_mul(intervals(alone, search.rounds));
+        let wait = search.interval().saturating_mul(intervals(alone, search.rounds));
         let first = FIRST_WAIT.saturating_mul(1 << search.failed.min(16));
         let wait = if alone { wait.min(first) } else { wait };
         (search.rounds, search.failed) = match alone {
             true => (0, search.failed.saturating_add(1)),
             false => (search.rounds.saturating_add(1), 0),
         };
+        search.waited = if alone { search.waited.saturating_add(wait) } else { Duration::ZERO };
         // Jitter, for hosts that started together.
-        cx.timers.set_tick(Tick::Seeds, cx.now + wait + cx.rng.part_of(interval / 8));
+        cx.timers.set_tick(Tick::Seeds, cx.now + wait + cx.rng.part_of(wait / 8));
         Some(wait)
     }
 
     /// Brings the next round forward if the last peer has departed: members may be back at other addresses.
     pub(crate) fn seek_if_alone(&mut self, cx: &mut Context) {
         let Some(search) = &self.search else { return };
-        let soon = cx.now + search.seeds.interval.max(INTERVAL_MIN);
+        let soon = cx.now + search.interval();
         if !self.others_alive() && cx.timers.tick(Tick::Seeds) > soon && !search.running {
             cx.timers.set_tick(Tick::Seeds, soon);
         }

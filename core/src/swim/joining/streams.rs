@@ -9,6 +9,8 @@ use hashbrown::HashMap;
 use crate::error::Misuse;
 use crate::input::StreamId;
 use crate::swim::joining::join_table::JoinId;
+use crate::swim::joining::reconnect::FormerMember;
+use crate::swim::table::members::Name;
 use crate::wire::frame::FrameDecoder;
 
 /// What a stream is for.
@@ -20,7 +22,9 @@ pub(crate) enum Purpose {
     Join { id: JoinId },
     /// The periodic push/pull.
     Sync,
-    /// Push/pull with a failed member.
+    /// Asks for the state at a former member's address without revealing this node's, to learn who is there now.
+    Identify(FormerMember),
+    /// Push/pull with a peer that was just identified.
     Reconnect,
     /// Push/pull with a member that hides this one.
     Return,
@@ -32,6 +36,19 @@ pub(crate) enum Purpose {
     Transfer,
     /// The running probe's fallback.
     Ping { seq: u32, node: String },
+    /// Tests whether a firewall rejects connections to this member. Nothing is sent.
+    PortCheck(Name),
+}
+
+impl Purpose {
+    /// The join that waits for this stream.
+    pub(crate) const fn join(&self) -> Option<JoinId> {
+        match self {
+            Purpose::Join { id } => Some(*id),
+            Purpose::Identify(member) => member.join,
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]

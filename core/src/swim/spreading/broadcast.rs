@@ -89,7 +89,8 @@ impl Swim {
 
     /// How long an update about a member may wait.
     fn priority(&self, cx: &Context, member: &Member) -> Priority {
-        let ends_soon = |suspicion: &Suspicion| suspicion.deadline() < cx.now + SOON;
+        // For a member that has not heard of the firewall yet, the suspicion may end within a second.
+        let ends_soon = |it: &Suspicion| it.deadline() < cx.now + SOON || it.is_firewalled();
         match member.state {
             // A suspicion times out at all members at once.
             State::Dead => Priority::DigestOnly,

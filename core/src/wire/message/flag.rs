@@ -13,10 +13,12 @@ pub(crate) enum Flag {
     Closed,
     /// It has announced a restart.
     Restart,
+    /// Its TCP port looks closed even while it runs.
+    Firewalled,
 }
 
-const FLAGS: [Flag; 2] = [Flag::Closed, Flag::Restart];
-const KEYS: [&str; 2] = ["Closed", "Restart"];
+const FLAGS: [Flag; 3] = [Flag::Closed, Flag::Restart, Flag::Firewalled];
+const KEYS: [&str; 3] = ["Closed", "Restart", "Firewall"];
 
 impl Flag {
     /// The flag of a suspect or alive message, its type byte first.
@@ -37,6 +39,10 @@ impl Flag {
 
     /// Adds the flag to the one encoded message in the buffer.
     pub(crate) fn append_to(self, message: &mut Vec<u8>) {
+        if self == Flag::Firewalled {
+            // Version 0.2.0 skips the new key, but ignores a closed port during a restart too. The last known key counts.
+            Flag::Restart.append_to(message);
+        }
         // Behind the type stands the head of a map of less than 15 keys.
         message[1] += 1;
         Writer::new(message, Dialect::Gossip).str(KEYS[self as usize]).uint(1);
@@ -57,6 +63,15 @@ mod tests {
         Flag::Closed.append_to(&mut message);
         assert_eq!(message, b"\x03\x84\xa4From\xa1a\xabIncarnation\x07\xa4Node\xa1b\xa6Closed\x01");
         assert_eq!((Flag::of(&message), Suspect::decode(&message[1..])), (Some(Flag::Closed), Ok(suspect)));
+    }
+
+    #[test]
+    fn a_firewall_looks_like_a_restart_to_older_versions() {
+        let mut message = Vec::new();
+        Suspect { incarnation: 7, node: "b", from: "a" }.encode(&mut message);
+        Flag::Firewalled.append_to(&mut message);
+        assert!(message.starts_with(b"\x03\x85") && message.ends_with(b"\xa7Restart\x01\xa8Firewall\x01"));
+        assert_eq!(Flag::of(&message), Some(Flag::Firewalled));
     }
 
     #[test]

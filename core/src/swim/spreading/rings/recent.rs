@@ -72,7 +72,7 @@ pub(super) struct Entry {
     /// Empty if the update was only marked as seen, or was replaced.
     pub(super) bytes: Bytes,
     /// Its subject, if newer updates replace it.
-    topic: Option<u64>,
+    pub(super) topic: Option<u64>,
     learned: Time,
     pub(super) origin: Origin,
     /// It waits for the next round.

@@ -1,0 +1,177 @@
+//! Finds members behind a firewall that rejects TCP (`core/docs/detection.md#firewalls`).
+//!
+//! Such a member's port always looks closed, so a short pause would look like a crash. Each member tests the port of its
+//! ring neighbor while that is healthy. A member that knows of a firewall tells the cluster when a suspicion begins.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::num::NonZeroU16;
+
+use crate::context::Context;
+use crate::hash;
+use crate::swim::Swim;
+use crate::swim::joining::streams::Purpose;
+use crate::swim::table::member::{Identity, Member, State};
+use crate::swim::table::members::Name;
+use crate::time::{Time, nanos};
+use crate::trie::Record as _;
+use crate::wire::message::{Ping, Source};
+
+/// Maximum number of firewalled members that a node remembers, and of pings that wait for an ack.
+pub(crate) const FIREWALLED_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Firewalls {
+    /// `None` as long as no connection is refused.
+    refusals: Option<Box<Refusals>>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Refusals {
+    /// Members that refused a connection while they were running, oldest first.
+    firewalled: Vec<Name>,
+    pings: Vec<PingAfterRefusal>,
+    /// The period in which the firewalled members were tested last.
+    tested_in: u64,
+}
+
+/// A ping to a member that has just refused a connection. An ack proves that its process is running.
+#[derive(Clone, Debug)]
+struct PingAfterRefusal {
+    seq: u32,
+    member: Name,
+    /// A later ack may come from a process that has started since.
+    until: Time,
+}
+
+impl Firewalls {
+    pub(crate) fn members(&self) -> &[Name] {
+        self.refusals.as_ref().map_or(&[], |refusals| &refusals.firewalled)
+    }
+
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.members().iter().any(|member| **member == *name)
+    }
+
+    pub(crate) fn insert(&mut self, name: &Name) {
+        if !self.contains(name) {
+            push_bounded(&mut self.refusals.get_or_insert_default().firewalled, name.clone());
+        }
+    }
+
+    fn remove(&mut self, name: &str) {
+        if let Some(refusals) = &mut self.refusals {
+            refusals.firewalled.retain(|member| **member != *name);
+        }
+    }
+
+    /// Handles an ack; returns whether it answers a ping that followed a refusal.
+    pub(crate) fn on_ack(&mut self, now: Time, seq: u32) -> bool {
+        let Some(refusals) = &mut self.refusals else { return false };
+        let Some(index) = refusals.pings.iter().position(|ping| ping.seq == seq) else { return false };
+        let ping = refusals.pings.remove(index);
+        if now <= ping.until {
+            self.insert(&ping.member);
+        }
+        true
+    }
+
+    pub(crate) fn release_memory(&mut self, now: Time) {
+        self.refusals.take_if(|it| it.firewalled.is_empty() && it.pings.iter().all(|ping| ping.until < now));
+    }
+}
+
+fn push_bounded<T>(list: &mut Vec<T>, item: T) {
+    if list.len() == FIREWALLED_MAX {
+        list.remove(0);
+    }
+    list.push(item);
+}
+
+impl Swim {
+    /// Whether a closed port counts as evidence of a crash in this cluster.
+    pub(super) fn trusts_closed_ports(&self, cx: &Context) -> bool {
+        self.has_fast_detection() && cx.config.suspicion.closed_port.is_some()
+    }
+
+    /// Tests the port of a new ring neighbor at once. Once per push/pull interval it tests the neighbor again, along with
+    /// the firewalled members, because firewalls come and go.
+    pub(super) fn test_ports(&mut self, cx: &mut Context, neighbor: &Identity) {
+        let Some(interval) = cx.config.push_pull.interval.map(|interval| nanos(interval).max(1)) else {
+            return;
+        };
+        if !self.trusts_closed_ports(cx) || !cx.config.probe.stream_fallback {
+            return;
+        }
+        // The offset keeps members that started together from testing at the same moment.
+        let period = cx.now.as_nanos().saturating_add(neighbor.ring_hash % interval) / interval;
+        // An idle node has only two bytes to spare for this. A collision skips one test.
+        let test = NonZeroU16::new(hash::mix(neighbor.ring_hash, period) as u16 | 1);
+        if core::mem::replace(&mut self.probing.port_tested, test) == test {
+            return;
+        }
+        self.test_port(cx, neighbor);
+        let Some(refusals) = self.firewalls.refusals.as_mut().filter(|it| it.tested_in != period) else {
+            return;
+        };
+        refusals.tested_in = period;
+        let members = &self.members;
+        refusals.firewalled.retain(|name| members.get(name).is_some_and(Member::live));
+        let others = refusals.firewalled.iter().filter(|name| **name != neighbor.name);
+        let others: Vec<Member> = others.filter_map(|name| members.get(name).cloned()).collect();
+        others.iter().for_each(|member| self.test_port(cx, &member.identity));
+    }
+
+    fn test_port(&mut self, cx: &mut Context, member: &Identity) {
+        let until = cx.now + cx.config.probe.interval;
+        // If the stream table is full, the next periodic test makes up for it.
+        let _ = self.dial_until(cx, member.addr, Purpose::PortCheck(member.name.clone()), until);
+    }
+
+    pub(crate) fn on_port_open(&mut self, name: &str) {
+        self.firewalls.remove(name);
+    }
+
+    /// A periodic push/pull was refused. That finds firewalls which let the ring neighbor through.
+    pub(crate) fn on_sync_refused(&mut self, cx: &mut Context, addr: SocketAddr) {
+        if !self.trusts_closed_ports(cx) {
+            return;
+        }
+        let member = self.members.trie().iter().find(|member| member.live() && member.addr() == addr);
+        if let Some(name) = member.map(|member| member.identity.name.clone()) {
+            self.on_port_refused(cx, &name);
+        }
+    }
+
+    /// A member has refused a connection. Pings it, to tell a firewall from a crash.
+    pub(crate) fn on_port_refused(&mut self, cx: &mut Context, name: &Name) {
+        if self.firewalls.contains(name) || bug!(cx, OverlooksFirewalls) {
+            return;
+        }
+        let Some(member) = self.members.known(name).filter(|member| member.state == State::Alive) else {
+            return;
+        };
+        let addr = member.addr();
+        // The ping may get lost, so the neighbor is tested again with its next probe.
+        self.probing.port_tested = None;
+        let (seq, me) = (self.probing.seq(), self.me.clone());
+        let pending = PingAfterRefusal { seq, member: name.clone(), until: cx.now + cx.config.probe.timeout };
+        push_bounded(&mut self.firewalls.refusals.get_or_insert_default().pings, pending);
+        let ping = Ping { node: name, seq, source: Source::new(self.addr, &me) };
+        self.send(cx, addr, name, |out| ping.encode(out));
+    }
+
+    /// Handles a ping from a member. If its port was just found closed, a firewall must have refused the connection.
+    #[inline]
+    pub(super) fn on_sign_of_life(&mut self, cx: &mut Context, name: &str) {
+        if let Some(probe) = self.probing.current.as_ref().filter(|probe| probe.is_refused)
+            && *probe.target.name == *name
+        {
+            self.firewalls.insert(&probe.target.name);
+        }
+        if self.suspicions.len() > 0 && self.suspicions.get(name).is_some_and(|it| it.witnesses() > 0) {
+            self.report_firewall(cx, name);
+        }
+    }
+}

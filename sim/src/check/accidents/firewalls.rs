@@ -1,0 +1,88 @@
+//! M21: a member that pauses behind a rejecting firewall is not mistaken for one that crashed.
+
+use std::time::Duration;
+
+use tidings_core::{Decision, Output, State, Time};
+
+use crate::check::bounds;
+use crate::check::context::CheckContext;
+use crate::faults::{FaultKind, Pick};
+use crate::net::HostId;
+use crate::rider::Rider;
+use crate::watch::{Observation, Violation};
+use crate::world::World;
+
+/// Probe intervals that a port test may take beyond its push/pull interval.
+const TEST_PROBES: u32 = 5;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Firewalls {
+    /// When a fault last began or ended, a process started or stopped, or a member's state changed.
+    disturbed: Time,
+    /// A paused host whose firewall the cluster has had time to find, and when the pause began.
+    paused: Option<(HostId, Time)>,
+}
+
+impl Firewalls {
+    pub(super) fn see<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        cx: CheckContext<'_>,
+        observed: &Observation<'_>,
+    ) -> Option<Violation> {
+        match observed {
+            Observation::Fault {
+                begins: true,
+                what: FaultKind::Freeze { members: Pick::These(hosts) },
+                ..
+            } => {
+                self.paused = match hosts[..] {
+                    [host] if self.must_know_firewall(world, host) => Some((host, world.now())),
+                    _ => None,
+                };
+            }
+            Observation::Fault { begins: false, what: FaultKind::Freeze { .. }, .. } => {}
+            Observation::Fault { .. } | Observation::Started | Observation::Stopped => self.paused = None,
+            Observation::Output(Output::Trace(trace)) => {
+                let Decision::State { member, after, .. } = &trace.decision else { return None };
+                if let (Some((host, since)), State::Dead) = (self.paused, after)
+                    && world.host(host).name() == &**member
+                    && world.now().since(since) < shortest_suspicion(world)
+                {
+                    let paused = world.now().since(since);
+                    let what =
+                        format!("declared dead {paused:?} into a pause, because a firewall rejects TCP");
+                    return cx.violation("M21 firewall is no crash", member, what);
+                }
+            }
+            _ => return None,
+        }
+        self.disturbed = world.now();
+        None
+    }
+
+    /// Whether all links to a host have been rejected, in an otherwise healthy cluster, for as long as a port test takes.
+    fn must_know_firewall<R: Rider>(&self, world: &World<R>, victim: HostId) -> bool {
+        let (living, calm) = (world.living(), world.now().since(self.disturbed));
+        // The pause itself is under way already.
+        let others = world.faults_under_way().filter(|fault| !matches!(fault, FaultKind::Reject { .. }));
+        let has_tested = |host: &HostId| {
+            let (machine, config) = (world.host(*host), world.host(*host).config());
+            let test_time =
+                config.push_pull.interval.map(|every| every + config.probe.interval * TEST_PROBES);
+            (*host == victim || world.net().is_firewalled(*host, victim))
+                && config.probe.stream_fallback
+                && test_time.is_some_and(|time| calm >= time)
+                && bounds::is_prompt(world.net(), config)
+                && machine.node().is_some_and(|node| node.members().all().live() == living.len())
+        };
+        others.count() == 1 && living.contains(&victim) && living.iter().all(has_tested)
+    }
+}
+
+/// The shortest suspicion of any host when no closed port counts. An accusation's age may take off a quarter.
+fn shortest_suspicion<R: Rider>(world: &World<R>) -> Duration {
+    let configs = world.hosts().iter().map(|host| host.config());
+    let flat = configs.map(|it| it.suspicion.fixed.unwrap_or(it.probe.interval.mul_f64(it.suspicion.mult)));
+    flat.min().unwrap_or_default() * 3 / 4
+}

@@ -1,0 +1,118 @@
+//! S8: a new node delivers no event from before its first push/pull.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use tidings_core::{Command, Event, Input, Node, Output, StreamAction, StreamEvent, StreamId, Time};
+
+use crate::check::context::CheckContext;
+use crate::net::HostId;
+use crate::rider::Rider;
+use crate::watch::{Observation, Violation};
+use crate::world::World;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct OldEvents {
+    /// Processes without state or replay that have not merged a peer's state yet.
+    new: BTreeMap<HostId, NewNode>,
+    /// For the processes that have, the event clock of that peer. Earlier events are old.
+    floors: BTreeMap<HostId, u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct NewNode {
+    started: Time,
+    streams: BTreeMap<StreamId, Peer>,
+    /// The peer whose stream brought the last input.
+    last: Option<Peer>,
+}
+
+/// The other end of a stream when it was opened. The state that it sends has at least this event clock.
+#[derive(Clone, Copy, Debug)]
+struct Peer {
+    host: HostId,
+    life: u32,
+    event_clock: u64,
+}
+
+impl OldEvents {
+    pub(super) fn see<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        cx: CheckContext<'_>,
+        observed: &Observation<'_>,
+    ) -> Option<Violation> {
+        let machine = world.host(cx.host);
+        match observed {
+            Observation::Started => {
+                self.floors.remove(&cx.host);
+                self.new.remove(&cx.host);
+                if !machine.restored
+                    && !machine.config().events.replay
+                    && machine.node()?.members().len() == 1
+                {
+                    self.new.insert(cx.host, NewNode { started: world.now(), ..NewNode::default() });
+                }
+            }
+            Observation::Input(_) | Observation::Output(_) if !self.new.is_empty() => {
+                self.follow_new_node(world, cx.host, observed);
+            }
+            _ => {}
+        }
+        let Observation::Output(Output::Event(Event::User(event))) = observed else { return None };
+        let floor = self.floors.get(&cx.host).filter(|floor| event.ltime.0 < **floor)?;
+        let what =
+            format!("event {} of time {} delivered, but it joined at {floor}", event.name, event.ltime.0);
+        cx.violation("S8 no old events", "", what)
+    }
+
+    fn follow_new_node<R: Rider>(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) {
+        let machine = world.host(host);
+        let (Some(new), Some(metrics)) = (self.new.get_mut(&host), machine.node().map(Node::metrics)) else {
+            return;
+        };
+        if metrics.push_pulls > 0 {
+            // A slow process learns of a stream only after the peer has sent its state.
+            let is_reliable = |peer: &Peer| {
+                world.host(peer.host).life() == peer.life && !machine.was_hampered_since(new.started)
+            };
+            self.floors.extend(new.last.filter(is_reliable).map(|peer| (host, peer.event_clock)));
+            self.new.remove(&host);
+            return;
+        }
+        // An event that arrived by gossip may still be waiting for delivery.
+        if metrics.events > 0 || wants_replay(observed) {
+            self.new.remove(&host);
+            return;
+        }
+        match observed {
+            Observation::Input(Input::Stream { id, event: StreamEvent::Accepted { from } }) => {
+                // A connection comes from an ephemeral port.
+                let addr = SocketAddr::new(from.ip(), machine.addr().port());
+                new.streams.extend(peer_at(world, addr).map(|peer| (*id, peer)));
+            }
+            Observation::Output(Output::Stream { id, action: StreamAction::Connect { to } }) => {
+                new.streams.extend(peer_at(world, *to).map(|peer| (*id, peer)));
+            }
+            Observation::Output(Output::Stream { id, action: StreamAction::Close }) => {
+                _ = new.streams.remove(id)
+            }
+            Observation::Input(Input::Stream { id, .. }) => new.last = new.streams.get(id).copied(),
+            _ => {}
+        }
+    }
+}
+
+fn wants_replay(observed: &Observation<'_>) -> bool {
+    match observed {
+        Observation::Input(Input::Command { command: Command::Join { replay, .. }, .. }) => *replay,
+        Observation::Input(Input::Command { command: Command::Seek(seeds), .. }) => seeds.replay,
+        _ => false,
+    }
+}
+
+fn peer_at<R: Rider>(world: &World<R>, addr: SocketAddr) -> Option<Peer> {
+    let host = *world.net().addresses.get(&addr)?;
+    let machine = world.host(host);
+    Some(Peer { host, life: machine.life(), event_clock: machine.node()?.clocks()[1] })
+}

@@ -1,0 +1,135 @@
+//! L11 and L12: a restarted seed rejoins quickly, and a seed search keeps its pace.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tidings_core::{Command, Decision, Event, Input, Output, Seeds, Time};
+
+use crate::check::context::CheckContext;
+use crate::check::liveness::{are_compatible, is_fault_free};
+use crate::net::HostId;
+use crate::rider::Rider;
+use crate::watch::{Observation, Violation};
+use crate::world::World;
+
+/// Time from the first probe of a restarted process until it must know a member.
+const REJOIN_TIME: Duration = Duration::from_secs(2);
+/// Rounding of timers.
+const SLACK: Duration = Duration::from_millis(1);
+
+/// L11.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RestartedSeeds {
+    /// Processes that have been alone since their start, with no fault since, by name.
+    alone: BTreeMap<String, HostId>,
+    /// When each of them that was probed must know a member.
+    due: BTreeMap<HostId, Time>,
+}
+
+impl RestartedSeeds {
+    pub(super) fn see<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        cx: CheckContext<'_>,
+        observed: &Observation<'_>,
+    ) -> Option<Violation> {
+        if let Some((&host, _)) = self.due.iter().find(|(_, due)| **due < world.now()) {
+            self.due.remove(&host);
+            let members = vec![world.host(host).name().to_owned()];
+            let what = format!("it is still alone {REJOIN_TIME:?} after a member probed it");
+            return Some(Violation {
+                invariant: "L11 restarted seed".into(),
+                at: world.now(),
+                members,
+                what,
+            });
+        }
+        let is_settled = match observed {
+            Observation::Started => {
+                let machine = world.host(cx.host);
+                if machine.life() > 0 && machine.node()?.members().len() == 1 {
+                    self.alone.insert(cx.name.clone(), cx.host);
+                }
+                false
+            }
+            Observation::Fault { .. } | Observation::Stopped => {
+                *self = Self::default();
+                false
+            }
+            _ if self.alone.is_empty() => false,
+            Observation::Output(Output::Trace(trace)) => matches!(trace.decision, Decision::State { .. }),
+            // The prober may be too busy to accept a stream.
+            Observation::Output(Output::Event(Event::SyncFailed { .. }))
+            | Observation::Input(Input::Command { command: Command::Leave, .. }) => true,
+            _ => false,
+        };
+        if is_settled {
+            self.alone.remove(cx.name);
+            self.due.remove(&cx.host);
+        }
+        None
+    }
+
+    #[inline]
+    pub(super) fn on_probe<R: Rider>(&mut self, world: &World<R>, prober: HostId, target: &str) {
+        let Some(&host) = self.alone.get(target) else { return };
+        let (from, to) = (world.host(prober), world.host(host));
+        let arrives = from.member(target).is_some_and(|member| member.addr() == to.addr());
+        let is_healthy = is_fault_free(world, to.config()) && !from.is_hampered() && !to.is_hampered();
+        if arrives && is_healthy && are_compatible(from.config(), to.config()) {
+            self.due.entry(host).or_insert(world.now() + REJOIN_TIME);
+        }
+    }
+}
+
+/// L12.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Searches(BTreeMap<HostId, Search>);
+
+/// Times are those of the host's clock.
+#[derive(Clone, Debug)]
+struct Search {
+    seeds: Seeds,
+    began: Time,
+    /// When the last round ended, and the pause that it announced.
+    pause: Option<(Time, Duration)>,
+}
+
+impl Searches {
+    pub(super) fn see<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        cx: CheckContext<'_>,
+        observed: &Observation<'_>,
+    ) -> Option<Violation> {
+        let what = match observed {
+            Observation::Stopped => {
+                self.0.remove(&cx.host);
+                return None;
+            }
+            Observation::Input(Input::Command { command: Command::Seek(seeds), .. }) => {
+                self.0.insert(cx.host, Search { seeds: seeds.clone(), began: cx.local, pause: None });
+                return None;
+            }
+            Observation::Output(Output::Event(Event::SeedsTried(round))) => {
+                let search = self.0.get_mut(&cx.host)?;
+                search.pause = Some((cx.local, round.next));
+                let (took, interval) = (cx.local.since(search.began), search.seeds.interval);
+                let is_early = u128::from(round.retries) * interval.as_nanos() > took.as_nanos();
+                is_early
+                    .then(|| format!("it counts {} retries of {interval:?} after {took:?}", round.retries))
+            }
+            // A lookup shows when a round begins.
+            Observation::Output(Output::Resolve { host, .. }) => {
+                let search =
+                    self.0.get_mut(&cx.host).filter(|it| it.seeds.addresses.first() == Some(host))?;
+                let (ended, pause) = search.pause.take()?;
+                let took = cx.local.since(ended);
+                let is_late = took > pause + pause / 8 + SLACK && cx.was_on_time(world.host(cx.host), took);
+                is_late.then(|| format!("it announced a pause of {pause:?}, and waited {took:?}"))
+            }
+            _ => None,
+        };
+        cx.violation("L12 retry pace", "", what?)
+    }
+}
