@@ -9,6 +9,7 @@ mod loopback;
 #[allow(dead_code, reason = "the other tests of processes use the rest")]
 mod process;
 
+mod accidents;
 mod addresses;
 mod bad_gossip;
 mod bad_rpc;
