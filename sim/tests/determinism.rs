@@ -44,5 +44,5 @@ fn threads_make_no_difference() {
 #[test]
 fn every_build_gives_the_recorded_digests() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();
-    assert_eq!(digests, ["c87a640a5734dd17", "fbb05f68155cfe4b", "c75d4258874e7a2b"]);
+    assert_eq!(digests, ["ae0fbb715e2c6509", "947860bc4c9d5374", "9ec7ee41c60e096f"]);
 }

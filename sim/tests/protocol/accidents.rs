@@ -140,6 +140,22 @@ fn a_pause_behind_a_firewall_is_no_crash() {
     });
 }
 
+/// Members without the TCP fallback test no ports, like those of 0.2.0.
+#[test]
+fn a_firewall_is_found_whichever_member_tests_no_ports() {
+    each_seed(0..4, |seed| {
+        for passive in [0, 2, 3, 4, 5] {
+            let plan = Cluster::lan(6).seed(seed).traced();
+            let mut cluster =
+                plan.configure(move |host, config| config.probe.stream_fallback = host != passive).start();
+            let links = LinkPick { from: Pick::All, to: victim(), both: false };
+            cluster.trouble(secs(1000), FaultKind::Reject { links }).run(secs(35));
+            cluster.freeze(VICTIM).run(secs(3)).thaw(VICTIM).run(secs(15));
+            assert_never_reported(&cluster, MemberEventKind::Failed);
+        }
+    });
+}
+
 #[test]
 fn a_firewall_slows_only_its_own_hosts_crash_and_only_while_it_lasts() {
     each_seed(0..8, |seed| {

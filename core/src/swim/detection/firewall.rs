@@ -20,6 +20,9 @@ use crate::wire::message::{Ping, Source};
 
 /// Maximum number of firewalled members that a node remembers, and of pings that wait for an ack.
 pub(crate) const FIREWALLED_MAX: usize = 8;
+/// Targets of the round robin that are tested after each test of the neighbor. They cover members whose predecessor on the
+/// ring is down, runs an older version, or is let through by the firewall.
+const RANDOM_TESTS: u8 = 2;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Firewalls {
@@ -57,6 +60,13 @@ impl Firewalls {
     pub(crate) fn insert(&mut self, name: &Name) {
         if !self.contains(name) {
             push_bounded(&mut self.refusals.get_or_insert_default().firewalled, name.clone());
+        }
+    }
+
+    fn renew(&mut self, name: &Name) {
+        if self.contains(name) {
+            self.remove(name);
+            self.insert(name);
         }
     }
 
@@ -111,6 +121,9 @@ impl Swim {
         if core::mem::replace(&mut self.probing.port_tested, test) == test {
             return;
         }
+        self.probing.random_port_tests = RANDOM_TESTS;
+        // The neighbor must not be the next one to be evicted.
+        self.firewalls.renew(&neighbor.name);
         self.test_port(cx, neighbor);
         let Some(refusals) = self.firewalls.refusals.as_mut().filter(|it| it.tested_in != period) else {
             return;
@@ -123,6 +136,14 @@ impl Swim {
         others.iter().for_each(|member| self.test_port(cx, &member.identity));
     }
 
+    /// Tests the port of the round robin's target, if such a test is due.
+    pub(super) fn test_random_port(&mut self, cx: &mut Context, target: &Identity) {
+        if self.probing.random_port_tests > 0 && self.trusts_closed_ports(cx) {
+            self.probing.random_port_tests -= 1;
+            self.test_port(cx, target);
+        }
+    }
+
     fn test_port(&mut self, cx: &mut Context, member: &Identity) {
         let until = cx.now + cx.config.probe.interval;
         // If the stream table is full, the next periodic test makes up for it.
@@ -133,7 +154,7 @@ impl Swim {
         self.firewalls.remove(name);
     }
 
-    /// A periodic push/pull was refused. That finds firewalls which let the ring neighbor through.
+    /// A periodic push/pull was refused, which is as good as a test.
     pub(crate) fn on_sync_refused(&mut self, cx: &mut Context, addr: SocketAddr) {
         if !self.trusts_closed_ports(cx) {
             return;
@@ -153,8 +174,10 @@ impl Swim {
             return;
         };
         let addr = member.addr();
-        // The ping may get lost, so the neighbor is tested again with its next probe.
-        self.probing.port_tested = None;
+        if self.members.ring_neighbour().is_some_and(|neighbor| neighbor.identity.name == *name) {
+            // The ping may get lost, so the test is repeated with the next probe.
+            self.probing.port_tested = None;
+        }
         let (seq, me) = (self.probing.seq(), self.me.clone());
         let pending = PingAfterRefusal { seq, member: name.clone(), until: cx.now + cx.config.probe.timeout };
         push_bounded(&mut self.firewalls.refusals.get_or_insert_default().pings, pending);

@@ -59,6 +59,7 @@ impl Swim {
             self.test_ports(cx, &neighbour.identity);
         } else if let Some(target) = self.walk.next(&self.members, &mut cx.rng, &self.me) {
             self.probe(cx, &target, false);
+            self.test_random_port(cx, &target.identity);
         }
     }
 

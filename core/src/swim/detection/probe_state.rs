@@ -59,6 +59,8 @@ pub(crate) struct ProbeState {
     pub(crate) probed_neighbour: bool,
     /// Identifies the ring neighbor and the period of the last port test; `None`: a test is due.
     pub(crate) port_tested: Option<NonZeroU16>,
+    /// How many of the next round robin targets get a port test.
+    pub(crate) random_port_tests: u8,
     pub(crate) history: ProbeHistory,
     /// Suspects that this node has to confirm.
     pub(crate) suspects: Vec<Name>,
