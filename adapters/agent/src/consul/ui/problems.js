@@ -15,6 +15,10 @@ const POLL_TIMEOUT = 20_000;
 
 /** The latest response of `/v1/agent/problems`, which lists the store first. */
 let findings = [];
+let hasPolled = false;
+
+/** Until the agent has responded once, an empty list of problems proves nothing. */
+export const isChecking = () => !hasPolled;
 
 export async function followAgentProblems() {
   for (;;) {
@@ -24,6 +28,7 @@ export async function followAgentProblems() {
       // The feed reports an outage, and the page keeps its last state. A 0.2.0 gateway rejects this route.
       findings = error instanceof ApiError && error.status < 500 ? [] : findings;
     }
+    hasPolled = true;
     redraw();
     await pause(POLL_INTERVAL);
   }

@@ -5,7 +5,7 @@ import { h } from "../dom.js";
 import { connection } from "../feed.js";
 import { count, duration, listed, number, shareOf } from "../format.js";
 import { accusers } from "../journal.js";
-import { UNSTEADY } from "../problems.js";
+import { UNSTEADY, isChecking } from "../problems.js";
 import { href } from "../routes.js";
 import { badge, button, hiddenText, lasting, link, nodeLink, serviceLink } from "../widgets.js";
 import { findingItem } from "./doctor.js";
@@ -16,6 +16,9 @@ const [FIRST_PROBLEMS, MORE_PROBLEMS] = [6, 50];
 export function verdictText(wrong) {
   if (!wrong && cluster.hidden.node === "all") {
     return `The cluster's health is unknown. ${hiddenText("all", "nodes")}`;
+  }
+  if (!wrong && isChecking()) {
+    return "Checking for problems";
   }
   // This is also set if nodes are hidden.
   if (!wrong && cluster.hidden.service) {
@@ -93,7 +96,7 @@ export function verdictSection() {
     // Planned work comes first when it is requested, so that the limit does not hide it.
     const all = showsMaintenance ? [...maintenance, ...wrong] : wrong;
     const isSevere = wrong.some((it) => it.state === "failed" || it.state === "critical");
-    const tone = isSevere ? "bad" : wrong.length ? "warn" : cluster.hidden.service && "limited";
+    const tone = isSevere ? "bad" : wrong.length ? "warn" : (cluster.hidden.service || isChecking()) && "limited";
     const toggle = button(
       `${number(maintenance.length)} in maintenance`,
       () => {
