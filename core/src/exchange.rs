@@ -259,7 +259,8 @@ impl Node {
 
 /// The error for a peer that accepts a connection and closes it.
 const NO_ANSWER: &str = "the peer closed the stream without an answer. If that is a member's port for RPC, give the \
-                         one that it gossips on (-bind)";
+                         one that it gossips on (-bind). Otherwise check that both have the same label \
+                         (cluster_name)";
 
 /// Recognises common servers by the first byte of their reply.
 const fn server(first: u8) -> Option<&'static str> {
