@@ -4,7 +4,7 @@
 # Flags of a command; those that take a value end in "=".
 _tidings_flags() {
     case $1 in
-    'agent') echo '-advertise= -bind= -broadcast-timeout= -check-config -config-dir= -config-file= -data-dir= -datacenter= -dev -disable-compression -discover= -dns-addr= -domain= -enable-local-script-checks -enable-script-checks -encrypt= -event-handler= -http-addr= -http-cert-file= -http-client-ca-file= -http-key-file= -http-open -http-token= -iface= -join= -keyring-file= -log-level= -mdns-disable-ipv4 -mdns-disable-ipv6 -mdns-iface= -node= -node-meta= -profile= -protocol= -recursor= -rejoin -replay -rest-addr= -retry-interval= -retry-join= -retry-max= -role= -rpc-addr= -service-ttl= -snapshot= -store -syslog -tag= -tags-file= -ui -wan-advertise= -wan-bind= -wan-encrypt= -wan-join= -help' ;;
+    'agent') echo '-advertise= -bind= -broadcast-timeout= -check-config -cluster-name= -config-dir= -config-file= -data-dir= -datacenter= -dev -disable-compression -discover= -dns-addr= -domain= -enable-local-script-checks -enable-script-checks -encrypt= -event-handler= -http-addr= -http-cert-file= -http-client-ca-file= -http-key-file= -http-open -http-token= -iface= -join= -keyring-file= -log-level= -mdns-disable-ipv4 -mdns-disable-ipv6 -mdns-iface= -node= -node-meta= -profile= -protocol= -recursor= -rejoin -replay -rest-addr= -retry-interval= -retry-join= -retry-max= -role= -rpc-addr= -service-ttl= -snapshot= -store -syslog -tag= -tags-file= -ui -wan-advertise= -wan-bind= -wan-encrypt= -wan-join= -help' ;;
     'apps') echo '-format= -rpc-addr= -rpc-auth= -token-file= -help' ;;
     'backup') echo '-format= -http-addr= -http-ca-file= -token= -token-file= -help' ;;
     'datacenters') echo '-format= -rpc-addr= -rpc-auth= -token-file= -help' ;;
@@ -38,7 +38,7 @@ _tidings_flags() {
     'reachability') echo '-rpc-addr= -rpc-auth= -token-file= -verbose -help' ;;
     'register') echo '-address= -format= -http= -http-addr= -http-ca-file= -id= -interval= -keep -meta= -name= -port= -status= -store= -tag= -tcp= -token= -token-file= -ttl= -help' ;;
     'reload') echo '-config-dir= -config-file= -rpc-addr= -rpc-auth= -token-file= -help' ;;
-    'restore') echo '-check -force -format= -http-addr= -http-ca-file= -token= -token-file= -help' ;;
+    'restore') echo '-check -data-dir= -force -format= -http-addr= -http-ca-file= -token= -token-file= -help' ;;
     'routers') echo '-format= -rpc-addr= -rpc-auth= -token-file= -help' ;;
     'rtt') echo '-rpc-addr= -rpc-auth= -token-file= -help' ;;
     'service') echo '-datacenter= -format= -http-addr= -http-ca-file= -passing -tag= -token= -token-file= -wait= -help' ;;
@@ -67,6 +67,7 @@ _tidings_values() {
     'agent:advertise') echo '<any>' ;;
     'agent:bind') echo '<any>' ;;
     'agent:broadcast-timeout') echo '<any>' ;;
+    'agent:cluster-name') echo '<any>' ;;
     'agent:config-dir') echo '<dir>' ;;
     'agent:config-file') echo '<file>' ;;
     'agent:data-dir') echo '<dir>' ;;
@@ -298,6 +299,7 @@ _tidings_values() {
     'reload:rpc-addr') echo '<any>' ;;
     'reload:rpc-auth') echo '<any>' ;;
     'reload:token-file') echo '<file>' ;;
+    'restore:data-dir') echo '<dir>' ;;
     'restore:format') echo 'text json' ;;
     'restore:http-addr') echo '<any>' ;;
     'restore:http-ca-file') echo '<file>' ;;

@@ -90,6 +90,7 @@ complete -c tidings -n '__tidings_is agent' -o advertise -x -d 'Address advertis
 complete -c tidings -n '__tidings_is agent' -o bind -x -d 'Address to listen on for gossip [default: 0.0.0.0:7946]'
 complete -c tidings -n '__tidings_is agent' -o broadcast-timeout -x -d 'Time-out of a broadcast, at least 1s [default: 5s]'
 complete -c tidings -n '__tidings_is agent' -o check-config -d 'Validate the configuration and exit'
+complete -c tidings -n '__tidings_is agent' -o cluster-name -x -d 'Gossip only with agents that have the same cluster name'
 complete -c tidings -n '__tidings_is agent' -o config-dir -x -a '(__fish_complete_directories)' -d 'Directory of *.json and *.hcl files to read in name order; repeatable'
 complete -c tidings -n '__tidings_is agent' -o config-file -r -F -d 'JSON or HCL file to read; repeatable, later ones win'
 complete -c tidings -n '__tidings_is agent' -o data-dir -x -a '(__fish_complete_directories)' -d 'Directory for persistent data'
@@ -478,6 +479,7 @@ complete -c tidings -n '__tidings_is reload' -o help -d 'Show what the command d
 
 # restore
 complete -c tidings -n '__tidings_is restore' -o check -d 'Only check the file and describe it; needs no agent [default: false]'
+complete -c tidings -n '__tidings_is restore' -o data-dir -x -a '(__fish_complete_directories)' -d 'Restore into this data directory, without an agent'
 complete -c tidings -n '__tidings_is restore' -o force -d 'Restore into an etcd whose revision is below the backup\'s index, so that fencing tokens get smaller [default: false]'
 complete -c tidings -n '__tidings_is restore' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is restore' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
