@@ -85,6 +85,7 @@ impl Node {
         let mut node = Node::restore(config, seed, now, &snapshot)?;
         node.swim.members = Members::converged(view, node.swim.me.clone());
         node.swim.is_new = false;
+        node.swim.skip_first_port_test();
         node.cx.timers.cancel(&Key::Young);
         node.cx.timers.release_if_empty();
         node.swim.own_failures.on_other_member(&node.cx);

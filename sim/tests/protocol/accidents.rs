@@ -120,10 +120,14 @@ fn hosts_that_swapped_addresses_find_each_other_through_their_snapshots() {
     cluster.eventually(secs(1), |cluster| cluster.status(1, 0) == Some(Status::Alive));
 }
 
+/// A cluster that the victim has just joined, from behind a firewall that lasts for `time`.
 fn firewalled(members: usize, seed: u64, time: Duration) -> Cluster {
     let mut cluster = Cluster::lan(members).seed(seed).traced().start();
+    cluster.crash(VICTIM).run(secs(5));
     let links = LinkPick { from: Pick::All, to: victim(), both: false };
-    cluster.trouble(time, FaultKind::Reject { links }).run(ms(2000 + draw(seed).below(1000)));
+    cluster.trouble(time, FaultKind::Reject { links }).start(VICTIM, Start::Fresh);
+    join(&mut cluster, VICTIM, 0);
+    cluster.run(ms(2000 + draw(seed).below(1000)));
     cluster
 }
 
@@ -135,7 +139,10 @@ fn a_pause_behind_a_firewall_is_no_crash() {
             for pause in [2000, 4000, 3000] {
                 cluster.freeze(VICTIM).run(ms(pause)).thaw(VICTIM).run(secs(15));
             }
-            assert_never_reported(&cluster, MemberEventKind::Failed);
+            for host in (0..members).filter(|host| *host != VICTIM) {
+                let failures = cluster.heard(host, MemberEventKind::Failed, VICTIM);
+                assert_eq!(failures.len(), 1, "n{host} of {members} saw more than the crash: {failures:?}");
+            }
         }
     });
 }
@@ -149,7 +156,7 @@ fn a_firewall_is_found_whichever_member_tests_no_ports() {
             let mut cluster =
                 plan.configure(move |host, config| config.probe.stream_fallback = host != passive).start();
             let links = LinkPick { from: Pick::All, to: victim(), both: false };
-            cluster.trouble(secs(1000), FaultKind::Reject { links }).run(secs(35));
+            cluster.trouble(secs(1000), FaultKind::Reject { links }).run(secs(65));
             cluster.freeze(VICTIM).run(secs(3)).thaw(VICTIM).run(secs(15));
             assert_never_reported(&cluster, MemberEventKind::Failed);
         }

@@ -23,6 +23,8 @@ pub(crate) const FIREWALLED_MAX: usize = 8;
 /// Targets of the round robin that are tested after each test of the neighbor. They cover members whose predecessor on the
 /// ring is down, runs an older version, or is let through by the firewall.
 const RANDOM_TESTS: u8 = 2;
+/// Stands for a test of the current neighbor in the current period. The IDs of real tests are odd.
+const ALREADY_TESTED: Option<NonZeroU16> = NonZeroU16::new(2);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Firewalls {
@@ -118,7 +120,7 @@ impl Swim {
         let period = cx.now.as_nanos().saturating_add(neighbor.ring_hash % interval) / interval;
         // An idle node has only two bytes to spare for this. A collision skips one test.
         let test = NonZeroU16::new(hash::mix(neighbor.ring_hash, period) as u16 | 1);
-        if core::mem::replace(&mut self.probing.port_tested, test) == test {
+        if [test, ALREADY_TESTED].contains(&core::mem::replace(&mut self.probing.port_tested, test)) {
             return;
         }
         self.probing.random_port_tests = RANDOM_TESTS;
@@ -134,6 +136,11 @@ impl Swim {
         let others = refusals.firewalled.iter().filter(|name| **name != neighbor.name);
         let others: Vec<Member> = others.filter_map(|name| members.get(name).cloned()).collect();
         others.iter().for_each(|member| self.test_port(cx, &member.identity));
+    }
+
+    /// For a node that has been a member for a while: its next port test is the periodic one.
+    pub(crate) const fn skip_first_port_test(&mut self) {
+        self.probing.port_tested = ALREADY_TESTED;
     }
 
     /// Tests the port of the round robin's target, if such a test is due.
