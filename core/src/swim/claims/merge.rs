@@ -116,6 +116,10 @@ impl Swim {
         let before = known.as_ref().map(|member| member.state);
         let moved = known.as_ref().is_some_and(|member| member.identity.addr != identity.addr);
         let meta_changed = known.as_ref().is_some_and(|member| member.identity.meta != identity.meta);
+        let is_refutation = !claim.is_restarting
+            && remembered
+                .as_ref()
+                .is_some_and(|member| member.addr() == claim.addr && claim.matches(&member.identity));
         let member = Member {
             hash: self.members.hash(claim.name),
             identity,
@@ -132,7 +136,7 @@ impl Swim {
         self.end_suspicion(cx, &name);
         set_restarting(cx, &name, claim.is_restarting);
         self.change(cx, member, before, &name);
-        self.gossip_alive(cx, &name, None);
+        self.gossip_alive(cx, &name, is_refutation, None);
         match before {
             None | Some(State::Dead | State::Left | State::Forgotten) => {
                 let departed_since = self.members.departed(&name).map(|departed| departed.since);
@@ -352,7 +356,9 @@ impl Swim {
         let before = member.state;
         let incarnation = self.incarnation;
         self.change(cx, Member { incarnation, state: State::Alive, ..member }, Some(before), &me);
-        self.gossip_alive(cx, &me, waiter);
+        // A command changes tags or address, or announces a restart.
+        let is_refutation = cx.cause != Cause::Command;
+        self.gossip_alive(cx, &me, is_refutation, waiter);
     }
 
     fn end_suspicion(&mut self, cx: &mut Context, name: &str) {
@@ -384,10 +390,10 @@ impl Swim {
     }
 
     /// Gossips a member's alive message.
-    fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
+    fn gossip_alive(&mut self, cx: &mut Context, name: &str, is_refutation: bool, waiter: Option<Waiter>) {
         let Some(member) = self.record_to_gossip(name) else { return };
         let bytes = self.alive(cx, &member);
-        self.broadcast_member(cx, &member, name, bytes, waiter);
+        self.broadcast_member(cx, &member, name, bytes, is_refutation, waiter);
     }
 
     /// The alive message of a member.
@@ -433,7 +439,7 @@ impl Swim {
             }
             Accuse::Dead => Dead { node, from, incarnation }.encode(out),
         });
-        self.broadcast_member(cx, &member, from, bytes, waiter);
+        self.broadcast_member(cx, &member, from, bytes, true, waiter);
     }
 }
 
