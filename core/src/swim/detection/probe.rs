@@ -111,6 +111,15 @@ impl Swim {
         self.packets.finish(cx, to, crc);
     }
 
+    /// Sends a suspect the suspicion again. If it has refuted while this node was stalled, it repeats the refutation.
+    pub(super) fn request_missed_refutation(&mut self, cx: &mut Context, name: &str) {
+        let Some(member) = self.members.known(name) else { return };
+        if let (addr, Some(doubted)) = (member.addr(), doubt(cx, member)) {
+            let seq = self.probing.seq();
+            self.ping(cx, addr, name, seq, Some(doubted));
+        }
+    }
+
     /// The suspicion to send with a ping to this member, if any.
     pub(crate) fn suspect_info(&self, cx: &Context, node: &str) -> Option<SuspectInfo> {
         doubt(cx, self.members.known(node)?)

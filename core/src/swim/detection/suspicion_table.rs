@@ -142,7 +142,11 @@ impl Swim {
             cx.trace(|| Decision::SuspicionExtended { member: name.clone(), remaining });
         }
         let (listen_time, _) = bounds(&cx.config, 1);
-        resumed.map(|at| at + listen_time).max(Some(suspicion.first_check()))
+        let (listened, first_check) = (resumed.map(|at| at + listen_time), suspicion.first_check());
+        if listened.is_some_and(|at| at > cx.now) {
+            self.request_missed_refutation(cx, name);
+        }
+        listened.max(Some(first_check))
     }
 
     /// After the minimum time-out: ends the suspicion, or schedules another check.
