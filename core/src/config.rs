@@ -158,7 +158,8 @@ pub struct Suspicion {
     /// member that is considered dead or left in the ack of its ping. Off: they learn it only by gossip and push/pull.
     pub buddy: bool,
     /// Minimum time for which this node must have been able to receive before it declares a member dead, default 500
-    /// ms: after a stall of the process or its network, refutations may still be unread. `None`: as in memberlist.
+    /// ms: after a stall of the process or its network, refutations may still be unread. The node also pings its suspects
+    /// then, in case it missed one. `None`: as in memberlist.
     pub hearing: Option<Duration>,
     /// Fast failure detection (`core/docs/detection.md`), default on: time-outs that do not grow with the cluster, active
     /// confirmation, and a second probe in each interval. In force only while all live members have this and

@@ -77,6 +77,8 @@ named! {
     IgnoresUnknownPings = &["L11 restarted seed"],
     /// The quick first rounds of a seed search count as full retries.
     HurriesRetries = &["L12 retry pace"],
+    /// It sends updates about other members to the address of a failed member.
+    GossipsToTheDead = &["M20 clusters stay apart"],
 }
 
 /// A set of bugs.

@@ -83,6 +83,22 @@ fn a_busy_cluster_does_not_merge_with_the_node_that_took_over_an_address() {
 }
 
 #[test]
+fn a_returning_member_is_not_announced_to_the_node_that_took_over_an_address() {
+    each_seed(0..8, |seed| {
+        let mut cluster = Cluster::lan(4).seed(seed).traced().configure(|_, it| it.snapshot = true).start();
+        cluster.run(secs(2)).crash(2);
+        cluster.trouble(secs(1000), FaultKind::ReuseAddress { members: victim(), after: secs(10) });
+        cluster.run(secs(11)).start(2, Start::Restored);
+        join(&mut cluster, 2, 0);
+        // The pause makes n3 refute a suspicion.
+        cluster.run(secs(2)).freeze(3).run(secs(3)).thaw(3).run(secs(60));
+        assert_eq!(cluster.status(0, 2), Some(Status::Alive));
+        assert_eq!(names(&cluster, VICTIM).len(), 1);
+        assert_eq!(names(&cluster, 0), ["n0", "n1", "n2", "n3"]);
+    });
+}
+
+#[test]
 fn a_rejoin_needs_the_named_member_or_one_that_both_know() {
     // n0 and n1 are one cluster; n2 and n3 are alone.
     for (name, at, is_joined) in

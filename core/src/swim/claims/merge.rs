@@ -116,10 +116,6 @@ impl Swim {
         let before = known.as_ref().map(|member| member.state);
         let moved = known.as_ref().is_some_and(|member| member.identity.addr != identity.addr);
         let meta_changed = known.as_ref().is_some_and(|member| member.identity.meta != identity.meta);
-        let is_refutation = !claim.is_restarting
-            && remembered
-                .as_ref()
-                .is_some_and(|member| member.addr() == claim.addr && claim.matches(&member.identity));
         let member = Member {
             hash: self.members.hash(claim.name),
             identity,
@@ -136,7 +132,7 @@ impl Swim {
         self.end_suspicion(cx, &name);
         set_restarting(cx, &name, claim.is_restarting);
         self.change(cx, member, before, &name);
-        self.gossip_alive(cx, &name, is_refutation, None);
+        self.gossip_alive(cx, &name, None);
         match before {
             None | Some(State::Dead | State::Left | State::Forgotten) => {
                 let departed_since = self.members.departed(&name).map(|departed| departed.since);
@@ -356,9 +352,7 @@ impl Swim {
         let before = member.state;
         let incarnation = self.incarnation;
         self.change(cx, Member { incarnation, state: State::Alive, ..member }, Some(before), &me);
-        // A command changes tags or address, or announces a restart.
-        let is_refutation = cx.cause != Cause::Command;
-        self.gossip_alive(cx, &me, is_refutation, waiter);
+        self.gossip_alive(cx, &me, waiter);
     }
 
     fn end_suspicion(&mut self, cx: &mut Context, name: &str) {
@@ -390,10 +384,10 @@ impl Swim {
     }
 
     /// Gossips a member's alive message.
-    fn gossip_alive(&mut self, cx: &mut Context, name: &str, is_refutation: bool, waiter: Option<Waiter>) {
+    fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
         let Some(member) = self.record_to_gossip(name) else { return };
         let bytes = self.alive(cx, &member);
-        self.broadcast_member(cx, &member, name, bytes, is_refutation, waiter);
+        self.broadcast_member(cx, &member, name, bytes, waiter);
     }
 
     /// The alive message of a member.
@@ -439,7 +433,7 @@ impl Swim {
             }
             Accuse::Dead => Dead { node, from, incarnation }.encode(out),
         });
-        self.broadcast_member(cx, &member, from, bytes, true, waiter);
+        self.broadcast_member(cx, &member, from, bytes, waiter);
     }
 }
 

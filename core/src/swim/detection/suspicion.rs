@@ -28,6 +28,8 @@ pub(crate) struct Suspicion {
     closed_port: Option<ClosedPort>,
     /// Some member knows that the suspect's port looks closed while it runs.
     is_firewalled: bool,
+    /// The end of the last stall after which this node asked the suspect for a missed refutation.
+    asked_after: Option<Time>,
 }
 
 /// Evidence that the suspect's process has ended: the kernel accepts connections for one that is only slow.
@@ -54,7 +56,22 @@ impl Suspicion {
         let needed = needed(&config.suspicion, members);
         let mut accusers = SmallVec::new();
         accusers.push(from);
-        Suspicion { start: now, min, max, needed, accusers, members, closed_port: None, is_firewalled: false }
+        Suspicion {
+            start: now,
+            min,
+            max,
+            needed,
+            accusers,
+            members,
+            closed_port: None,
+            is_firewalled: false,
+            asked_after: None,
+        }
+    }
+
+    /// Whether the suspect has yet to be asked after the stall that ended at this time. Records that it is asked now.
+    pub(crate) fn ask_once_after(&mut self, stall_end: Time) -> bool {
+        self.asked_after.replace(stall_end) != Some(stall_end)
     }
 
     /// Switches to fast detection: the time-outs of a small cluster, and a closed port as evidence.

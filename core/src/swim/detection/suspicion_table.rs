@@ -134,7 +134,8 @@ impl Swim {
     fn review_suspicion(&mut self, cx: &mut Context, name: &Name) -> Option<Time> {
         let is_fast = self.has_fast_detection();
         let suspicion = self.suspicions.by_name.get_mut(name)?;
-        let resumed = self.stall.last_stalled(cx.now).filter(|at| is_fast && *at >= suspicion.start());
+        let stalled = self.stall.last_stalled(cx.now).filter(|at| *at >= suspicion.start());
+        let resumed = stalled.filter(|_| is_fast);
         let restart = is_restarting(cx, name).then_some(cx.config.suspicion.restart);
         let is_exempt = !is_fast || resumed.is_some() || restart.is_some();
         if is_exempt && suspicion.extend(&cx.config, restart.unwrap_or_default()) {
@@ -145,6 +146,14 @@ impl Swim {
         let (listened, first_check) = (resumed.map(|at| at + listen_time), suspicion.first_check());
         if listened.is_some_and(|at| at > cx.now) {
             self.request_missed_refutation(cx, name);
+        } else if !is_fast
+            && cx.config.suspicion.hearing.is_some()
+            && !self.stall.is_stalled()
+            && stalled.is_some_and(|until| suspicion.ask_once_after(until))
+        {
+            // Without fast detection, the suspicion waits only for the reply.
+            self.request_missed_refutation(cx, name);
+            return Some(first_check.max(cx.now + cx.config.gossip.interval));
         }
         listened.max(Some(first_check))
     }

@@ -48,15 +48,13 @@ impl Swim {
         !self.all_on_rings(cx) || !self.others_alive()
     }
 
-    /// Broadcasts the claim of `from` about a member, given as its updated record. `is_dispute`: it is an accusation
-    /// or a refutation.
+    /// Broadcasts the claim of `from` about a member, given as its updated record.
     pub(crate) fn broadcast_member(
         &mut self,
         cx: &mut Context,
         member: &Member,
         from: &str,
         bytes: Bytes,
-        is_dispute: bool,
         waiter: Option<Waiter>,
     ) {
         let Member { ref identity, state, incarnation, .. } = *member;
@@ -77,7 +75,6 @@ impl Swim {
                 topic,
                 bytes: bytes.clone(),
                 is_origin,
-                is_for_the_dead: is_dispute,
                 priority,
                 since,
                 depth_max,
@@ -146,7 +143,6 @@ impl Swim {
                 topic,
                 bytes: bytes.clone(),
                 is_origin,
-                is_for_the_dead: false,
                 priority,
                 since,
                 depth_max,
@@ -187,7 +183,6 @@ impl Swim {
                 topic,
                 bytes: bytes.clone(),
                 is_origin,
-                is_for_the_dead: false,
                 priority,
                 since,
                 depth_max,

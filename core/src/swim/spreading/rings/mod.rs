@@ -42,10 +42,6 @@ pub(crate) struct GossipUpdate {
     pub(crate) bytes: Bytes,
     /// This node is the originator, and uses a larger fan-out.
     pub(crate) is_origin: bool,
-    /// It also goes to members that were recently declared dead. One that is only slow needs accusations and refutations, or
-    /// it would declare healthy members dead. All other updates stay away, since its address may belong to another cluster
-    /// by now, which would accept the members and run the events.
-    pub(crate) is_for_the_dead: bool,
     pub(crate) priority: Priority,
     /// Since when it is known, if that is not now.
     pub(crate) since: Option<Time>,
@@ -181,8 +177,7 @@ impl Rings {
             cx.metrics.news_hops += u64::from(age.hops);
         }
         state.missing.settle(update.id);
-        let origin = Origin { from, first: update.is_origin, is_for_the_dead: update.is_for_the_dead, age };
-        let unsent = state.store.add(cx.now, update, origin);
+        let unsent = state.store.add(cx.now, update, Origin { from, first: update.is_origin, age });
         let mut dropped = 0;
         if unsent && update.priority != Priority::DigestOnly {
             let queue = &mut state.waiting[update.class as usize];

@@ -72,7 +72,7 @@ pub(super) struct Entry {
     /// Empty if the update was only marked as seen, or was replaced.
     pub(super) bytes: Bytes,
     /// Its subject, if newer updates replace it.
-    topic: Option<u64>,
+    pub(super) topic: Option<u64>,
     learned: Time,
     pub(super) origin: Origin,
     /// It waits for the next round.
@@ -100,8 +100,6 @@ pub(super) struct Origin {
     pub(super) from: Option<SocketAddr>,
     /// This node is the originator.
     pub(super) first: bool,
-    /// See [`GossipUpdate::is_for_the_dead`].
-    pub(super) is_for_the_dead: bool,
     /// Its age when it was learned.
     pub(super) age: Age,
 }
@@ -193,7 +191,7 @@ impl RecentUpdates {
     pub(super) fn mark_seen(&mut self, now: Time, id: Id) {
         self.expire(now);
         if !self.entries.contains_key(&id) {
-            let origin = Origin { from: None, first: false, is_for_the_dead: false, age: Age::default() };
+            let origin = Origin { from: None, first: false, age: Age::default() };
             let (class, bytes) = (Class::Member, Bytes::new());
             let entry =
                 Entry { class, bytes, topic: None, learned: now, origin, waits: false, advertised: 0 };
@@ -310,25 +308,11 @@ mod tests {
     fn update(id: Id, topic: Option<u64>, len: usize) -> GossipUpdate {
         let bytes = Bytes::from(alloc::vec![1; len]);
         let (class, priority) = (Class::Event, Priority::Immediate);
-        GossipUpdate {
-            id,
-            class,
-            topic,
-            bytes,
-            is_origin: false,
-            is_for_the_dead: false,
-            priority,
-            since: None,
-            depth_max: 10,
-        }
+        GossipUpdate { id, class, topic, bytes, is_origin: false, priority, since: None, depth_max: 10 }
     }
 
     fn add(store: &mut RecentUpdates, now: Time, update: &GossipUpdate) -> bool {
-        store.add(
-            now,
-            update,
-            Origin { from: None, first: true, is_for_the_dead: false, age: Age::default() },
-        )
+        store.add(now, update, Origin { from: None, first: true, age: Age::default() })
     }
 
     fn named(store: &mut RecentUpdates, now: Time) -> Vec<Id> {
@@ -348,7 +332,7 @@ mod tests {
         assert_eq!(named(&mut store, at(40)), [10]);
         assert!(named(&mut store, at(50)).is_empty() && !store.has_unadvertised());
         // From a push/pull.
-        let origin = Origin { from: None, first: false, is_for_the_dead: false, age: Age::default() };
+        let origin = Origin { from: None, first: false, age: Age::default() };
         assert!(store.add(at(50), &update(18, None, 5), origin) && named(&mut store, at(100)).is_empty());
         store.expire(at(9_010));
         assert!(!store.has(2) && store.has(10));

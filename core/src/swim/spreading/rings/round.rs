@@ -29,6 +29,8 @@ pub(super) const UPDATE_OVERHEAD: usize = COMPOUND_PART_OVERHEAD + AGE_LEN;
 #[derive(Clone, Debug)]
 pub(super) struct OutgoingUpdate {
     pub(super) class: Class,
+    /// The ring hash of the member that it is about, if any.
+    topic: Option<u64>,
     pub(super) bytes: Bytes,
     pub(super) origin: Origin,
     /// Its age now.
@@ -96,8 +98,11 @@ impl Swim {
         }
         for Member { identity, .. } in self.members.dead_targets(&mut cx.rng, successors.targets().count()) {
             if identity.on_rings() {
-                let updates = updates.iter().filter(|update| update.origin.is_for_the_dead);
-                self.send_updates_to(cx, &identity, &[Class::Member], updates);
+                // Its address may belong to another cluster by now, which would accept members and run events.
+                let leaks = bug!(cx, GossipsToTheDead);
+                let is_about_it =
+                    |update: &&OutgoingUpdate| leaks || update.topic == Some(identity.ring_hash);
+                self.send_updates_to(cx, &identity, &[Class::Member], updates.iter().filter(is_about_it));
             }
         }
         state.schedule.on_round(cx.now, state.is_waiting());
@@ -143,6 +148,7 @@ impl Swim {
                     parts += 1;
                     updates.push(OutgoingUpdate {
                         class: entry.class,
+                        topic: entry.topic,
                         bytes: entry.bytes.clone(),
                         origin: entry.origin,
                         age: entry.age(cx.now),
