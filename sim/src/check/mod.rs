@@ -27,7 +27,7 @@
 //! | M17 determinism | The same seed and build give the same trace, to the last byte. |
 //! | M18 told once | On the rings a member sends an update to three live members, four more if it is the originator, and to each once; suspicions, and an owner's own registry records, may be resent. |
 //! | M19 digests | Digests go only to members on the rings, and name only updates that their sender knows. |
-//! | M20 clusters stay apart | A node of another cluster at a former member's address is never merged by a push/pull, unless an application joins that address. |
+//! | M20 clusters stay apart | A node of another cluster at a former member's address is never merged by a push/pull, or by gossip once all members have declared the former member failed, unless an application joins that address. |
 //! | M21 firewall is no crash | A member that pauses behind a firewall that has long rejected its connections gets the full suspicion timeout. |
 //! | S1 Lamport | Lamport clocks never fall, show more than every time witnessed, and go on above what the disk holds after a restart. |
 //! | S2 at most once | A member delivers a user event once at most, across restarts too, and none that is older than the deduplication window. |

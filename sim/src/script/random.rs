@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Random, Route, Script, Settings, Variant};
-use crate::faults::{Core, Fate, Fault, FaultKind, Group, LinkPick, Pick, Shape, draw_members};
+use crate::faults::{Core, Fate, Fault, FaultKind, Group, LinkPick, Pick, RestartMode, Shape, draw_members};
 use crate::net::Latency;
 use crate::rng::{Purpose, SeededRng};
 use crate::workload::{Task, Work};
@@ -144,7 +144,8 @@ fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
 /// Adds an accident. Each needs a certain timing or a pair of faults, which independent draws would almost never produce.
 fn add_accident(script: &mut Script, rng: &mut SeededRng) {
     let ms = Duration::from_millis;
-    let victim = Pick::These(vec![rng.index(script.members)]);
+    let host = rng.index(script.members);
+    let victim = Pick::These(vec![host]);
     let (members, at) = (victim.clone(), rng.between(script.time / 3, script.time * 3 / 4));
     let mut add = |at, lasts, what| script.fault.push(Fault { at, lasts, stream: None, what });
     match rng.below(5) {
@@ -163,7 +164,14 @@ fn add_accident(script: &mut Script, rng: &mut SeededRng) {
             let retry = Some(rng.between(ms(5000), ms(30_000)));
             add(at, Some(rng.between(ms(5000), ms(20_000))), FaultKind::RestartAlone { members, retry });
         }
-        _ => add(at, None, FaultKind::ReuseAddress { members, after: rng.between(ms(100), ms(10_000)) }),
+        _ => {
+            let after = rng.between(ms(100), ms(10_000));
+            add(at, None, FaultKind::ReuseAddress { members, after });
+            // Another member returns afterwards, which gives the cluster something to gossip about.
+            let members = Pick::These(vec![(host + 1) % script.members]);
+            let restart = FaultKind::Crash { members, comes_back: RestartMode::default(), rolling: false };
+            add(at, Some(after + rng.between(ms(100), ms(5000))), restart);
+        }
     }
 }
 

@@ -1,13 +1,14 @@
-//! M20: no push/pull merges the cluster with a node that has taken over a former member's address.
+//! M20: the cluster does not merge with a node that has taken over a former member's address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tidings_core::{Cause, Command, Decision, Input, Output, Time};
+use tidings_core::{Cause, Command, Decision, Input, Output, State, Status, Time};
 
+use crate::check::bounds;
 use crate::check::context::CheckContext;
-use crate::faults::is_stranger;
+use crate::faults::{FaultKind, is_stranger};
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
@@ -15,6 +16,8 @@ use crate::world::World;
 
 /// How long after its command a join may still reach an address.
 const JOIN_TIME: Duration = Duration::from_secs(60);
+/// How long gossip that was sent to a live member may be under way on a healthy network.
+const GOSSIP_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Strangers {
@@ -22,6 +25,8 @@ pub(super) struct Strangers {
     apart: BTreeMap<String, HostId>,
     /// Until when an application may be joining each address.
     joined_until: BTreeMap<SocketAddr, Time>,
+    /// When a host last declared a member dead or stopped, or a fault ended. Gossip from before may still arrive.
+    disturbed: Time,
 }
 
 impl Strangers {
@@ -35,7 +40,13 @@ impl Strangers {
             Observation::Started if is_stranger(world.host(cx.host)) => {
                 self.apart.insert(cx.name.clone(), cx.host);
             }
-            Observation::Stopped => _ = self.apart.remove(cx.name),
+            Observation::Stopped => {
+                self.apart.remove(cx.name);
+                self.disturbed = world.now();
+            }
+            Observation::Fault { begins: false, what, .. } if !only_ends_processes(what) => {
+                self.disturbed = world.now();
+            }
             Observation::Input(Input::Command { command, .. }) => {
                 let (addresses, until) = match command {
                     Command::Join { addresses, .. } => (addresses, world.now() + JOIN_TIME),
@@ -48,18 +59,47 @@ impl Strangers {
                     *known = until.max(*known);
                 }
             }
-            Observation::Output(Output::Trace(trace)) if !self.apart.is_empty() => {
-                let Decision::State { member, before: None, .. } = &trace.decision else { return None };
-                let stranger = self.apart.remove(cx.name).or_else(|| self.apart.remove(&**member))?;
-                let until = self.joined_until.get(&world.host(stranger).addr());
-                // Gossip reaches the address for as long as the cluster considers its former member alive.
-                if matches!(trace.cause, Cause::Stream(_)) && until.is_none_or(|until| *until < world.now()) {
-                    let what = "a push/pull merged two clusters that share only a reused address".into();
+            Observation::Output(Output::Trace(trace)) => match &trace.decision {
+                Decision::State { member, before: None, .. } if !self.apart.is_empty() => {
+                    let stranger = self.apart.remove(cx.name).or_else(|| self.apart.remove(&**member))?;
+                    let addr = world.host(stranger).addr();
+                    if self.joined_until.get(&addr).is_some_and(|until| *until >= world.now()) {
+                        return None;
+                    }
+                    let how = match trace.cause {
+                        Cause::Stream(_) => "a push/pull",
+                        Cause::Packet(_) if !self.may_gossip_to(world, stranger) => "gossip",
+                        _ => return None,
+                    };
+                    let what = format!("{how} merged two clusters that share only a reused address");
                     return cx.violation("M20 clusters stay apart", member, what);
                 }
-            }
+                Decision::State { after: State::Dead | State::Left, .. } => self.disturbed = world.now(),
+                _ => {}
+            },
             _ => {}
         }
         None
     }
+
+    /// Whether gossip may still reach a stranger: a host considers the former member alive, or did so a moment ago, or is not
+    /// on the rings.
+    fn may_gossip_to<R: Rider>(&self, world: &World<R>, stranger: HostId) -> bool {
+        let addr = world.host(stranger).addr();
+        let mut others = world.hosts().iter().filter(|host| host.addr() != addr);
+        world.now().since(self.disturbed) < GOSSIP_TIME
+            || !world.faults_under_way().all(only_ends_processes)
+            || others.any(|host| {
+                let mut members = host.node().into_iter().flat_map(|node| node.members().iter());
+                !host.config().gossip.rings
+                    || !bounds::is_prompt(world.net(), host.config())
+                    || members
+                        .any(|it| it.addr() == addr && matches!(it.status(), Status::Alive | Status::Leaving))
+            })
+    }
+}
+
+/// Whether a fault leaves the speed of the network and of the running hosts alone.
+const fn only_ends_processes(fault: &FaultKind) -> bool {
+    matches!(fault, FaultKind::ReuseAddress { .. } | FaultKind::Crash { .. })
 }
