@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use socket2::SockRef;
 
 use crate::support::web::{parse, request};
-use crate::support::{Process, own_addr};
+use crate::support::{Process, own_addr, skipped};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A DNS query for the A records of `web.service.consul`.
@@ -63,7 +63,7 @@ fn a_burst_of_dns_queries_waits_for_a_busy_agent() {
         .and_then(|()| buffer.recv_buffer_size())
         .is_ok_and(|size| size >= 2 << 20)
     {
-        return eprintln!("SKIPPED: net.core.rmem_max allows no large buffers here");
+        return skipped("large-buffers", "net.core.rmem_max is below 2 MiB");
     }
     agent.signal("STOP");
     for _ in 0..BURST {

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{Process, own_addr};
+use crate::support::{Process, own_addr, skipped};
 
 /// The longest anything is awaited.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -51,7 +51,7 @@ fn text(path: &Path) -> String {
 /// Starts an agent with these flags after a script has changed its mounts; `None`: this machine does not allow it.
 fn agent_after(dir: &Path, mounts: &str, flags: &str) -> Option<Process> {
     let Some(words) = contained() else {
-        eprintln!("SKIPPED: `unshare --mount --pid` is not allowed here");
+        skipped("namespaces", "`unshare --mount --pid` is not allowed");
         return None;
     };
     let script = format!("{mounts} && exec \"$0\" agent -node=alpha -bind=127.0.0.1:0 -rpc-addr=off {flags}");
@@ -117,7 +117,7 @@ fn the_systemd_unit_lets_handlers_compile_code_and_ping() {
 #[test]
 fn what_scripts_leave_behind_is_reaped_and_a_mounted_file_is_written() {
     let Some(words) = contained() else {
-        return eprintln!("SKIPPED: `unshare --mount --pid` is not allowed here");
+        return skipped("namespaces", "`unshare --mount --pid` is not allowed");
     };
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("outside.json"), r#"{"a": "0", "b": "a value that is longer"}"#).unwrap();

@@ -9,7 +9,7 @@
 //! ends. An eventually consistent read is retried until its output matches.
 
 use std::fs;
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -275,10 +275,8 @@ fn commands_print_what_the_pages_show() {
         return;
     }
     let Some(isolated) = isolated() else {
-        // No package helps, so CI does not fail for it. To follow the pages in the network of this machine would
-        // be to command whatever agent runs there.
-        let why = b"SKIPPED the pages' commands: `unshare --net` is not allowed here\n";
-        return io::stderr().write_all(why).unwrap();
+        // In this machine's own network, the pages would send commands to whatever agent runs there.
+        return crate::support::skipped("namespaces", "`unshare --net` is not allowed");
     };
     let root = fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).unwrap();
     let mut found = Vec::new();
@@ -296,7 +294,9 @@ fn commands_print_what_the_pages_show() {
     for (page, halt) in halts {
         let page = page.strip_prefix(&root).unwrap().display();
         match halt {
-            Halt::Missing(what) => crate::support::skipped(&format!("{page}: {}", what.trim_end())),
+            Halt::Missing(what) => {
+                crate::support::skipped("guide-programs", &format!("{page}: {}", what.trim_end()))
+            }
             Halt::Wrong(what) => wrong += &format!("\n{page}, {what}\n"),
         }
     }

@@ -1,10 +1,9 @@
 //! Members that find each other by multicast DNS: on the loopback, and with Serf's agents on a network that is made for
 //! it.
 
-use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use crate::support::{Process, is_here};
+use crate::support::{Process, is_here, skipped};
 
 /// Starts the agent `alpha` of one program, and once it runs `beta` of the other, on one interface of a host without
 /// other networks. The output of the second is shown.
@@ -36,9 +35,7 @@ fn can_isolate() -> bool {
     let link = ["ip", "link", "add", "v0", "type", "veth", "peer", "name", "v1"];
     let is_allowed = isolated(&link).status().is_ok_and(|status| status.success());
     if !is_allowed {
-        // No package helps, so CI does not fail for it.
-        let why = b"SKIPPED multicast DNS: `unshare --net` and links of type veth are not allowed here\n";
-        std::io::stderr().write_all(why).unwrap();
+        skipped("namespaces", "`unshare --net` with veth links is not allowed");
     }
     is_allowed
 }

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::Process;
 use crate::support::web::request;
+use crate::support::{Process, until};
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
 use tidings_core::serf::told::DeliveredEvents;
@@ -74,39 +74,32 @@ fn an_agent_serves_what_a_released_one_stored() {
             },
         })
     );
-    let checks: BTreeMap<String, Value> = serde_json::from_value(get("/v1/agent/checks")).unwrap();
+    // A check without stored output is probed soon after the start. Nothing listens at the stored addresses.
+    let checks = || serde_json::from_value::<BTreeMap<String, Value>>(get("/v1/agent/checks")).unwrap();
+    let is_probed = |id: &&str| checks()[*id]["Output"] != "";
+    until("the first probes have run", || ["db-alias", "db-grpc", "web-tcp"].iter().all(is_probed));
+    let checks = checks();
     let shown = checks.iter().map(|(id, check)| {
-        let fields = ["Name", "ServiceID", "Status", "Notes", "Output", "Type"];
-        let mut fields = fields.map(|field| check[field].as_str().unwrap());
-        if id == "db-alias" {
-            // Each run evaluates the aliased service again.
-            fields[4] = "";
-        } else if fields[4].ends_with("127.0.0.1:1: connect: connection refused") {
-            // On a busy machine the first probe of the stored address comes before this request.
-            (fields[2], fields[4]) = ("passing", "");
-        }
-        (id.as_str(), fields)
+        let fields = ["Name", "ServiceID", "Status", "Notes", "Type"];
+        (id.as_str(), fields.map(|field| check[field].as_str().unwrap()))
     });
     let shop = "msd:aHR0cDovLzEwLjAuMC4xOjgw:shop";
     let expected = [
-        ("_node_maintenance", ["Node Maintenance Mode", "", "critical", "new kernel", "", "maintenance"]),
-        (
-            "_service_maintenance:db",
-            ["Service Maintenance Mode", "db", "critical", "moving", "", "maintenance"],
-        ),
-        ("db-alias", ["As the web server", "db", "critical", "", "", "alias"]),
-        ("db-grpc", ["Health call", "db", "passing", "", "", "grpc"]),
-        ("db-script", ["Replication", "db", "passing", "", "", "script"]),
-        ("disk", ["Disk", "", "passing", "of the node", "81 GB left", "ttl"]),
-        (
-            "service:msd:aHR0cDovLzEwLjAuMC4xOjgw:shop",
-            ["Service 'shop' check", shop, "passing", "", "", "ttl"],
-        ),
-        ("web-http", ["Front page", "web-1", "passing", "", "", "http"]),
-        ("web-tcp", ["Port", "web-1", "passing", "", "", "tcp"]),
-        ("web-ttl", ["Heartbeat", "web-1", "warning", "said by the program", "", "ttl"]),
+        ("_node_maintenance", ["Node Maintenance Mode", "", "critical", "new kernel", "maintenance"]),
+        ("_service_maintenance:db", ["Service Maintenance Mode", "db", "critical", "moving", "maintenance"]),
+        ("db-alias", ["As the web server", "db", "critical", "", "alias"]),
+        ("db-grpc", ["Health call", "db", "critical", "", "grpc"]),
+        ("db-script", ["Replication", "db", "passing", "", "script"]),
+        ("disk", ["Disk", "", "passing", "of the node", "ttl"]),
+        ("service:msd:aHR0cDovLzEwLjAuMC4xOjgw:shop", ["Service 'shop' check", shop, "passing", "", "ttl"]),
+        // It takes three failures to become critical.
+        ("web-http", ["Front page", "web-1", "passing", "", "http"]),
+        ("web-tcp", ["Port", "web-1", "critical", "", "tcp"]),
+        ("web-ttl", ["Heartbeat", "web-1", "warning", "said by the program", "ttl"]),
     ];
     assert_eq!(shown.collect::<Vec<_>>(), expected);
+    assert_eq!(checks["disk"]["Output"], "81 GB left");
+    assert!(checks["web-tcp"]["Output"].as_str().unwrap().contains("127.0.0.1:1"));
 
     let nodes = get("/v1/catalog/nodes");
     assert_eq!(nodes[0]["ID"], "e504eff6-63df-4985-aea6-8ab2ef0b5cef");
@@ -184,6 +177,10 @@ fn checks_go_on_as_they_were_defined() {
     config.registry.enabled = true;
     let node = Node::restore(config, [1; 32], Time::ZERO, &stored).unwrap();
     let check = |id: &str| (**node.check(id).unwrap_or_else(|| panic!("no {id}")).spec).clone();
+    // The stored statuses, before any probe has run.
+    for id in ["db-grpc", "db-script", "web-http", "web-tcp"] {
+        assert_eq!(node.check(id).unwrap().status, Health::Passing, "{id}");
+    }
 
     let action = Action::Http {
         url: "http://127.0.0.1:1/health".into(),

@@ -63,7 +63,7 @@ fn names_are_found_behind_every_usual_name_server_and_c_library() {
     let (printed, failed) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if failed.contains("unshare failed") {
-        return skipped("`unshare` is not allowed here");
+        return skipped("namespaces", "`unshare` is not allowed");
     }
     assert!(output.status.success(), "{printed}\n{failed}");
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::harness::wait_until;
 use crate::network::succeeds;
-use crate::process::{Process, is_here};
+use crate::process::{Process, is_here, skipped};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
 /// One way, on the link of each datacentre.
@@ -43,7 +43,7 @@ impl Sites {
             && ip(&format!("-n {bridge} link add name bridge up type bridge"))
             && (1..=3).all(|site| sites.link(site));
         if !works {
-            eprintln!("SKIPPED: network namespaces with tap devices are not allowed here");
+            skipped("tap-devices", "network namespaces with tap devices are not allowed");
         }
         works.then_some(sites)
     }

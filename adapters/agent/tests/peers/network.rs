@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::harness::wait_until;
-use crate::process::{Process, is_here};
+use crate::process::{Process, is_here, skipped};
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 /// The host that is queried. Firewall rules are set on the others.
@@ -57,7 +57,7 @@ impl Network {
         let works = steps.iter().all(|step| succeeds(Command::new("ip").args(step.split(' '))));
         let works = works && HOSTS.iter().all(|host| network.forget_rules(host));
         if !works {
-            eprintln!("SKIPPED: network namespaces with nftables are not allowed here");
+            skipped("namespaces", "network namespaces with nftables are not allowed");
         }
         works.then_some(network)
     }

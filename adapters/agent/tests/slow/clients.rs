@@ -17,7 +17,7 @@ use crate::support::{Process, own_ip, skipped};
 fn given(variable: &str) -> Option<PathBuf> {
     let value = std::env::var_os(variable).map(PathBuf::from);
     if value.is_none() {
-        skipped(&format!("{variable} is not set; see the head of this test"));
+        skipped("consul-clients", &format!("{variable} is not set; see the top of this test's file"));
     }
     value
 }

@@ -15,6 +15,6 @@ pub(crate) mod web;
 
 pub(crate) use agents::{Cluster, Spec, agent, cluster};
 pub(crate) use loopback::{own_addr, own_ip};
-pub(crate) use process::{Process, is_here, skipped};
+pub(crate) use process::{Process, is_here, skipped, until};
 pub(crate) use server::{Host, Server};
 pub(crate) use talk::{Talk, VERSIONS};

@@ -121,20 +121,36 @@ impl Drop for Process {
     }
 }
 
-/// Whether an external program is installed; the arguments make it exit at once. If not, the test is reported as
-/// skipped, and in CI it fails.
+/// Polls a condition until it holds.
+#[track_caller]
+pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let start = Instant::now();
+    while !holds() {
+        assert!(start.elapsed() < TIMEOUT, "timed out waiting until {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Whether an external program is installed; the arguments make it exit at once. If not, the test is [`skipped`].
 pub(crate) fn is_here(program: &str, words: &str, package: &str) -> bool {
     let mut command = Command::new(program);
     let is_here = command.arg(words).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
     if !is_here {
-        skipped(&format!("there is no `{program}` to test with; install {package}"));
+        skipped(package, &format!("`{program}` is not installed"));
     }
     is_here
 }
 
-/// Prints why the calling test is skipped, bypassing output capture. In CI the test fails.
-pub(crate) fn skipped(why: &str) {
-    assert!(std::env::var_os("CI").is_none(), "{why}");
+/// Reports that the calling test is skipped because the machine lacks a capability, such as `namespaces` or the name of a
+/// package. In CI the test fails, unless the comma-separated list `TIDINGS_MISSING` names the capability.
+pub(crate) fn skipped(capability: &str, why: &str) {
+    let is_listed =
+        std::env::var("TIDINGS_MISSING").is_ok_and(|list| list.split(',').any(|it| it == capability));
+    assert!(
+        is_listed || std::env::var_os("CI").is_none(),
+        "{why}. If this machine cannot provide it, add `{capability}` to TIDINGS_MISSING"
+    );
     let test = std::thread::current().name().unwrap_or_default().to_owned();
-    std::io::stderr().write_all(format!("SKIPPED {test}: {why}\n").as_bytes()).unwrap();
+    // Not `eprintln!`, whose output the harness hides when a test passes.
+    std::io::stderr().write_all(format!("\nSKIPPED {test}: needs {capability}: {why}\n").as_bytes()).unwrap();
 }

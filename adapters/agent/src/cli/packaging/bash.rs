@@ -155,17 +155,14 @@ mod tests {
     use super::super::folder;
 
     /// What bash would offer for words, the last of which is being typed. No agent is queried.
-    fn offers(words: &[&str]) -> Option<Vec<String>> {
+    fn offers(words: &[&str]) -> Vec<String> {
         let script = r#"source "$1"; shift; _tidings_names() { :; }; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _tidings; printf '%s\n' "${COMPREPLY[@]}""#;
         let file = folder().join("completions/tidings.bash");
         let run = Command::new("bash").args(["-c", script, "bash"]).arg(file).args(words).output();
-        let Ok(run) = run else {
-            eprintln!("skipped: there is no bash here");
-            return None;
-        };
+        let run = run.expect("bash is installed");
         assert!(run.stderr.is_empty(), "{}", String::from_utf8_lossy(&run.stderr));
         let text = String::from_utf8(run.stdout).expect("text");
-        Some(text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect())
+        text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
     }
 
     #[test]
@@ -195,8 +192,7 @@ mod tests {
             (&["tidings", "session", "create", "-behavior", "=", "d"], &["delete"]),
         ];
         for (words, expected) in cases {
-            let Some(offers) = offers(words) else { return };
-            assert_eq!(offers, *expected, "{words:?}");
+            assert_eq!(offers(words), *expected, "{words:?}");
         }
     }
 }

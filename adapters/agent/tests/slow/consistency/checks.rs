@@ -69,6 +69,14 @@ pub(crate) fn check_marks(marks: &BTreeMap<String, Outcome>, found: &[String]) -
     if wrong.is_empty() { Ok(()) } else { Err(format!("lost, or there although it failed: {wrong:?}")) }
 }
 
+/// Checks that every agent was read at the end. Otherwise the check for lost writes would have nothing to check.
+///
+/// # Errors
+/// The number of agents that were read.
+pub(crate) fn check_final_reads(read: usize, agents: usize) -> Result<(), String> {
+    if read == agents { Ok(()) } else { Err(format!("only {read} of {agents} agents were read at the end")) }
+}
+
 /// Checks that no client got the lock of a history within the lock-delay of a session that has not released it.
 ///
 /// # Errors

@@ -99,8 +99,9 @@ impl Clients {
     }
 
     /// Waits until the store answers through each agent: they take a while to find each other.
-    pub(crate) fn wait_until_ready(&self) {
+    pub(crate) fn wait_until_ready(&self, thread: &std::thread::JoinHandle<()>) {
         while !self.are_ready.load(Ordering::Relaxed) {
+            assert!(!thread.is_finished(), "the clients have failed before the first fault");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -148,16 +149,15 @@ impl Clients {
             for history in 0..histories {
                 self.read_all(*http, history, end).await;
             }
-            if let Some(marks) = self.marks(*http, end).await {
-                self.record().found.push(marks);
-            }
+            let marks = self.marks(*http, end).await;
+            self.record().found.push(marks);
         }
     }
 
     async fn read_all(&self, http: SocketAddr, history: usize, end: u64) {
         let (request, ids) = (Request::ReadAll, HashMap::new());
         let (_, path, _) = requests::written(&request, Way::Plain, &prefix(history), &ids);
-        let Some((answer, sent)) = eventually(http, &path, end).await else { return };
+        let (answer, sent) = eventually(http, &path, end).await;
         let Ok(Outcome::Answered(answer)) = requests::read(&request, Way::Plain, &answer) else {
             panic!("{answer:?}")
         };
@@ -165,26 +165,35 @@ impl Clients {
         self.record().histories[history].push(Call { request, sent, reached: true, answer, answered });
     }
 
-    async fn marks(&self, http: SocketAddr, end: u64) -> Option<Vec<String>> {
-        let (answer, _) = eventually(http, &format!("/v1/kv/{MARKS}?keys"), end).await?;
+    async fn marks(&self, http: SocketAddr, end: u64) -> Vec<String> {
+        let (answer, _) = eventually(http, &format!("/v1/kv/{MARKS}?keys"), end).await;
         let keys = if answer.status == 404 { Value::Null } else { answer.json() };
         let keys = keys.as_array().into_iter().flatten();
-        Some(keys.filter_map(|key| Some(key.as_str()?.to_owned())).collect())
+        keys.filter_map(|key| Some(key.as_str()?.to_owned())).collect()
     }
 }
 
-/// Reads until there is an answer; also, when the request was sent that has it. `None`: the machine is too busy. That the
-/// store is there again is checked elsewhere.
-async fn eventually(http: SocketAddr, path: &str, end: u64) -> Option<(web::Answer, u64)> {
+/// Retries a read until it succeeds. Returns the response, and when its request was sent.
+///
+/// # Panics
+/// It has not succeeded by `end`.
+async fn eventually(http: SocketAddr, path: &str, end: u64) -> (web::Answer, u64) {
     while now() < end {
         let sent = now();
         let answer = attempt(http, "GET", path, "", Duration::from_secs(20)).await;
         if let Some(answer) = answer.ok().filter(|answer| matches!(answer.status, 200 | 404)) {
-            return Some((answer, sent));
+            return (answer, sent);
         }
         sleep(Duration::from_millis(100)).await;
     }
-    None
+    panic!("GET {path} at {http} has timed out")
+}
+
+#[test]
+#[should_panic(expected = "has timed out")]
+fn a_final_read_that_times_out_fails_the_test() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(Clients::default().marks(crate::support::own_addr(), now() + 200_000_000));
 }
 
 impl Client<'_> {

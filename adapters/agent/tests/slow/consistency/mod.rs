@@ -41,6 +41,7 @@ use self::requests::LOCK_DELAY_SECS;
 use self::schedule::Fault;
 use self::worker::{Work, now};
 use crate::etcd::server::is_installed;
+use crate::support::skipped;
 
 const SECS: u64 = 25;
 const SEED: u64 = 1;
@@ -49,7 +50,7 @@ const SEED: u64 = 1;
 const RETRY: Duration = Duration::from_secs(15);
 /// After this time without a stall of the machine the store has to answer.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// After a stall of this length, timings cannot be checked.
+/// Limit for the recovery, including the time in which the machine stalls.
 const BUSY: Duration = Duration::from_secs(300);
 const TICK: Duration = Duration::from_millis(20);
 /// A machine that does not run a waiting thread for so long is too busy for times to be kept.
@@ -98,7 +99,7 @@ fn run(store: &'static str, test: &str) {
             continue;
         }
         if !sandbox::is_inside() {
-            println!("no network is cut, no disk full and no clock changed: namespaces are not allowed here");
+            skipped("namespaces", "partitions, full disks and clock changes are left out");
         }
         let wrong = Story::run(store, seed);
         // A history of a hundred calls may be among them, which is in the file, too.
@@ -153,7 +154,7 @@ impl Story {
         let clients: &'static Clients = Box::leak(Box::default());
         let agents = cluster.http();
         let client_thread = thread::spawn(move || clients.run(&agents, seed));
-        clients.wait_until_ready();
+        clients.wait_until_ready(&client_thread);
         let mut story = Story { cluster, commands, stalls };
         story.suffer(&faults, Duration::from_secs(secs));
         let mut wrong = story.recover(clients);
@@ -200,8 +201,9 @@ impl Story {
                 return vec![format!("the store has not answered {TIMEOUT:?} after all faults")];
             }
             if u128::from(now() - begun) > BUSY.as_nanos() {
-                println!("the machine is too busy: nobody knows whether locks have holders again");
-                return wrong;
+                return vec![format!(
+                    "the store has not answered within {BUSY:?}, on a machine that keeps stalling"
+                )];
             }
             self.tick();
         }
@@ -226,6 +228,7 @@ impl Story {
                 !is_late
             });
         }
+        wrong.extend(waiting.iter().map(|(job, _)| format!("'{job}' has no holder within {BUSY:?}")));
         wrong
     }
 
@@ -253,6 +256,7 @@ impl Story {
             println!("{ended:?} sessions have ended that held a key in etcd");
             checks.push(ended.map(drop));
         }
+        checks.push(checks::check_final_reads(record.found.len(), self.cluster.http().len()));
         checks.extend(record.found.iter().map(|found| checks::check_marks(&record.marks, found)));
         checks.extend(record.unclear.iter().map(|unclear| Err(unclear.clone())));
         checks.into_iter().filter_map(Result::err).collect()

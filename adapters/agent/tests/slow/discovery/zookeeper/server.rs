@@ -31,7 +31,7 @@ pub(crate) fn is_installed() -> bool {
 pub(crate) fn has_jar(jar: &str, package: &str) -> bool {
     let is_here = Path::new(JARS).join(jar).with_extension("jar").exists();
     if !is_here {
-        skipped(&format!("there is no {JARS}/{jar}.jar to test with; install {package}"));
+        skipped(package, &format!("{JARS}/{jar}.jar is not installed"));
     }
     is_here
 }
