@@ -290,8 +290,11 @@ pub(crate) async fn a_thousand_come_and_go_past_a_reader_that_never_reads(place:
     let (mut reader, mut deaf) = (place.discovery().watch("many"), place.discovery().watch("many"));
     let one = |n| discovery.register(service("many", LONG).id(format!("m{n}"))).unwrap();
     let many: Vec<_> = (0..1000).map(one).collect();
-    let view = reader.wait_for_instances(1000, TIMEOUT).await.unwrap();
-    assert_eq!(view.available().len(), 1000);
+    // The time for all of them depends on the other tests' load, so each hundred has its own timeout.
+    for count in (100..=1000).step_by(100) {
+        reader.wait_for_instances(count, TIMEOUT).await.unwrap();
+    }
+    assert_eq!(reader.view().available().len(), 1000);
     until("who does not read sees them, too", async || deaf.view().available().len() == 1000).await;
     drop(many);
     until("all are gone", async || reader.view().available().is_empty()).await;
