@@ -256,7 +256,7 @@
 //! * [`federation`] runs several datacentres.
 //! * [`Queue`] orders pending events, [`SeededRng`] makes all random choices.
 //!
-//! Modules that are hidden from this documentation are made for the command line, and may change with any version.
+//! Modules that are hidden from this documentation serve the command line. New programs should not use them.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 

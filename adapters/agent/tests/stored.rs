@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::web::request;
+use crate::support::web::{request, send};
 use crate::support::{Process, until};
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
@@ -259,4 +259,37 @@ fn a_snapshot_of_915e74c_lists_the_delivered_events() {
     assert!(delivered.contains(LamportTime(2), "deploy", b"v1"));
     assert!(delivered.contains(LamportTime(3), "deploy", b"v2"));
     assert!(!delivered.contains(LamportTime(3), "deploy", b"v1"));
+}
+
+/// Starts an agent with a data directory and the token hash of 0.2.0. Returns the response to a read with that token.
+async fn read_from_0_2_0(data: &str, flags: &[&str], path: &str) -> Value {
+    let (dir, stored) = (tempfile::tempdir().unwrap(), Path::new(STORED).join("0.2.0"));
+    for file in fs::read_dir(stored.join(data)).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
+    }
+    if flags.contains(&"-store") {
+        // The queries have to come from the store itself, not from the agent's copy.
+        fs::remove_file(dir.path().join("shared-queries.json")).unwrap();
+    }
+    let access = format!("-config-file={}", stored.join("access.hcl").display());
+    let key = "-encrypt=HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=";
+    let agent = Process::alpha(
+        dir.path(),
+        &[&["-data-dir=.", "-http-addr=127.0.0.1:0", &access, key], flags].concat(),
+    );
+    let addr = agent.shown("HTTP addr");
+    until("the queries are loaded", || dir.path().join("shared-queries.json").exists());
+    assert_eq!(send(addr, "GET", path, &[("X-Consul-Token", "another-secret")], "").await.status, 403);
+    send(addr, "GET", path, &[("X-Consul-Token", "the-secret-of-the-operator")], "").await.json()
+}
+
+#[tokio::test]
+async fn an_agent_serves_the_queries_keys_and_tokens_of_0_2_0() {
+    let recorded = |name: &str| {
+        let bytes = fs::read(Path::new(STORED).join("0.2.0/answers").join(name)).unwrap();
+        serde_json::from_slice::<Value>(&bytes).unwrap()
+    };
+    assert_eq!(read_from_0_2_0("host", &["-store"], "/v1/query").await, recorded("queries.json"));
+    assert_eq!(read_from_0_2_0("host", &["-store"], "/v1/kv/?recurse").await, recorded("keys.json"));
+    assert_eq!(read_from_0_2_0("other", &["-node=beta"], "/v1/query").await, recorded("queries.json"));
 }

@@ -1,6 +1,6 @@
 //! Connections to servers, as the agent and the client library make them.
 //!
-//! Made for these two: it may change with any version.
+//! It is made for those two crates. Other programs will find a general HTTP or etcd client more useful.
 //!
 //! | module | purpose |
 //! |---|---|

@@ -11,4 +11,5 @@ mod docs;
 mod names;
 mod programs;
 mod unchanged;
+mod v04f554d;
 mod v915e74c;
