@@ -29,7 +29,12 @@ impl Node {
         match event {
             StreamEvent::Connected => self.on_connected(id),
             StreamEvent::Data(data) => self.on_stream_data(id, data),
-            StreamEvent::Failed(reason) => self.swim.stream_failed(&mut self.cx, id, reason),
+            StreamEvent::Refused(reason) => self.swim.end_failed_stream(&mut self.cx, id, reason, true),
+            StreamEvent::Failed(reason) => {
+                // Drivers that predate `Refused` report a closed port only in the text.
+                let refused = reason.ends_with("refused") || reason.contains("Connection refused");
+                self.swim.end_failed_stream(&mut self.cx, id, reason, refused);
+            }
             StreamEvent::Closed => self.on_stream_closed(id),
             StreamEvent::Accepted { .. } => {}
         }

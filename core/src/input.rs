@@ -140,10 +140,14 @@ pub enum StreamEvent<'a> {
     Data(&'a [u8]),
     /// The peer finished sending.
     Closed,
-    /// Connecting, reading or writing failed; the text goes into error messages
-    /// (for example `connect: connection refused`). Failure detection takes the peer's port for closed if the text ends
-    /// in `refused`, or has the system's words `Connection refused`.
+    /// Connecting, reading or writing failed. The text goes into error messages.
+    ///
+    /// For drivers that predate [`Refused`](Self::Refused), a text that ends in `refused` or contains `Connection refused`
+    /// counts as that event.
     Failed(&'a str),
+    /// Connecting failed because the peer's port is closed, which `std::io::ErrorKind::ConnectionRefused` reports. Fast failure
+    /// detection takes this as evidence of a crash. The text only goes into error messages.
+    Refused(&'a str),
 }
 
 /// Names one [`Output::Resolve`](crate::Output::Resolve) request.

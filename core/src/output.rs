@@ -79,7 +79,7 @@ pub enum Output {
 #[non_exhaustive]
 pub enum StreamAction {
     /// Open a connection, then report [`StreamEvent::Connected`](crate::StreamEvent::Connected)
-    /// or [`StreamEvent::Failed`](crate::StreamEvent::Failed).
+    /// or with [`Refused`](crate::StreamEvent::Refused) or [`Failed`](crate::StreamEvent::Failed).
     Connect {
         /// The peer's gossip address, or one to join through.
         to: SocketAddr,

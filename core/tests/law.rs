@@ -4,6 +4,8 @@
 //! to put out the same. That equal seeds give equal runs, and the same in every build, is shown in
 //! `sim/tests/determinism.rs`.
 
+mod closed_port;
+
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;

@@ -251,6 +251,10 @@ impl<R: Runtime> Driver<R> {
                 StreamNotice::Connected => self.stream(id, StreamEvent::Connected),
                 StreamNotice::Data(bytes) => self.stream(id, StreamEvent::Data(&bytes)),
                 StreamNotice::Closed => self.stream(id, StreamEvent::Closed),
+                StreamNotice::Refused(text) => {
+                    self.streams.forget(id);
+                    self.stream(id, StreamEvent::Refused(&text));
+                }
                 StreamNotice::Failed(text) => {
                     self.streams.forget(id);
                     self.stream(id, StreamEvent::Failed(&text));

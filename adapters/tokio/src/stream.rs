@@ -41,6 +41,8 @@ pub(crate) enum StreamNotice {
     Data(Bytes),
     Closed,
     Failed(String),
+    /// The peer's port is closed.
+    Refused(String),
 }
 
 /// Resource limits of streams.
@@ -224,7 +226,13 @@ impl<R: Runtime> Worker<R> {
             }
             Err(error) => {
                 let text = format!("dial tcp {to}: connect: {}", os_text(&error));
-                self.report(StreamNotice::Failed(text)).await;
+                let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
+                self.report(if is_refused {
+                    StreamNotice::Refused(text)
+                } else {
+                    StreamNotice::Failed(text)
+                })
+                .await;
             }
         }
     }

@@ -43,7 +43,9 @@ impl<R: Rider> World<R> {
             StreamEvent::Accepted { from } => StreamInput::Accepted(from),
             StreamEvent::Data(bytes) => StreamInput::Data(Bytes::copy_from_slice(bytes)),
             StreamEvent::Closed => StreamInput::Closed,
-            StreamEvent::Failed(reason) => StreamInput::Failed(reason.to_owned()),
+            StreamEvent::Failed(reason) | StreamEvent::Refused(reason) => {
+                StreamInput::Failed(reason.to_owned())
+            }
             // `Connected`, which only diallers receive.
             _ => StreamInput::Connected,
         };

@@ -116,8 +116,12 @@ impl Swim {
 
     /// A stream failed, for this reason.
     pub(crate) fn stream_failed(&mut self, cx: &mut Context, id: StreamId, reason: &str) {
+        self.end_failed_stream(cx, id, reason, false);
+    }
+
+    /// Closes a failed stream, and reports the failure to its user. `refused`: the peer's port is closed.
+    pub(crate) fn end_failed_stream(&mut self, cx: &mut Context, id: StreamId, reason: &str, refused: bool) {
         let Some(stream) = self.close_stream(cx, id) else { return };
-        let refused = reason.ends_with("refused") || reason.contains("Connection refused");
         match stream.purpose {
             Purpose::Join { id } | Purpose::Identify(FormerMember { join: Some(id), .. }) => {
                 self.join_failed(cx, id, stream.peer.to_string(), reason.into());

@@ -275,7 +275,7 @@ impl Drive {
         match what >> 1 & 7 {
             0 => self.give(Input::Stream { id, event: StreamEvent::Connected }),
             1 => self.end(id, StreamEvent::Closed),
-            2 => self.end(id, StreamEvent::Failed("refused")),
+            2 => self.end(id, StreamEvent::Refused("refused")),
             3 | 4 => self.give(Input::Stream { id, event: StreamEvent::Data(script.bytes()) }),
             _ => self.send_frame(id, script.bytes()),
         }
