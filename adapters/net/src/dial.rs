@@ -6,6 +6,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use thiserror::Error;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -17,46 +18,114 @@ use crate::tls::Connection;
 /// How long an address may be silent until the next one is tried as well; RFC 8305, section 8.
 const HEAD_START: Duration = Duration::from_millis(250);
 
+/// Why no connection was made. The texts are those of Go's dialer.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum DialError {
+    /// The address is malformed.
+    #[error("dial tcp: address {address}: {problem}")]
+    Address {
+        /// The address, or its invalid part.
+        address: String,
+        /// What is wrong with it.
+        problem: &'static str,
+    },
+    /// The host name was not resolved.
+    #[error("dial tcp: lookup {host}: {reason}")]
+    Lookup {
+        /// The host name.
+        host: String,
+        /// The resolver's reason.
+        reason: String,
+    },
+    /// None of the host's addresses accepted the connection. An address without an error has timed out.
+    #[error("{}", describe(.0))]
+    Connect(Vec<(SocketAddr, Option<io::Error>)>),
+    /// The socket file did not accept the connection.
+    #[error("dial unix {path}: connect: {}", reason(source))]
+    Unix {
+        /// The file.
+        path: String,
+        /// The OS error.
+        source: io::Error,
+    },
+}
+
+impl DialError {
+    /// Whether connecting to any of the addresses failed with an OS error of this kind.
+    #[must_use]
+    pub fn has_kind(&self, kind: io::ErrorKind) -> bool {
+        match self {
+            DialError::Connect(errors) => {
+                errors.iter().flat_map(|(_, error)| error).any(|it| it.kind() == kind)
+            }
+            DialError::Unix { source, .. } => source.kind() == kind,
+            DialError::Address { .. } | DialError::Lookup { .. } => false,
+        }
+    }
+}
+
+/// For callers that only print the error.
+impl From<DialError> for String {
+    fn from(error: DialError) -> String {
+        error.to_string()
+    }
+}
+
+fn describe(errors: &[(SocketAddr, Option<io::Error>)]) -> String {
+    let one = |(addr, error): &(SocketAddr, Option<io::Error>)| match error {
+        Some(error) => format!("dial tcp {addr}: connect: {}", reason(error)),
+        None => format!("dial tcp {addr}: i/o timeout"),
+    };
+    errors.iter().map(one).collect::<Vec<_>>().join("; ")
+}
+
+/// Like [`tcp`], with the error as text.
+///
+/// # Errors
+/// None of the host's addresses can be reached.
+#[deprecated(note = "use `tcp`, which returns a `DialError`")]
+pub async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, String> {
+    Ok(tcp(address, deadline).await?)
+}
+
 /// Connects to a `host:port` before the deadline.
 ///
 /// # Errors
-/// Why none of the host's addresses can be reached, in the words of Go's dialler.
-pub async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, String> {
+/// None of the host's addresses can be reached.
+pub async fn tcp(address: &str, deadline: Instant) -> Result<TcpStream, DialError> {
     let Some((host, port)) = address.rsplit_once(':').filter(|(host, _)| !host.ends_with(':')) else {
-        return Err(format!("dial tcp: address {address}: missing port in address"));
+        return Err(DialError::Address { address: address.to_owned(), problem: "missing port in address" });
     };
     if port.parse::<u16>().is_err() {
-        return Err(format!("dial tcp: address {port}: invalid port"));
+        return Err(DialError::Address { address: port.to_owned(), problem: "invalid port" });
     }
     // Go takes brackets around any host, and some of its programs write them around IPv4 addresses.
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let host = bare.filter(|host| !host.contains(':')).unwrap_or(host);
+    let unresolved =
+        |reason: &str| Err(DialError::Lookup { host: host.to_owned(), reason: reason.to_owned() });
     if is_numeric(host) && host.parse::<IpAddr>().is_err() {
-        return Err(format!("dial tcp: lookup {host}: no such host"));
+        return unresolved("no such host");
     }
     let found: Vec<SocketAddr> = match timeout_at(deadline, lookup_host(format!("{host}:{port}"))).await {
         Ok(Ok(found)) => found.collect(),
-        Ok(Err(error)) => return Err(format!("dial tcp: lookup {host}: {}", unknown(&error))),
-        Err(_) => return Err(format!("dial tcp: lookup {host}: i/o timeout")),
+        Ok(Err(error)) => return unresolved(&unknown(&error)),
+        Err(_) => return unresolved("i/o timeout"),
     };
     if found.is_empty() {
-        return Err(format!("dial tcp: lookup {host}: no such host"));
+        return unresolved("no such host");
     }
     race(interleave(found), deadline).await
 }
 
 /// Connects to a socket file.
-#[cfg(unix)]
-pub(crate) async fn connect_unix(path: &str) -> Result<Connection, String> {
-    match tokio::net::UnixStream::connect(path).await {
-        Ok(stream) => Ok(Box::new(stream)),
-        Err(error) => Err(format!("dial unix {path}: connect: {}", reason(&error))),
-    }
-}
-
-#[cfg(not(unix))]
-pub(crate) async fn connect_unix(path: &str) -> Result<Connection, String> {
-    Err(format!("dial unix {path}: this system has no socket files"))
+pub(crate) async fn connect_unix(path: &str) -> Result<Connection, DialError> {
+    #[cfg(unix)]
+    let connected = tokio::net::UnixStream::connect(path).await.map(|stream| Box::new(stream) as Connection);
+    #[cfg(not(unix))]
+    let connected = Err(io::Error::new(io::ErrorKind::Unsupported, "this system has no socket files"));
+    connected.map_err(|source| DialError::Unix { path: path.to_owned(), source })
 }
 
 /// Why a name has no address.
@@ -85,11 +154,11 @@ fn interleave(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
 }
 
 /// Returns the first connection that succeeds.
-async fn race(addrs: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, String> {
+async fn race(addrs: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, DialError> {
     let time_left = deadline.saturating_duration_since(Instant::now());
     // Each has half of the time at least.
     let head_start = HEAD_START.min(time_left / (2 * addrs.len().max(1)) as u32);
-    let mut errors: Vec<(SocketAddr, String)> = Vec::new();
+    let mut errors = Vec::new();
     let mut silent: Vec<SocketAddr> = Vec::new();
     let mut attempts = JoinSet::new();
     let mut rest = addrs.into_iter().peekable();
@@ -98,12 +167,13 @@ async fn race(addrs: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, St
         tokio::select! {
             biased;
             Some(tried) = attempts.join_next() => {
-                let (addr, outcome): (SocketAddr, io::Result<TcpStream>) = tried.map_err(|error| error.to_string())?;
+                // An attempt is canceled only when the runtime shuts down.
+                let Ok((addr, outcome)) = tried else { break };
                 match outcome {
                     Ok(stream) => return Ok(stream),
                     Err(error) => {
                         silent.retain(|it| *it != addr);
-                        errors.push((addr, format!("connect: {}", reason(&error))));
+                        errors.push((addr, Some(error)));
                         next = Instant::now();
                     }
                 }
@@ -118,9 +188,8 @@ async fn race(addrs: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, St
             () = sleep_until(deadline) => break,
         }
     }
-    errors.extend(silent.into_iter().map(|addr| (addr, "i/o timeout".to_owned())));
-    let texts: Vec<String> = errors.iter().map(|(addr, error)| format!("dial tcp {addr}: {error}")).collect();
-    Err(texts.join("; "))
+    errors.extend(silent.into_iter().map(|addr| (addr, None)));
+    Err(DialError::Connect(errors))
 }
 
 #[cfg(test)]
@@ -166,6 +235,8 @@ mod tests {
         // With little time, too.
         assert!(race(vec![silent, silent, silent, addr], soon(600)).await.is_ok());
         let error = race(vec![silent, refusing], soon(600)).await.unwrap_err();
+        assert!(error.has_kind(io::ErrorKind::ConnectionRefused));
+        let error = error.to_string();
         let expected =
             format!("dial tcp {refusing}: connect: connection refused; dial tcp {silent}: i/o timeout");
         assert_eq!(error, expected);
@@ -175,7 +246,7 @@ mod tests {
     async fn an_ipv4_address_may_have_brackets() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
-        let stream = connect(&format!("[127.0.0.1]:{}", addr.port()), soon(20_000)).await.unwrap();
+        let stream = tcp(&format!("[127.0.0.1]:{}", addr.port()), soon(20_000)).await.unwrap();
         assert_eq!(stream.peer_addr().unwrap(), addr);
     }
 
@@ -194,7 +265,7 @@ mod tests {
             ("127.0.0.1:x", "dial tcp: address x: invalid port"),
             ("127.0.0.1:99999", "dial tcp: address 99999: invalid port"),
         ] {
-            assert_eq!(connect(address, soon(1000)).await.unwrap_err(), expected);
+            assert_eq!(tcp(address, soon(1000)).await.unwrap_err().to_string(), expected);
         }
     }
 }

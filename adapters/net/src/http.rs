@@ -10,9 +10,10 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::Body as _;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
+use thiserror::Error;
 use tokio::time::{Instant, timeout};
 
-use crate::dial;
+use crate::dial::{self, DialError};
 use crate::tls::{Connection, Security};
 
 /// Idle connections in the pool.
@@ -42,6 +43,35 @@ pub struct Reply {
     pub headers: HeaderMap,
     /// All of its body.
     pub body: Bytes,
+}
+
+/// Why a request has no response. Only after `Dial` and `Tls` is it certain that the server has not executed it.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum HttpError {
+    /// No connection was made.
+    #[error(transparent)]
+    Dial(#[from] DialError),
+    /// TLS could not be set up, for this reason.
+    #[error("{0}")]
+    Tls(String),
+    /// The server at this address did not respond in time.
+    #[error("{0} does not answer")]
+    Timeout(String),
+    /// The server at this address sent something other than HTTP on a connection without TLS.
+    #[error("{0} does not speak plain HTTP; if it is served over TLS, use https://{0}")]
+    NotHttp(String),
+    /// The response exceeds the client's limit.
+    #[error("the response of {addr} is larger than the limit of {max} bytes")]
+    TooLarge {
+        /// The server's address.
+        addr: String,
+        /// The limit, in bytes.
+        max: usize,
+    },
+    /// The request is malformed, or the connection broke.
+    #[error("{0}")]
+    Protocol(Box<dyn std::error::Error + Send + Sync>),
 }
 
 impl fmt::Debug for Client {
@@ -82,10 +112,11 @@ impl Client {
         self.0.security.is_some()
     }
 
-    /// Sends a request, and waits up to `time_limit` for the response. `path` includes the query.
+    /// Like [`send`](Self::send), with the error as text.
     ///
     /// # Errors
-    /// There is no answer. The request may have been carried out nevertheless.
+    /// There is no response.
+    #[deprecated(note = "use `send`, which returns an `HttpError`")]
     pub async fn ask(
         &self,
         method: Method,
@@ -93,8 +124,22 @@ impl Client {
         body: impl Into<Bytes>,
         time_limit: Duration,
     ) -> Result<Reply, String> {
+        self.send(method, path, body, time_limit).await.map_err(|error| error.to_string())
+    }
+
+    /// Sends a request, and waits up to `time_limit` for the response. `path` includes the query.
+    ///
+    /// # Errors
+    /// There is no response. The request may have been executed nevertheless.
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: impl Into<Bytes>,
+        time_limit: Duration,
+    ) -> Result<Reply, HttpError> {
         let response = timeout(time_limit, self.exchange(method, path, body.into(), time_limit));
-        response.await.unwrap_or_else(|_| Err(format!("{} does not answer", self.0.addr)))
+        response.await.unwrap_or_else(|_| Err(HttpError::Timeout(self.0.addr.clone())))
     }
 
     async fn exchange(
@@ -103,13 +148,13 @@ impl Client {
         path: &str,
         body: Bytes,
         time_limit: Duration,
-    ) -> Result<Reply, String> {
+    ) -> Result<Reply, HttpError> {
         let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
         let mut request = Request::builder().method(method).uri(path).header("host", host);
         if let Some(headers) = request.headers_mut() {
             headers.extend(self.0.headers.clone());
         }
-        let mut request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
+        let mut request = request.body(Full::new(body)).map_err(|error| HttpError::Protocol(error.into()))?;
         let (mut sender, response) = loop {
             let (mut sender, is_new) = match self.idle() {
                 Some(sender) => (sender, false),
@@ -120,20 +165,20 @@ impl Client {
                 Err(mut error) => match error.take_message() {
                     // The server had closed it, and has seen nothing of this request.
                     Some(unsent) if !is_new => request = unsent,
-                    _ => return Err(self.describe(error.error())),
+                    _ => return Err(self.classify(error.into_error())),
                 },
             }
         };
         let (head, body) = response.into_parts();
-        let (addr, max) = (&self.0.addr, self.0.answer_max);
-        let too_large = || format!("the response of {addr} is larger than the limit of {max} bytes");
+        let max = self.0.answer_max;
+        let too_large = || HttpError::TooLarge { addr: self.0.addr.clone(), max };
         if body.size_hint().lower() > max as u64 {
             return Err(too_large());
         }
         let body = match Limited::new(body, max).collect().await {
             Ok(body) => body.to_bytes(),
             Err(error) if error.is::<LengthLimitError>() => return Err(too_large()),
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(HttpError::Protocol(error)),
         };
         if sender.ready().await.is_ok() {
             let mut idle = self.0.idle.lock().unwrap_or_else(PoisonError::into_inner);
@@ -154,30 +199,31 @@ impl Client {
         idle.pop().map(|(_, sender)| sender)
     }
 
-    async fn connect(&self, deadline: Instant) -> Result<SendRequest<Full<Bytes>>, String> {
+    async fn connect(&self, deadline: Instant) -> Result<SendRequest<Full<Bytes>>, HttpError> {
         let addr = &self.0.addr;
         let stream: Connection = match (self.socket(), &self.0.security) {
-            (Some(_), Some(_)) => return Err(format!("{addr} is a socket file, which is used without TLS")),
+            (Some(_), Some(_)) => {
+                return Err(HttpError::Tls(format!("{addr} is a socket file, which is used without TLS")));
+            }
             (Some(path), None) => dial::connect_unix(path).await?,
-            (None, None) => Box::new(dial::connect(addr, deadline).await?),
+            (None, None) => Box::new(dial::tcp(addr, deadline).await?),
             (None, Some(security)) => {
-                let stream = dial::connect(addr, deadline).await?;
+                let stream = dial::tcp(addr, deadline).await?;
                 let host = addr.rsplit_once(':').map_or(&**addr, |(host, _)| host);
-                security.connect(stream, host, b"http/1.1").await?
+                security.connect(stream, host, b"http/1.1").await.map_err(HttpError::Tls)?
             }
         };
         let (sender, connection) =
-            handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
+            handshake(TokioIo::new(stream)).await.map_err(|error| HttpError::Protocol(error.into()))?;
         tokio::spawn(connection);
         Ok(sender)
     }
 
-    fn describe(&self, error: &hyper::Error) -> String {
+    fn classify(&self, error: hyper::Error) -> HttpError {
         if error.is_parse() && self.socket().is_none() && self.0.security.is_none() {
-            let addr = &self.0.addr;
-            return format!("{addr} does not speak plain HTTP; if it is served over TLS, use https://{addr}");
+            return HttpError::NotHttp(self.0.addr.clone());
         }
-        error.to_string()
+        HttpError::Protocol(error.into())
     }
 }
 
@@ -212,7 +258,7 @@ mod tests {
     }
 
     async fn connection_used(client: &Client) -> Bytes {
-        client.ask(Method::GET, "/", "", Duration::from_secs(60)).await.unwrap().body
+        client.send(Method::GET, "/", "", Duration::from_secs(60)).await.unwrap().body
     }
 
     /// Firewalls and load balancers commonly forget a connection after an idle minute.
@@ -231,7 +277,8 @@ mod tests {
     async fn a_silent_connection_is_replaced() {
         let client = client().await;
         assert_eq!(connection_used(&client).await, "1");
-        let error = client.ask(Method::GET, "/silent", "", Duration::from_millis(50)).await.unwrap_err();
+        let error =
+            client.send(Method::GET, "/silent", "", Duration::from_millis(50)).await.unwrap_err().to_string();
         assert!(error.ends_with("does not answer"), "{error}");
         assert_eq!(connection_used(&client).await, "2");
     }

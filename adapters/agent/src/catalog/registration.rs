@@ -53,6 +53,10 @@ pub(crate) enum RegistrationError {
     Body(DecodeError),
     /// 400 with this message.
     Invalid(String),
+    /// 400: the port is out of range.
+    Port(i64),
+    /// 400: a check has an unknown initial status.
+    Status,
     /// 500 with this message.
     Refused(String),
     /// 500: checks may not run programs.
@@ -71,6 +75,10 @@ impl RegistrationError {
         match self {
             RegistrationError::Body(error) => error.in_a_file(),
             RegistrationError::Invalid(message) | RegistrationError::Refused(message) => message.clone(),
+            RegistrationError::Port(port) => {
+                format!("Invalid Port {port}: a port is a number from 1 to 65535")
+            }
+            RegistrationError::Status => "Status for checks must 'passing', 'warning', 'critical'".to_owned(),
             RegistrationError::ScriptsOff => {
                 "Scripts are disabled on this agent; to enable, set 'enable_local_script_checks' or \
                                 'enable_script_checks' to true"
@@ -221,8 +229,7 @@ fn number_of_port(fields: &mut Fields) -> Result<i64, RegistrationError> {
 
 /// A port that DNS can show as it was given; 0: none.
 fn valid_port(port: i64) -> Result<i64, RegistrationError> {
-    let wrong = || message(format!("Invalid Port {port}: a port is a number from 1 to 65535"));
-    (0..=65535).contains(&port).then_some(port).ok_or_else(wrong)
+    (0..=65535).contains(&port).then_some(port).ok_or(RegistrationError::Port(port))
 }
 
 fn tagged_addresses(fields: &mut Fields) -> Result<Vec<(String, Address)>, RegistrationError> {
@@ -306,9 +313,7 @@ pub(crate) fn pairs(pairs: &[(String, String)]) -> Meta {
 /// Parses a standalone check. Its ID defaults to its name.
 pub(crate) fn lone_check(fields: Fields, allowed: Allowed) -> Result<CheckSpec, RegistrationError> {
     let spec = check(fields, &["ID", "CheckID", "check_id"], true, allowed).map_err(|bad| match bad {
-        RegistrationError::Invalid(text) if text.starts_with("Status for checks") => {
-            message("Bad check status")
-        }
+        RegistrationError::Status => message("Bad check status"),
         other => other,
     })?;
     let id = if spec.id.is_empty() { spec.name.clone() } else { spec.id.clone() };
@@ -357,10 +362,7 @@ fn check(
     }
     let status = match &*status {
         "" => None,
-        word => Some(
-            Health::from_word(word)
-                .ok_or_else(|| message("Status for checks must 'passing', 'warning', 'critical'"))?,
-        ),
+        word => Some(Health::from_word(word).ok_or(RegistrationError::Status)?),
     };
     let output_max = match output {
         None | Some(0) => allowed.output_max,

@@ -52,7 +52,7 @@ pub(super) async fn probe(target: &str, trust: Option<Trust<'_>>, timeout: Durat
 
 async fn fetch(target: &str, trust: Option<Trust<'_>>, deadline: Instant) -> Result<u64, String> {
     let (address, service) = target.split_once('/').unwrap_or((target, ""));
-    let stream = dial::connect(address, deadline).await?;
+    let stream = dial::tcp(address, deadline).await?;
     let (stream, scheme): (Connection, _) = match trust {
         None => (Box::new(stream), "http"),
         Some(trust) => {

@@ -186,7 +186,7 @@ pub(crate) fn basic(url: &Url) -> String {
 async fn connect(url: &Url, trust: Trust<'_>, deadline: Instant) -> Result<Connection, String> {
     let host = url.host_str().ok_or("http: no Host in request URL")?;
     let port = url.port_or_known_default().ok_or("http: no port in request URL")?;
-    let stream = dial::connect(&format!("{host}:{port}"), deadline).await?;
+    let stream = dial::tcp(&format!("{host}:{port}"), deadline).await?;
     if url.scheme() == "https" {
         let secured = timeout_at(deadline, tls::connect(stream, host, trust, b"http/1.1")).await;
         secured.map_err(|_| "tls: the server is silent (i/o timeout)".to_owned())?

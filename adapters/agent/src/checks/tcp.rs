@@ -9,9 +9,9 @@ use tokio::time::Instant;
 use super::Outcome;
 
 pub(super) async fn probe(address: &str, timeout: Duration) -> Outcome {
-    match dial::connect(address, Instant::now() + timeout).await {
+    match dial::tcp(address, Instant::now() + timeout).await {
         Ok(_) => Outcome::new(Health::Passing, format!("TCP connect {address}: Success")),
-        Err(error) => Outcome::critical(error),
+        Err(error) => Outcome::critical(error.to_string()),
     }
 }
 

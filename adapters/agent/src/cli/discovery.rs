@@ -3,6 +3,7 @@
 use clap::Args;
 use tidings_client::discovery::{Discovery, Error};
 
+use super::connect_hint::is_port_closed;
 use super::terminal::{Failure, Terminal};
 use super::web::HttpFlags;
 use crate::quote::EscapedText;
@@ -65,14 +66,20 @@ impl From<Error> for Failure {
 /// Returns the reason and advice if the store is unavailable. Never returns if it answers or refuses.
 pub(super) async fn unavailability(discovery: &Discovery, name: &str) -> String {
     match discovery.list(name).await {
-        Err(error) if !error.is_final() => with_advice(&error.to_string()),
+        Err(error) if !error.is_final() => with_advice(&error).await,
         _ => std::future::pending().await,
     }
 }
 
 /// Escapes the reason why a store is unavailable, and adds advice if no agent listens.
-pub(super) fn with_advice(why: &str) -> String {
-    let is_agent = why.starts_with("tidings://") && why.ends_with("connection refused");
-    let advice = " (start an agent there with -http-addr or -dev, or name another store with -store)";
-    format!("{}{}", EscapedText(why), if is_agent { advice } else { "" })
+pub(super) async fn with_advice(error: &Error) -> String {
+    let agent =
+        if let Error::Unreachable { store, .. } = error { store.strip_prefix("tidings://") } else { None };
+    let advice = match agent {
+        Some(addr) if is_port_closed(addr).await => {
+            " (start an agent there with -http-addr or -dev, or name another store with -store)"
+        }
+        _ => "",
+    };
+    format!("{}{advice}", EscapedText(&error.to_string()))
 }

@@ -52,7 +52,8 @@ pub(super) async fn warn(election: &Election, terminal: &mut Terminal<'_>) -> ! 
     loop {
         let error = election.trouble().await;
         if reported.as_ref() != Some(&error) {
-            terminal.warn(format_args!("{}; waiting for it", with_advice(&error.to_string())));
+            let why = with_advice(&error).await;
+            terminal.warn(format_args!("{why}; waiting for it"));
             reported = Some(error);
         }
         sleep(WARNING_INTERVAL).await;

@@ -107,7 +107,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         Err(NotAcquired::StoreFailed(error)) => Err(Failure::Line(format!(
             "Error: could not acquire the lock '{name}' within {wait_timeout}: {}",
-            with_advice(&error.to_string())
+            with_advice(&error).await
         ))),
     }
 }

@@ -8,6 +8,7 @@ mod changes;
 mod check;
 mod child;
 mod complete;
+mod connect_hint;
 mod datacenters;
 mod deregister;
 mod discovery;
@@ -68,6 +69,7 @@ use std::io::{self, Write};
 use std::pin::{Pin, pin};
 
 use clap::Parser;
+use tidings_client::protocol::error_text;
 
 use self::flags::{FlagError, Order};
 use self::help::Stream;
@@ -362,9 +364,13 @@ fn block_on(command: Pin<&mut dyn Future<Output = Result<u8, Failure>>>) -> Resu
 
 /// Prints why a command failed, and returns the exit status.
 fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, terminal: &mut Terminal<'_>) -> u8 {
-    let (mut status, mut repeated) = (1, None);
+    let (mut status, mut hint) = (1, None);
     let text = match failure {
         Failure::Line(line) => line,
+        Failure::Hinted(line, given) => {
+            hint = Some(given);
+            line
+        }
         Failure::Nothing(line) => {
             status = NOTHING_FOUND;
             line
@@ -372,7 +378,7 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
         Failure::Usage(None) => usage(),
         // Serf prints the message first, where the usage pushes it out of sight.
         Failure::Usage(Some(message)) if flag_style == FlagStyle::Serf => {
-            repeated = Some(message);
+            hint = Some(message);
             format!("{message}\n\n{}", usage())
         }
         Failure::Usage(Some(message)) => format!("{}\n{message}", usage()),
@@ -383,32 +389,15 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
         FlagStyle::Serf => _ = terminal.line(&text),
         FlagStyle::Own | FlagStyle::Verbatim => _ = print_stderr(terminal, &text, status),
     }
-    match repeated.or_else(|| advice(&text)) {
+    match hint.or_else(|| hint_for_rpc_key(&text)) {
         Some(advice) => print_stderr(terminal, &format!("Hint: {advice}"), status),
         None => status,
     }
 }
 
-/// A hint on how to fix a failure, which Serf's error texts lack.
-fn advice(failure: &str) -> Option<&'static str> {
-    if failure.starts_with("Error connecting to Serf agent: dial unix ") {
-        let advice = [
-            ("connection refused", "the agent that made this socket has exited: start it again"),
-            (
-                "no such file or directory",
-                "no agent has its RPC there: `tidings agent -rpc-addr=unix:///PATH` does",
-            ),
-            (
-                "permission denied",
-                "the socket is its owner's: 'rpc_socket_mode' of the agent lets others use it",
-            ),
-        ];
-        return advice.into_iter().find(|(end, _)| failure.ends_with(end)).map(|(_, advice)| advice);
-    }
-    if failure.starts_with("Error connecting to Serf agent: ") && failure.ends_with("connection refused") {
-        return Some("start an agent there (`tidings agent`), or give the address of another with -rpc-addr");
-    }
-    let needs_key = ["Authentication required", "Invalid authentication token"];
+/// A hint for a missing or wrong key. Serf's RPC has no error codes: these two texts are part of the protocol.
+fn hint_for_rpc_key(failure: &str) -> Option<&'static str> {
+    let needs_key = [error_text::AUTHENTICATION_REQUIRED, error_text::INVALID_AUTHENTICATION_TOKEN];
     let needs_key = needs_key.iter().any(|end| failure.ends_with(end));
     needs_key.then_some(
         "the agent has a key for its RPC ('rpc_auth'): give it with -rpc-auth, or a token with -token-file",

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use tidings_client::{Client, Error};
 
 use super::terminal::{Context as _, Failure, Terminal};
-use super::token_file;
+use super::{connect_hint, token_file};
 
 /// Where the agent is, and its key.
 #[derive(Debug, Args)]
@@ -68,6 +68,11 @@ impl RpcFlags {
         if is_optional && matches!(connected, Err(Error::Agent(_))) {
             let without = Client::connect(&addr, Some("")).await;
             connected = without.or(connected);
+        }
+        if let Err(Error::Dial(error)) = &connected
+            && let Some(hint) = connect_hint::for_rpc(error).await
+        {
+            return Err(Failure::Hinted(format!("Error connecting to Serf agent: {error}"), hint));
         }
         connected.context("Error connecting to Serf agent")
     }

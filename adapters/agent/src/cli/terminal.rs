@@ -18,6 +18,8 @@ pub(crate) struct Terminal<'a> {
 pub(crate) enum Failure {
     /// An error message.
     Line(String),
+    /// An error message, and a hint that follows it on stderr.
+    Hinted(String, &'static str),
     /// Not found, which has its own exit status.
     Nothing(String),
     /// A usage error: the usage, and the message if there is one.

@@ -1,5 +1,6 @@
 //! The agent's HTTP interface, as the commands about services use it.
 
+use std::io::ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};
 use std::io::Write as _;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -14,7 +15,8 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tidings_client::socket_path;
-use tidings_net::http::Client;
+use tidings_net::dial::DialError;
+use tidings_net::http::{Client, HttpError};
 use tidings_net::tls::Security;
 
 use super::format::Format;
@@ -336,7 +338,7 @@ impl HttpClient {
             return;
         };
         let path = format!("/v1/status/leader?dc={datacenter}");
-        let reply = self.client.ask(Method::GET, &path, Bytes::new(), PROBE_TIMEOUT).await;
+        let reply = self.client.send(Method::GET, &path, Bytes::new(), PROBE_TIMEOUT).await;
         if !reply.is_ok_and(|reply| !reply.status.is_server_error()) {
             self.warn_of_cache("which may be outdated");
         }
@@ -364,14 +366,16 @@ impl HttpClient {
         let reads = method == Method::GET;
         let joint = if path.contains('?') { '&' } else { '?' };
         let elsewhere = self.datacenter.as_ref().map(|name| format!("{path}{joint}dc={name}"));
-        let response = self.client.ask(method, elsewhere.as_deref().unwrap_or(path), body, limit).await;
+        let response = self.client.send(method, elsewhere.as_deref().unwrap_or(path), body, limit).await;
         let reply = response.map_err(|error| {
-            let advice = if error.contains("connection refused") || error.contains("connect: no such file") {
-                "; an agent serves this if it is started with -http-addr or -dev"
-            } else if error.starts_with("dial unix") && error.ends_with("permission denied") {
-                "; the socket is its owner's: 'rpc_socket_mode' of the agent lets others use it"
-            } else {
-                ""
+            let advice = match &error {
+                HttpError::Dial(error) if error.has_kind(ConnectionRefused) || error.has_kind(NotFound) => {
+                    "; an agent serves this if it is started with -http-addr or -dev"
+                }
+                HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
+                    "; the socket is its owner's: 'rpc_socket_mode' of the agent lets others use it"
+                }
+                _ => "",
             };
             RequestError::Unavailable(format!("{error}{advice}"))
         })?;

@@ -61,6 +61,14 @@ impl ConfigError {
         move |reason| ConfigError::Setting { key, reason }
     }
 
+    /// Both a gossip key and a keyring file are configured.
+    pub(super) fn key_with_keyring() -> ConfigError {
+        ConfigError::Setting {
+            key: "encrypt_key",
+            reason: "Encryption key not allowed while using a keyring".to_owned(),
+        }
+    }
+
     pub(super) fn read(path: &Path, reason: String) -> ConfigError {
         ConfigError::Read { path: path.to_owned(), reason }
     }
@@ -72,11 +80,7 @@ impl ConfigError {
                 hint.as_str()
             }
             ConfigError::Decode { reason, .. } => return hint_of(reason),
-            ConfigError::Setting { key: "encrypt_key", reason }
-                if reason.contains("while using a keyring") =>
-            {
-                "Leave out one of -encrypt and -keyring-file"
-            }
+            _ if *self == ConfigError::key_with_keyring() => "Leave out one of -encrypt and -keyring-file",
             ConfigError::Setting { key: "encrypt_key", .. } => {
                 "A key is the base64 of 16, 24 or 32 bytes: `tidings keygen` prints one for -encrypt"
             }

@@ -98,7 +98,6 @@ impl AgentConfig {
         if self.keyring_file.is_none() || self.core.security.keys.is_empty() {
             return Ok(());
         }
-        let reason = "Encryption key not allowed while using a keyring".to_owned();
-        Err(ConfigError::Setting { key: "encrypt_key", reason })
+        Err(ConfigError::key_with_keyring())
     }
 }

@@ -135,9 +135,8 @@ fn external_service(mut fields: Fields) -> Result<(Text, Service), RegistrationE
     let read = registration::service(Fields::from_map(map), Allowed::default());
     let read = read.map_err(|bad| match bad {
         // Consul answers 500 to what it refuses here; ports it does not check.
-        RegistrationError::Invalid(message) if !message.starts_with("Invalid Port") => {
-            RegistrationError::Refused(message)
-        }
+        RegistrationError::Invalid(message) => RegistrationError::Refused(message),
+        RegistrationError::Status => RegistrationError::Refused(bad.in_a_file()),
         other => other,
     })?;
     let tagged = read.service.tagged_addresses;

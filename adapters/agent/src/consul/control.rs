@@ -55,12 +55,6 @@ pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer
     } else {
         operation.run(operator.clone(), request.body.clone().into()).await
     };
-    let refusal = |error| match error {
-        OperationError::Failed(reason) if request.caller.was_refused() => {
-            Answer::error(StatusCode::FORBIDDEN, reason)
-        }
-        other => refusal(other),
-    };
     Ok(match outcome.map_err(refusal)? {
         Outcome::Done(Done { body, last }) => Answer { last, ..Answer::written(body.into()) },
         Outcome::Lines(lines) => Answer::new(StatusCode::OK, Body::Lines(lines)),
@@ -72,7 +66,9 @@ fn refusal(error: OperationError) -> Answer {
         OperationError::Denied(denied) => return denied.into(),
         OperationError::Unknown(_) => StatusCode::NOT_FOUND,
         OperationError::Request(_) | OperationError::Streaming(_) => StatusCode::BAD_REQUEST,
-        OperationError::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
+        OperationError::Invalid(_) | OperationError::Node(_) | OperationError::Failed(_) => {
+            StatusCode::INTERNAL_SERVER_ERROR
+        }
     };
     Answer::error(status, error.to_string())
 }

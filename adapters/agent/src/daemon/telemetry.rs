@@ -130,7 +130,7 @@ impl Sink {
         }
         let stream = match &mut self.stream {
             Some(stream) => stream,
-            None => self.stream.insert(dial::connect(&self.addr, Instant::now() + SEND_TIMEOUT).await?),
+            None => self.stream.insert(dial::tcp(&self.addr, Instant::now() + SEND_TIMEOUT).await?),
         };
         let text_of_all: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         stream.write_all(text_of_all.as_bytes()).await.map_err(text)

@@ -36,12 +36,12 @@ impl Webhook {
 
     /// Sends an event; the output is the response body.
     pub(super) async fn send(&self, body: Vec<u8>, timeout: Duration) -> Outcome {
-        match self.client.ask(Method::POST, &self.path, body, timeout).await {
+        match self.client.send(Method::POST, &self.path, body, timeout).await {
             Ok(reply) => {
                 let failure = (!reply.status.is_success()).then(|| format!("status {}", reply.status));
                 Outcome { output: OutputTail::complete(reply.body.into()), failure }
             }
-            Err(error) => Outcome::failed(error),
+            Err(error) => Outcome::failed(error.to_string()),
         }
     }
 }

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidings_core::{Command, EventReceipts, Reply};
 
-use super::{Operator, judge};
+use super::{OperationError, Operator, judge};
 use crate::duration;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -55,30 +55,36 @@ impl From<EventReceipts> for Answer {
     }
 }
 
-pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, String> {
+pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, OperationError> {
     let Request { name, payload, payload_base64, coalesce, wait } = request;
     judge::require_event(&operator.caller, &name)?;
     if name.is_empty() {
-        return Err("\"name\" is missing: the name of the event".to_owned());
+        return Err(OperationError::Invalid("\"name\" is missing: the name of the event".to_owned()));
     }
     let payload = match payload_base64.as_str() {
         "" => payload.into_bytes(),
-        _ if !payload.is_empty() => return Err("give \"payload\" or \"payload_base64\", not both".to_owned()),
-        text => STANDARD
-            .decode(text)
-            .map_err(|error| format!("\"payload_base64\" is not valid base64: {error}"))?,
+        _ if !payload.is_empty() => {
+            return Err(OperationError::Invalid(
+                "give \"payload\" or \"payload_base64\", not both".to_owned(),
+            ));
+        }
+        text => STANDARD.decode(text).map_err(|error| {
+            OperationError::Invalid(format!("\"payload_base64\" is not valid base64: {error}"))
+        })?,
     };
     let within = if wait.is_empty() { Ok(std::time::Duration::ZERO) } else { duration::parse(&wait) };
-    let within = within.map_err(|error| format!("\"wait\" is not a duration such as \"5s\": {error}"))?;
+    let within = within.map_err(|error| {
+        OperationError::Invalid(format!("\"wait\" is not a duration such as \"5s\": {error}"))
+    })?;
     let log = operator.control.log();
     log.debug("agent", format_args!("Requesting user event send: {name}, with receipts"));
     let command = Command::Announce { name, payload: payload.into(), coalesce, within };
     match operator.control.node().command(command).await {
         Ok(Reply::Heard(report)) => Ok(Answer::from(*report)),
-        Ok(other) => Err(format!("an unexpected answer: {other:?}")),
+        Ok(other) => Err(OperationError::Failed(format!("an unexpected answer: {other:?}"))),
         Err(error) => {
             log.warn("agent", format_args!("failed to send user event: {error}"));
-            Err(error.to_string())
+            Err(error.into())
         }
     }
 }

@@ -13,9 +13,9 @@ use tidings_core::{Command, Reply};
 use tidings_tokio::Handle;
 use tokio::task::JoinSet;
 
-use super::Operator;
 use super::examine::Finding;
 use super::serf::Nothing;
+use super::{OperationError, Operator};
 use crate::access::Resource;
 use crate::federation::Federation;
 use crate::store::forward::{read_answer, write_request};
@@ -54,7 +54,7 @@ pub(crate) struct Datacenter {
     pub(crate) gateways: Vec<String>,
 }
 
-pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, String> {
+pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, OperationError> {
     let federation = &operator.federation;
     federation.settled().await;
     let sees = |name: &String| operator.caller.sees(Resource::Node, name);

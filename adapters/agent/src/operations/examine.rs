@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tidings_core::diagnosis::{self, Diagnosis, diagnose};
 use tidings_core::{Command, Reply};
 
-use super::{Operator, datacenters};
+use super::{OperationError, Operator, datacenters};
 
 /// Maximum number of hosts, addresses or errors in one list within a sentence.
 const LISTED_MAX: usize = 8;
@@ -61,7 +61,7 @@ impl Finding {
     }
 }
 
-pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer, String> {
+pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer, OperationError> {
     let control = &operator.control;
     let home = control.node().command(Command::Examine);
     let (home, store, border) = tokio::join!(home, store::finding(control), datacenters::findings(&operator));
@@ -73,8 +73,8 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer,
             answer.findings.sort_by_key(|finding| finding.past);
             Ok(answer)
         }
-        Ok(other) => Err(format!("an answer to another command: {other:?}")),
-        Err(error) => Err(error.to_string()),
+        Ok(other) => Err(OperationError::Failed(format!("an answer to another command: {other:?}"))),
+        Err(error) => Err(error.into()),
     }
 }
 

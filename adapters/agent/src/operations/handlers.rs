@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::Operator;
+use super::{OperationError, Operator};
 use crate::handlers::{HandlerSpec, Report};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -18,20 +18,24 @@ pub(crate) struct Answer {
     pub(crate) handlers: Vec<Report>,
 }
 
-pub(crate) async fn list(operator: Operator, _request: Request) -> Result<Answer, String> {
+pub(crate) async fn list(operator: Operator, _request: Request) -> Result<Answer, OperationError> {
     Ok(Answer { handlers: operator.handlers.list() })
 }
 
 /// Takes an object as in the setting `event_handlers`.
-pub(crate) async fn add(operator: Operator, handler: Map<String, Value>) -> Result<Answer, String> {
-    let (filter, spec) = HandlerSpec::from_object(handler)?;
-    let handlers = operator.handlers.add(filter.as_deref().unwrap_or("*"), &spec)?;
+pub(crate) async fn add(operator: Operator, handler: Map<String, Value>) -> Result<Answer, OperationError> {
+    let (filter, spec) = HandlerSpec::from_object(handler).map_err(OperationError::Invalid)?;
+    let handlers =
+        operator.handlers.add(filter.as_deref().unwrap_or("*"), &spec).map_err(OperationError::Failed)?;
     Ok(Answer { handlers })
 }
 
 /// Takes the same object. Without a filter it removes all handlers with this target.
-pub(crate) async fn remove(operator: Operator, handler: Map<String, Value>) -> Result<Answer, String> {
-    let (filter, spec) = HandlerSpec::from_object(handler)?;
-    let handlers = operator.handlers.remove(filter.as_deref(), &spec)?;
+pub(crate) async fn remove(
+    operator: Operator,
+    handler: Map<String, Value>,
+) -> Result<Answer, OperationError> {
+    let (filter, spec) = HandlerSpec::from_object(handler).map_err(OperationError::Invalid)?;
+    let handlers = operator.handlers.remove(filter.as_deref(), &spec).map_err(OperationError::Failed)?;
     Ok(Answer { handlers })
 }

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{CommandError, KeyCommand, KeyReport};
 use tidings_tokio::Error;
 
-use super::Operator;
 use super::serf::Nothing;
+use super::{OperationError, Operator};
 use crate::config::decode_key;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -48,26 +48,26 @@ impl From<KeyReport> for Report {
     }
 }
 
-async fn run(operator: Operator, command: KeyCommand) -> Result<Report, String> {
+async fn run(operator: Operator, command: KeyCommand) -> Result<Report, OperationError> {
     match operator.control.keys(command).await {
         Ok(report) => Ok(report.into()),
         Err(Error::Command(CommandError::Keys(report))) => Ok((*report).into()),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(error.into()),
     }
 }
 
-pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Report, String> {
+pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Report, OperationError> {
     run(operator, KeyCommand::List).await
 }
 
-pub(super) async fn install(operator: Operator, request: Request) -> Result<Report, String> {
-    run(operator, KeyCommand::Install(decode_key(&request.key)?)).await
+pub(super) async fn install(operator: Operator, request: Request) -> Result<Report, OperationError> {
+    run(operator, KeyCommand::Install(decode_key(&request.key).map_err(OperationError::Invalid)?)).await
 }
 
-pub(super) async fn r#use(operator: Operator, request: Request) -> Result<Report, String> {
-    run(operator, KeyCommand::Use(decode_key(&request.key)?)).await
+pub(super) async fn r#use(operator: Operator, request: Request) -> Result<Report, OperationError> {
+    run(operator, KeyCommand::Use(decode_key(&request.key).map_err(OperationError::Invalid)?)).await
 }
 
-pub(super) async fn remove(operator: Operator, request: Request) -> Result<Report, String> {
-    run(operator, KeyCommand::Remove(decode_key(&request.key)?)).await
+pub(super) async fn remove(operator: Operator, request: Request) -> Result<Report, OperationError> {
+    run(operator, KeyCommand::Remove(decode_key(&request.key).map_err(OperationError::Invalid)?)).await
 }

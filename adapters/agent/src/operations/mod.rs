@@ -2,7 +2,7 @@
 //! after [the RPC commands](../../docs/rpc.md#commands), and those of Tidings. HTTP serves them below `/v1/control/`, RPC
 //! as the command `call`.
 //!
-//! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Answer, String>`.
+//! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Response, OperationError>`.
 
 pub(crate) mod announce;
 pub(crate) mod datacenters;
@@ -64,13 +64,19 @@ pub(crate) enum OperationError {
     /// The operation streams its response, which `call` does not support.
     #[error("\"{0}\" streams its response: use its own RPC command, or HTTP")]
     Streaming(&'static str),
-    /// The client lacks the right that the operation's row names.
+    /// The client lacks a permission.
     #[error(transparent)]
     Denied(#[from] Denied),
     /// The request is malformed.
     #[error("{0}")]
     Request(serde_json::Error),
-    /// The operation ran and failed.
+    /// A field of the request has a value that cannot be used.
+    #[error("{0}")]
+    Invalid(String),
+    /// The node rejected the command, or has stopped.
+    #[error(transparent)]
+    Node(#[from] tidings_tokio::Error),
+    /// The operation could not be completed.
     #[error("{0}")]
     Failed(String),
 }
@@ -204,9 +210,9 @@ async fn answer<Request, Answer, Running>(
 where
     Request: DeserializeOwned,
     Answer: Serialize,
-    Running: Future<Output = Result<Answer, String>>,
+    Running: Future<Output = Result<Answer, OperationError>>,
 {
-    let answer = run(operator, request(&body)?).await.map_err(OperationError::Failed)?;
+    let answer = run(operator, request(&body)?).await?;
     let body = serde_json::to_vec(&answer).map_err(|error| OperationError::Failed(error.to_string()))?;
     Ok(Done { body, last: None })
 }
@@ -218,14 +224,13 @@ async fn open<Request, Running>(
 ) -> Result<Lines, OperationError>
 where
     Request: DeserializeOwned,
-    Running: Future<Output = Result<Lines, String>>,
+    Running: Future<Output = Result<Lines, OperationError>>,
 {
-    run(operator, request(&body)?).await.map_err(OperationError::Failed)
+    run(operator, request(&body)?).await
 }
 
 async fn leave(operator: Operator) -> Result<Done, OperationError> {
-    let last = operator.process.leave(&operator.control).await;
-    let last = last.map_err(|error| OperationError::Failed(error.to_string()))?;
+    let last = operator.process.leave(&operator.control).await?;
     Ok(Done { body: b"{}".to_vec(), last: Some(last) })
 }
 

@@ -5,19 +5,22 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::Value;
 
+use super::OperationError;
+
 /// The bytes of a request that has `payload` or `payload_base64`.
 ///
 /// # Errors
 /// Both are set, or the base64 is invalid.
-pub(super) fn read(text: String, base64: &str) -> Result<Bytes, String> {
+pub(super) fn read(text: String, base64: &str) -> Result<Bytes, OperationError> {
     match (text.is_empty(), base64.is_empty()) {
         (_, true) => Ok(text.into()),
-        (true, false) => {
-            STANDARD.decode(base64).map(Bytes::from).map_err(|error| format!("payload_base64: {error}"))
-        }
-        (false, false) => {
-            Err("payload and payload_base64 are mutually exclusive: give one of them".to_owned())
-        }
+        (true, false) => STANDARD
+            .decode(base64)
+            .map(Bytes::from)
+            .map_err(|error| OperationError::Invalid(format!("payload_base64: {error}"))),
+        (false, false) => Err(OperationError::Invalid(
+            "payload and payload_base64 are mutually exclusive: give one of them".to_owned(),
+        )),
     }
 }
 
@@ -41,7 +44,7 @@ mod tests {
             let text = |name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
             assert_eq!(read(text("payload"), &text("payload_base64")).unwrap(), bytes);
         }
-        assert!(read("a".into(), "YQ==").unwrap_err().contains("give one of them"));
-        assert!(read(String::new(), "a").unwrap_err().starts_with("payload_base64: "));
+        assert!(read("a".into(), "YQ==").unwrap_err().to_string().contains("give one of them"));
+        assert!(read(String::new(), "a").unwrap_err().to_string().starts_with("payload_base64: "));
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{CommandError, RemovalReport, Status};
 use tidings_tokio::Error;
 
-use super::Operator;
+use super::{OperationError, Operator};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -60,9 +60,9 @@ impl From<RemovalReport> for Answer {
     }
 }
 
-pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, String> {
+pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, OperationError> {
     if request.name.is_empty() {
-        return Err("\"name\" is missing: the member to remove".to_owned());
+        return Err(OperationError::Invalid("\"name\" is missing: the member to remove".to_owned()));
     }
     let control = operator.federation.control_of(&operator.control, &request.name);
     let store_removed = control.store().force_leave(&request.name);
@@ -75,6 +75,6 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, 
             store_removed,
             ..Answer::default()
         }),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(error.into()),
     }
 }

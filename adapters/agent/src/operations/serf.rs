@@ -8,7 +8,7 @@ use tidings_client::protocol::{self, MembersFiltered, StatsResponse};
 use tidings_core::{LamportTime, QueryId};
 
 use super::members::{Filter, to_protocol};
-use super::{Operator, judge, payload};
+use super::{OperationError, Operator, judge, payload};
 use crate::access::{Level, Resource};
 use crate::text;
 
@@ -26,7 +26,7 @@ pub(super) struct Event {
     coalesce: bool,
 }
 
-pub(super) async fn event(operator: Operator, request: Event) -> Result<Nothing, String> {
+pub(super) async fn event(operator: Operator, request: Event) -> Result<Nothing, OperationError> {
     judge::require_event(&operator.caller, &request.name)?;
     let payload = payload::read(request.payload, &request.payload_base64)?;
     let sent = operator.control.user_event(request.name, payload, request.coalesce).await;
@@ -40,7 +40,7 @@ pub(super) struct ForceLeave {
     prune: bool,
 }
 
-pub(super) async fn force_leave(operator: Operator, request: ForceLeave) -> Result<Nothing, String> {
+pub(super) async fn force_leave(operator: Operator, request: ForceLeave) -> Result<Nothing, OperationError> {
     let control = operator.federation.control_of(&operator.control, &request.node);
     done(control.force_leave(request.node, request.prune).await)
 }
@@ -62,10 +62,12 @@ pub(super) struct Joined {
     failures: BTreeMap<String, String>,
 }
 
-pub(super) async fn join(operator: Operator, request: Join) -> Result<Joined, String> {
-    let control = operator.federation.control(&operator.control, request.wan, &operator.caller)?;
-    let joined = control.join(request.existing, request.replay).await;
-    let joined = joined.map_err(|error| error.to_string())?;
+pub(super) async fn join(operator: Operator, request: Join) -> Result<Joined, OperationError> {
+    let control = operator
+        .federation
+        .control(&operator.control, request.wan, &operator.caller)
+        .map_err(OperationError::Failed)?;
+    let joined = control.join(request.existing, request.replay).await?;
     let failures = joined.failures.into_iter().map(|failure| (failure.address, failure.reason)).collect();
     Ok(Joined { num: joined.contacted, failures })
 }
@@ -150,11 +152,16 @@ impl From<Member> for protocol::Member {
     }
 }
 
-pub(super) async fn members(operator: Operator, request: Members) -> Result<MemberList, String> {
+pub(super) async fn members(operator: Operator, request: Members) -> Result<MemberList, OperationError> {
     let Members { name: Expression(name), status: Expression(status), tags, wan } = request;
     let tags = tags.into_iter().map(|(key, Expression(value))| (key, value)).collect();
-    let filter = Filter::new(&MembersFiltered { name, status, tags })?;
-    let view = operator.federation.control(&operator.control, wan, &operator.caller)?.node().view();
+    let filter = Filter::new(&MembersFiltered { name, status, tags }).map_err(OperationError::Invalid)?;
+    let view = operator
+        .federation
+        .control(&operator.control, wan, &operator.caller)
+        .map_err(OperationError::Failed)?
+        .node()
+        .view();
     let caller = &operator.caller;
     let sees = |name| if wan { caller.sees_gateway(name) } else { caller.sees(Resource::Node, name) };
     let visible = view.iter().filter(|member| sees(member.name()));
@@ -183,10 +190,10 @@ pub(super) struct Coordinate {
     error: f64,
 }
 
-pub(super) async fn coordinate(operator: Operator, request: Node) -> Result<Located, String> {
+pub(super) async fn coordinate(operator: Operator, request: Node) -> Result<Located, OperationError> {
     operator.caller.require(Level::Read, Resource::Node, &request.node)?;
     let found = operator.control.node().inspect(move |core| core.coordinate(&request.node)).await;
-    let coord = found.map_err(|error| error.to_string())?.map(|found| Coordinate {
+    let coord = found?.map(|found| Coordinate {
         vec: found.vec.to_vec(),
         height: found.height,
         adjustment: found.adjustment,
@@ -202,17 +209,18 @@ pub(super) struct Tags {
     delete_tags: Vec<String>,
 }
 
-pub(super) async fn tags(operator: Operator, request: Tags) -> Result<Nothing, String> {
-    done(operator.control.update_tags(&request.delete_tags, request.tags).await)
+pub(super) async fn tags(operator: Operator, request: Tags) -> Result<Nothing, OperationError> {
+    let updated = operator.control.update_tags(&request.delete_tags, request.tags).await;
+    updated.map(|()| Nothing {}).map_err(OperationError::Failed)
 }
 
-pub(super) async fn stats(operator: Operator, _: Nothing) -> Result<StatsResponse, String> {
-    let stats = operator.control.node().stats().await.map_err(|error| error.to_string())?;
+pub(super) async fn stats(operator: Operator, _: Nothing) -> Result<StatsResponse, OperationError> {
+    let stats = operator.control.node().stats().await?;
     Ok(super::stats::response(&operator.control, &operator.scripts, &stats))
 }
 
-pub(super) async fn reload(operator: Operator, _: Nothing) -> Result<Nothing, String> {
-    done(operator.process.reload().await)
+pub(super) async fn reload(operator: Operator, _: Nothing) -> Result<Nothing, OperationError> {
+    operator.process.reload().await.map(|()| Nothing {}).map_err(OperationError::Failed)
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -224,9 +232,11 @@ pub(super) struct Respond {
     payload_base64: String,
 }
 
-pub(super) async fn respond(operator: Operator, request: Respond) -> Result<Nothing, String> {
+pub(super) async fn respond(operator: Operator, request: Respond) -> Result<Nothing, OperationError> {
     let payload = payload::read(request.payload, &request.payload_base64)?;
-    let id = parse_id(&request.id).ok_or("invalid query id: use the one from an event stream")?;
+    let id = parse_id(&request.id).ok_or_else(|| {
+        OperationError::Invalid("invalid query id: use the one from an event stream".to_owned())
+    })?;
     judge::require_response(&operator.caller, &operator.hub, id)?;
     done(operator.control.node().respond(id, payload).await)
 }
@@ -241,8 +251,8 @@ fn parse_id(text: &str) -> Option<QueryId> {
     Some(QueryId { ltime: LamportTime(ltime.parse().ok()?), id: id.parse().ok()? })
 }
 
-fn done<E: ToString>(result: Result<(), E>) -> Result<Nothing, String> {
-    result.map(|()| Nothing {}).map_err(|error| error.to_string())
+fn done(result: Result<(), tidings_tokio::Error>) -> Result<Nothing, OperationError> {
+    Ok(result.map(|()| Nothing {})?)
 }
 
 #[cfg(test)]

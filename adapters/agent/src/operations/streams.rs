@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use super::members::to_protocol;
 use super::serf::query_id;
-use super::{Lines, Operator, judge, payload};
+use super::{Lines, OperationError, Operator, judge, payload};
 use crate::access::{Need, Resource};
 use crate::duration;
 use crate::handlers::EventFilter;
@@ -32,10 +32,11 @@ pub(super) struct Stream {
     r#type: String,
 }
 
-pub(super) async fn stream(operator: Operator, request: Stream) -> Result<Lines, String> {
+pub(super) async fn stream(operator: Operator, request: Stream) -> Result<Lines, OperationError> {
     let mut caller = operator.caller;
     judge::require_stream(&caller)?;
-    let filters = EventFilter::parse_list(&request.r#type).map_err(|_| "Invalid event filter".to_owned())?;
+    let filters = EventFilter::parse_list(&request.r#type)
+        .map_err(|_| OperationError::Invalid("Invalid event filter".to_owned()))?;
     let mut events = operator.hub.subscribe(filters, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     tokio::spawn(async move {
@@ -60,9 +61,10 @@ pub(super) struct Monitor {
     log_level: String,
 }
 
-pub(super) async fn monitor(operator: Operator, request: Monitor) -> Result<Lines, String> {
+pub(super) async fn monitor(operator: Operator, request: Monitor) -> Result<Lines, OperationError> {
     let name = if request.log_level.is_empty() { "info" } else { &request.log_level };
-    let level = Level::parse(name).ok_or_else(|| format!("Unknown log level: {}", name.to_uppercase()))?;
+    let level = Level::parse(name)
+        .ok_or_else(|| OperationError::Invalid(format!("Unknown log level: {}", name.to_uppercase())))?;
     let Subscription { backlog, mut live } = operator.control.log().subscribe(level, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     let mut caller = operator.caller;
@@ -97,12 +99,12 @@ pub(super) struct Query {
     timeout: Value,
 }
 
-pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, String> {
+pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, OperationError> {
     judge::require_query(&operator.caller, &request.name)?;
     let timeout = match duration::from_json(&request.timeout) {
         None if request.timeout.is_null() => 0,
-        None => return Err("timeout must be a duration such as 5s".to_owned()),
-        Some(nanos) => nanos.map_err(|error| format!("timeout: {error}"))?,
+        None => return Err(OperationError::Invalid("timeout must be a duration such as 5s".to_owned())),
+        Some(nanos) => nanos.map_err(|error| OperationError::Invalid(format!("timeout: {error}")))?,
     };
     let params = QueryParams {
         payload: payload::read(request.payload, &request.payload_base64)?,
@@ -113,7 +115,7 @@ pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, S
         relay_factor: request.relay_factor,
         timeout: Duration::from_nanos(u64::try_from(timeout).unwrap_or(0)),
     };
-    let mut answers = operator.control.query(params).await.map_err(|error| error.to_string())?;
+    let mut answers = operator.control.query(params).await?;
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     tokio::spawn(async move {
         while let Some(Some(item)) = unless_closed(&sender, answers.next()).await {

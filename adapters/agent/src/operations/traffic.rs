@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::Operator;
+use super::{OperationError, Operator};
 use crate::counters;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -27,10 +27,10 @@ pub(crate) struct Traffic {
     pub(crate) bytes: BTreeMap<String, u64>,
 }
 
-pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Traffic, String> {
+pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Traffic, OperationError> {
     let node = operator.control.node();
-    let core = node.metrics().await.map_err(|error| error.to_string())?;
-    let stats = node.stats().await.map_err(|error| error.to_string())?;
+    let core = node.metrics().await?;
+    let stats = node.stats().await?;
     let config = node.config();
     let queues = [
         ("member", stats.member_queue),

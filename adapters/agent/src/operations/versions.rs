@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::Operator;
+use super::{OperationError, Operator};
 use crate::access::Resource;
 use crate::version;
 
@@ -18,14 +18,14 @@ pub(crate) struct Versions {
     pub(crate) versions: BTreeMap<String, Option<String>>,
 }
 
-pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Versions, String> {
+pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Versions, OperationError> {
     let node = operator.control.node();
     if !node.config().registry.enabled {
-        return Err(
+        return Err(OperationError::Failed(
             "versions travel with the catalog, which this agent does not have: start it with -http-addr or \
                     -data-dir"
                 .to_owned(),
-        );
+        ));
     }
     let (view, registry) = (node.view(), node.registry());
     let entry = |name: &str| (name.to_owned(), version::of(&registry, name).map(str::to_owned));

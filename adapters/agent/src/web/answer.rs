@@ -141,6 +141,7 @@ impl From<RegistrationError> for Answer {
         match bad {
             RegistrationError::Body(error) => Answer::bad(format!("Request decode failed: {error}")),
             RegistrationError::Invalid(message) => Answer::bad(message),
+            RegistrationError::Port(_) | RegistrationError::Status => Answer::bad(bad.in_a_file()),
             RegistrationError::Refused(message) => Answer::refused(message),
             RegistrationError::ScriptsOff => Answer::refused(SCRIPTS_OFF),
             RegistrationError::In(_, bad) => (*bad).into(),

@@ -79,7 +79,7 @@ impl Channel {
         security: Option<&Security>,
         deadline: Instant,
     ) -> Result<Channel, String> {
-        let stream = dial::connect(endpoint, deadline).await?;
+        let stream = dial::tcp(endpoint, deadline).await?;
         // Requests are small, and the next one may wait for the answer.
         let _ = stream.set_nodelay(true);
         let late = |_| "no answer in time".to_owned();

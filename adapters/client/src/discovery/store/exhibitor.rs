@@ -99,8 +99,8 @@ impl Exhibitor {
     async fn fetch_one(&self, client: &Client) -> Result<Vec<String>, Error> {
         let path = &self.0.path;
         let url = format!("http://{}{path}", client.addr());
-        let reply = client.ask(Method::GET, path, "", REQUEST_TIMEOUT).await;
-        let reply = reply.map_err(|reason| Error::unreachable(&*url, reason))?;
+        let reply = client.send(Method::GET, path, "", REQUEST_TIMEOUT).await;
+        let reply = reply.map_err(|error| Error::unreachable(&*url, error.to_string()))?;
         if !reply.status.is_success() {
             let reason = format!("it answers {}", reply.status);
             let is_final = reply.status.is_client_error();

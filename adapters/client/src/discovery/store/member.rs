@@ -165,7 +165,10 @@ impl Member {
         let uri = Uri::from_str(url).map_err(|error| failed(error.to_string()))?;
         let client =
             Client::new(uri.authority().map(ToString::to_string).unwrap_or_default(), None, ANSWER_MAX);
-        let reply = client.ask(Method::GET, uri.path(), "", PROBE_TIMEOUT).await.map_err(failed)?;
+        let reply = client
+            .send(Method::GET, uri.path(), "", PROBE_TIMEOUT)
+            .await
+            .map_err(|it| failed(it.to_string()))?;
         if reply.status.is_success() { Ok(()) } else { Err(failed(reply.status.to_string())) }
     }
 

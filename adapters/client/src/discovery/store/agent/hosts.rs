@@ -12,7 +12,7 @@ use http::uri::Authority;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-use tidings_net::http::{Client, Reply};
+use tidings_net::http::{Client, HttpError, Reply};
 use tidings_net::tls::Security;
 use tokio::time::{Instant, sleep};
 
@@ -172,7 +172,7 @@ impl AgentPool {
         let mut guard = FailoverGuard { hosts: self, at, since: is_short.then(Instant::now) };
         let datacenter = path.split(['?', '&']).find_map(|part| part.strip_prefix("dc="));
         let datacenter = datacenter.map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
-        let reply = self.clients[at].ask(method, path, body, time_limit).await;
+        let reply = self.clients[at].send(method, path, body, time_limit).await;
         guard.since = None;
         match reply {
             // From a gateway that could not reach the agent.
@@ -192,10 +192,16 @@ impl AgentPool {
                 let version = Version(index.unwrap_or(0_u64).wrapping_mul(HOSTS_MAX as u64) + at as u64);
                 Ok(Answer { status, body, version, from: at, datacenter })
             }
-            Err(reason) => {
+            Err(error) => {
                 self.fail_over(at);
-                let addr = self.clients[at].addr();
-                Err(reason.replace(&format!("use https://{addr}"), "add tls=true to the URL"))
+                Err(match error {
+                    HttpError::NotHttp(addr) => {
+                        format!(
+                            "{addr} does not speak plain HTTP; if it is served over TLS, add tls=true to the URL"
+                        )
+                    }
+                    other => other.to_string(),
+                })
             }
         }
     }

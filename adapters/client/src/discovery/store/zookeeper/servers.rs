@@ -1,5 +1,6 @@
 //! The servers of a ZooKeeper ensemble, and their errors.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -145,13 +146,13 @@ async fn examine(server: &str, deadline: Instant) -> String {
             "{server} closes connections at once: this host has as many as maxClientCnxns allows there (60 by default)"
         )
     };
-    let mut stream = match dial::connect(server, deadline).await {
+    let mut stream = match dial::tcp(server, deadline).await {
         Ok(stream) => stream,
         // It was closed before it could be used.
-        Err(reason) if reason.ends_with("broken pipe") || reason.ends_with("reset by peer") => {
+        Err(error) if error.has_kind(ErrorKind::BrokenPipe) || error.has_kind(ErrorKind::ConnectionReset) => {
             return closed();
         }
-        Err(reason) => return reason,
+        Err(error) => return error.to_string(),
     };
     let mut answer = [0; 64];
     if timeout(CLOSING, stream.read(&mut answer)).await.is_ok() {
