@@ -35,6 +35,7 @@ mod released;
 mod rpc;
 mod scale;
 mod service_changes;
+mod shared_types;
 mod snapshot;
 mod start;
 mod stored;

@@ -21,6 +21,9 @@
 
 mod client;
 mod connection;
+#[cfg(feature = "discovery")]
+#[doc(hidden)]
+pub mod consul;
 mod dial;
 #[cfg(feature = "discovery")]
 pub mod discovery;

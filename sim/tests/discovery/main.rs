@@ -7,6 +7,9 @@
 extern crate self as tokio;
 
 mod clock;
+#[path = "../../../adapters/client/src/consul.rs"]
+#[allow(dead_code, unreachable_pub, reason = "only elections are tried")]
+mod consul;
 #[path = "client/mod.rs"]
 mod discovery;
 #[path = "../support/durable.rs"]

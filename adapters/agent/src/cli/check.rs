@@ -1,7 +1,9 @@
 //! `pass`, `warn` and `fail`: update TTL checks.
 
+use std::collections::BTreeMap;
+
 use clap::{Args, Parser};
-use serde_json::Value;
+use tidings_client::consul::Check;
 
 use super::terminal::{Failure, Terminal, require_words};
 use super::web::{HttpFlags, part};
@@ -65,7 +67,7 @@ impl Report {
         let Report { note, web, words } = self;
         require_words(&words, "At least one ID must be given.")?;
         let client = web.client(terminal)?;
-        let known = client.get("/v1/agent/checks").await?;
+        let known = client.get_as("/v1/agent/checks").await?;
         let mut checks = Vec::new();
         for id in &words {
             checks.extend(of(&known, id)?);
@@ -80,12 +82,11 @@ impl Report {
 }
 
 /// The check with this ID, or else all TTL checks of the service with this ID.
-fn of<'a>(known: &'a Value, id: &str) -> Result<Vec<&'a str>, Failure> {
-    let all = || known.as_object().into_iter().flatten();
-    if let Some((id, _)) = all().find(|(known, _)| *known == id) {
+fn of<'a>(known: &'a BTreeMap<String, Check>, id: &str) -> Result<Vec<&'a str>, Failure> {
+    if let Some((id, _)) = known.get_key_value(id) {
         return Ok(vec![id]);
     }
-    let mut of_service = all().filter(|(_, check)| check["ServiceID"] == id).peekable();
+    let mut of_service = known.iter().filter(|(_, check)| check.service_id == id).peekable();
     if of_service.peek().is_none() {
         return Err(Failure::Nothing(format!(
             "Error: no check or service '{}' at this agent",
@@ -93,7 +94,7 @@ fn of<'a>(known: &'a Value, id: &str) -> Result<Vec<&'a str>, Failure> {
         )));
     }
     let reported: Vec<&str> =
-        of_service.filter(|(_, check)| check["Type"] == "ttl").map(|(id, _)| id.as_str()).collect();
+        of_service.filter(|(_, check)| check.kind == "ttl").map(|(id, _)| id.as_str()).collect();
     if reported.is_empty() {
         let why = "the agent makes its checks itself; only one with a time to live (-ttl) is reported";
         return Err(Failure::Line(format!("Error: service '{}': {why}", EscapedText(id))));
@@ -110,11 +111,12 @@ mod tests {
     #[test]
     fn a_check_is_named_by_its_id_or_that_of_its_service() {
         let known = json!({
-            "service:web": { "ServiceID": "web", "Type": "ttl" },
-            "web-port": { "ServiceID": "web", "Type": "tcp" },
-            "db-port": { "ServiceID": "db", "Type": "tcp" },
-            "disk": { "ServiceID": "", "Type": "ttl" },
+            "service:web": { "ServiceID": "web", "Status": "passing", "Type": "ttl" },
+            "web-port": { "ServiceID": "web", "Status": "passing", "Type": "tcp" },
+            "db-port": { "ServiceID": "db", "Status": "passing", "Type": "tcp" },
+            "disk": { "ServiceID": "", "Status": "passing", "Type": "ttl" },
         });
+        let known = serde_json::from_value(known).unwrap();
         assert_eq!(of(&known, "web").unwrap(), ["service:web"]);
         assert_eq!(of(&known, "disk").unwrap(), ["disk"]);
         assert_eq!(of(&known, "db-port").unwrap(), ["db-port"], "the agent reports the error");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Parser;
-use serde_json::Value;
+use tidings_client::consul::{Check, Service};
 
 use super::flags::port;
 use super::tag;
@@ -36,20 +36,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let (port, meta) = (flags.port, tag::pairs("meta data", &flags.meta)?);
     let client = flags.web.client(terminal)?;
     // The agent accepts unknown IDs, but a typing error should be reported.
-    let kinds = [
-        ("service", client.get("/v1/agent/services").await?),
-        ("check", client.get("/v1/agent/checks").await?),
-    ];
-    let mut found = Vec::new();
-    for id in &flags.words {
-        let kind = kinds.iter().find(|(_, all)| all.get(id).is_some());
-        let (kind, _) = kind.ok_or_else(|| {
-            Failure::Line(format!("Error: no service or check `{}` at this agent", EscapedText(id)))
-        })?;
-        found.push((*kind, id));
+    let services: BTreeMap<String, Service> = client.get_as("/v1/agent/services").await?;
+    let checks: BTreeMap<String, Check> = client.get_as("/v1/agent/checks").await?;
+    if let Some(id) = flags.words.iter().find(|id| !services.contains_key(*id) && !checks.contains_key(*id)) {
+        return Err(Failure::Line(format!("Error: no service or check `{}` at this agent", EscapedText(id))));
     }
-    for (kind, id) in found {
-        if kind == "service" && !is_meant(&kinds[0].1[id], port, &meta) {
+    for id in &flags.words {
+        let kind = if services.contains_key(id) { "service" } else { "check" };
+        if services.get(id).is_some_and(|service| !is_meant(service, port, &meta)) {
             terminal.line(format_args!("Left alone: another instance has the ID {}", EscapedText(id)))?;
             continue;
         }
@@ -60,7 +54,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 /// Whether an instance is the one that flags describe.
-fn is_meant(instance: &Value, port: Option<u16>, meta: &BTreeMap<String, String>) -> bool {
-    port.is_none_or(|port| instance["Port"] == port)
-        && meta.iter().all(|(key, value)| instance["Meta"][key] == value.as_str())
+fn is_meant(instance: &Service, port: Option<u16>, meta: &BTreeMap<String, String>) -> bool {
+    port.is_none_or(|port| instance.port == i64::from(port))
+        && meta.iter().all(|(key, value)| instance.meta.as_ref().and_then(|own| own.get(key)) == Some(value))
 }

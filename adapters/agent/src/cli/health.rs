@@ -2,11 +2,12 @@
 
 use clap::Parser;
 use serde_json::Value;
+use tidings_client::consul::Check;
 
 use super::format::Format;
 use super::service::check_service;
 use super::terminal::{Failure, Terminal};
-use super::web::{DatacenterFlag, HttpFlags, items, part, text};
+use super::web::{DatacenterFlag, HttpFlags, part, typed};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -36,10 +37,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         _ => return Err(Failure::Usage(Some("At most one service name can be given."))),
     };
     let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
-    let found = client.get(&path).await?;
-    let has_state = |check: &&Value| flags.state == "any" || check["Status"] == flags.state.as_str();
-    let found: Vec<&Value> = items(&found).filter(has_state).collect();
-    let rows: Vec<Vec<String>> = found.iter().copied().map(row).collect();
+    let (mut found, mut rows) = (Vec::new(), Vec::new());
+    for json in client.get_as::<Vec<Value>>(&path).await? {
+        let check: Check = typed(&json)?;
+        if flags.state == "any" || check.status == flags.state {
+            found.push(json);
+            rows.push(row(check));
+        }
+    }
     let status = format.list(terminal, &found, &rows)?;
     // For JSON, the empty list is answer enough.
     if let ([name], [], Format::Text) = (flags.words.as_slice(), rows.as_slice(), format) {
@@ -48,9 +53,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(status)
 }
 
-fn row(check: &Value) -> Vec<String> {
-    let output = text(&check["Output"]);
-    let first = output.lines().next().unwrap_or_default().to_owned();
-    let cells = ["Node", "CheckID", "Status", "ServiceName"].map(|field| text(&check[field]));
-    cells.into_iter().chain([first]).collect()
+fn row(check: Check) -> Vec<String> {
+    let first_line = check.output.lines().next().unwrap_or_default().to_owned();
+    vec![check.node, check.id, check.status, check.service_name, first_line]
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use clap::Parser;
-use serde_json::Value;
+use tidings_client::consul::{Check, Node, worst};
 
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{DatacenterFlag, HttpFlags, items, text, worst};
+use super::web::{DatacenterFlag, HttpFlags, typed};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -33,18 +33,16 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         return format.print(terminal, &nodes, String::new);
     }
     // Node checks only, without service checks.
-    let checks = client.get("/v1/health/state/any?filter=ServiceID%3D%3D%22%22").await?;
-    let mut by_node: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    for check in items(&checks) {
-        by_node.entry(text(&check["Node"])).or_default().push(check.clone());
+    let checks: Vec<Check> = client.get_as("/v1/health/state/any?filter=ServiceID%3D%3D%22%22").await?;
+    let mut by_node: BTreeMap<String, Vec<Check>> = BTreeMap::new();
+    for check in checks {
+        by_node.entry(check.node.clone()).or_default().push(check);
     }
-    let rows: Vec<Vec<String>> = items(&nodes)
-        .map(|node| {
-            let name = text(&node["Node"]);
-            let status = by_node.get(&name).map_or("external", |checks| worst(&Value::from(checks.clone())));
-            vec![name, text(&node["Address"]), text(&node["Datacenter"]), status.to_owned()]
-        })
-        .collect();
+    let row = |node: Node| {
+        let status = by_node.get(&node.name).map_or("external", |checks| worst(checks).as_str());
+        vec![node.name, node.address, node.datacenter, status.to_owned()]
+    };
+    let rows: Vec<_> = typed::<Vec<Node>>(&nodes)?.into_iter().map(row).collect();
     terminal.line(table::render(&rows))?;
     Ok(0)
 }

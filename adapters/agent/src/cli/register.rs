@@ -114,7 +114,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     for (place, service) in services {
         let name =
             service.as_object().into_iter().flatten().find(|(key, _)| key.eq_ignore_ascii_case("name"));
-        let name = name.map(|(_, name)| web::text(name)).unwrap_or_default();
+        let name = name.map(|(_, name)| name.as_str().unwrap_or_default().to_owned()).unwrap_or_default();
         let registered = client.put("/v1/agent/service/register", service.to_string()).await;
         registered.map_err(|failure| match failure {
             Failure::Line(why) if !place.is_empty() => {

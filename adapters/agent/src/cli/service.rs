@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::Value;
+use tidings_client::consul::HealthEntry;
+use tidings_core::registry::check::Health;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::flags::Switch as _;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal};
-use super::web::{DatacenterFlag, HttpClient, HttpFlags, RequestError, items, list, part, text, worst};
+use super::web::{DatacenterFlag, HttpClient, HttpFlags, RequestError, part, typed};
 use crate::duration;
 use crate::quote::EscapedText;
 
@@ -64,7 +66,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             ))
         })?,
     };
-    let rows: Vec<Vec<String>> = items(&found).map(row).collect();
+    let rows: Vec<Vec<String>> = typed::<Vec<HealthEntry>>(&found)?.iter().map(row).collect();
     // For JSON, the empty list is answer enough.
     if rows.is_empty() && format == Format::Text {
         check_service(&client, name).await?;
@@ -82,12 +84,12 @@ async fn wait_for_instance(
     path: &str,
     wait: Duration,
 ) -> Result<Option<Value>, RequestError> {
-    let is_usable = |instance: &Value| worst(&instance["Checks"]) != "critical";
+    let is_usable = |instance: &HealthEntry| instance.health() != Health::Critical;
     let (start, mut limit, mut index) = (Instant::now(), wait.max(FIRST_ANSWER), 0);
     let mut outcome = Err(RequestError::Unavailable(format!("no answer within {}", duration::format(limit))));
     while let Ok(answer) = timeout(limit, client.wait(path, index)).await {
         (index, outcome) = match answer {
-            Ok(answer) if answer.value.as_array().is_some_and(|all| all.iter().any(is_usable)) => {
+            Ok(answer) if typed::<Vec<HealthEntry>>(&answer.value)?.iter().any(is_usable) => {
                 return Ok(Some(answer.value));
             }
             Ok(answer) => (answer.index, Ok(None)),
@@ -113,16 +115,16 @@ pub(super) async fn check_service(client: &HttpClient, name: &str) -> Result<(),
 }
 
 /// The cells of an instance: node, ID, address, worst status, tags.
-pub(super) fn row(found: &Value) -> Vec<String> {
-    let (node, service) = (&found["Node"], &found["Service"]);
-    let address = Some(text(&service["Address"])).filter(|own| !own.is_empty());
-    let address = address.unwrap_or_else(|| text(&node["Address"]));
-    let address = if address.contains(':') { format!("[{address}]") } else { address };
+pub(super) fn row(entry: &HealthEntry) -> Vec<String> {
+    let HealthEntry { node, service, .. } = entry;
+    let (host, port) =
+        (if service.address.is_empty() { &node.address } else { &service.address }, service.port);
+    let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
     vec![
-        text(&node["Node"]),
-        text(&service["ID"]),
-        format!("{address}:{}", service["Port"]),
-        worst(&found["Checks"]).to_owned(),
-        list(&service["Tags"]),
+        node.name.clone(),
+        service.id.clone(),
+        address,
+        entry.health().as_str().to_owned(),
+        entry.tags().join(","),
     ]
 }

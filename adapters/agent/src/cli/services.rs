@@ -1,9 +1,11 @@
 //! `services`: lists the services of the cluster.
 
+use std::collections::BTreeMap;
+
 use clap::Parser;
 
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{DatacenterFlag, HttpFlags, list};
+use super::web::{DatacenterFlag, HttpFlags, typed};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -25,7 +27,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let format = flags.web.format()?;
     let services =
         flags.web.client(terminal)?.in_datacenter(&flags.datacenter).get("/v1/catalog/services").await?;
-    let all = services.as_object().into_iter().flatten();
-    let rows: Vec<Vec<String>> = all.map(|(name, tags)| vec![name.clone(), list(tags)]).collect();
+    let all: BTreeMap<String, Option<Vec<String>>> = typed(&services)?;
+    let rows: Vec<_> =
+        all.into_iter().map(|(name, tags)| vec![name, tags.unwrap_or_default().join(",")]).collect();
     format.list(terminal, &services, &rows)
 }

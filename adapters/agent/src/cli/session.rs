@@ -1,14 +1,18 @@
 //! `session`: the sessions of the store, which hold locks.
 
+use std::collections::BTreeMap;
+
 use clap::Parser;
 use http::Method;
 use serde_json::{Map, Value, json};
+use tidings_client::consul::{Session, SessionCheck};
 
 use super::format::Format;
 use super::store::Store;
 use super::table;
 use super::terminal::{Failure, Terminal, no_words, require_words};
-use super::web::{HttpFlags, RequestError, items, part, text};
+use super::web::{HttpFlags, RequestError, part, typed};
+use crate::consul::LockInfo;
 use crate::duration;
 use crate::quote::EscapedText;
 
@@ -37,53 +41,50 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
     let path = if flags.node.is_empty() { "list".to_owned() } else { format!("node/{}", part(&flags.node)) };
     let store = Store::new(flags.web.client(terminal)?);
     let mut sessions = store.wait(terminal, store.sessions(Method::GET, &path)).await?;
-    if !sessions.is_empty() {
-        add_locks(&store, &mut sessions, terminal).await;
-    }
-    let cells = |it: &Value| {
-        let ttl = text(&it["TTL"]);
+    let mut locks = if sessions.is_empty() { BTreeMap::new() } else { read_locks(&store, terminal).await };
+    let mut rows = Vec::new();
+    for json in &mut sessions {
+        let Session { id, node, ttl, behavior, name, .. } = typed(json)?;
+        let mut holds = None;
+        if let Some(held) = locks.remove(&id) {
+            // Agents up to 0.2.0 ignore `detailed`, and send only the keys.
+            let held =
+                held.into_iter().map(|it| if it.is_string() { json!({ "Key": it }) } else { it }).collect();
+            holds = Some(describe_locks(&node, &typed::<Vec<LockInfo>>(&held)?));
+            json["Locks"] = held;
+        }
         let ttl = if ttl.is_empty() { "-".to_owned() } else { ttl };
-        let cells = [text(&it["ID"]), text(&it["Node"]), ttl, text(&it["Behavior"]), text(&it["Name"])];
-        cells.into_iter().chain(describe_locks(it)).collect()
-    };
-    format.list(terminal, &sessions, &sessions.iter().map(cells).collect::<Vec<_>>())
+        rows.push([id, node, ttl, behavior, name].into_iter().chain(holds).collect());
+    }
+    format.list(terminal, &sessions, &rows)
 }
 
-/// Adds `Locks` to each session that holds any. The list is still useful without them, so a failure only warns.
-async fn add_locks(store: &Store, sessions: &mut [Value], terminal: &mut Terminal<'_>) {
+/// The locks of each session that holds any. The list of sessions is still useful without them, so a failure only warns.
+async fn read_locks(store: &Store, terminal: &mut Terminal<'_>) -> BTreeMap<String, Vec<Value>> {
     let reply = store.wait(terminal, store.session(Method::GET, "locks?detailed", String::new())).await;
     // Consul has no such endpoint.
     if reply.as_ref().is_ok_and(|reply| reply.status == http::StatusCode::NOT_FOUND) {
-        return;
+        return BTreeMap::new();
     }
-    let locks = match reply.and_then(|reply| reply.success()?.json::<Value>()) {
-        Ok(locks) => locks,
-        Err(RequestError::Unavailable(why) | RequestError::Refused(why)) => {
-            return terminal.warn(format_args!("locks are not listed: {}", EscapedText(&why)));
-        }
-    };
-    // Agents up to 0.2.0 ignore `detailed`, and send only the keys.
-    let detailed = |lock: &Value| if lock.is_string() { json!({ "Key": lock }) } else { lock.clone() };
-    for session in sessions {
-        if let Some(held) = locks.get(text(&session["ID"])) {
-            session["Locks"] = items(held).map(detailed).collect();
-        }
-    }
+    reply.and_then(|reply| reply.success()?.json()).unwrap_or_else(|error| {
+        let (RequestError::Unavailable(why) | RequestError::Refused(why)) = error;
+        terminal.warn(format_args!("locks are not listed: {}", EscapedText(&why)));
+        BTreeMap::new()
+    })
 }
 
 /// Such as `holds jobs/.lock on web-1 since 2030-01-31T12:00:00Z`. Whatever is unknown is left out.
-fn describe_locks(session: &Value) -> Option<String> {
-    let locks = session["Locks"].as_array()?;
-    let describe = |lock: &Value| {
-        let host = session["Node"].as_str().filter(|node| !node.is_empty()).or(lock["Agent"].as_str());
+fn describe_locks(node: &str, locks: &[LockInfo]) -> String {
+    let describe = |lock: &LockInfo| {
+        let host = Some(node).filter(|node| !node.is_empty()).or(lock.agent.as_deref());
         let host = host.map(|host| format!(" on {host}")).unwrap_or_default();
-        let before = if lock["Exact"] == true { "" } else { "before " };
-        let since = lock["Since"].as_str().map(|time| format!(" since {before}{time}")).unwrap_or_default();
-        format!("{}{host}{since}", text(&lock["Key"]))
+        let before = if lock.exact { "" } else { "before " };
+        let since = lock.since.as_ref().map(|time| format!(" since {before}{time}")).unwrap_or_default();
+        format!("{}{host}{since}", lock.key)
     };
     let more = (locks.len() > LOCKS_SHOWN).then(|| format!("and {} more", locks.len() - LOCKS_SHOWN));
     let parts: Vec<String> = locks.iter().take(LOCKS_SHOWN).map(describe).chain(more).collect();
-    Some(format!("holds {}", parts.join(", ")))
+    format!("holds {}", parts.join(", "))
 }
 
 #[derive(Debug, Parser)]
@@ -136,7 +137,8 @@ pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> R
     let store = Store::new(web.client(terminal)?);
     let request = store.session(Method::PUT, "create", Value::from(session).to_string());
     let created: Value = store.wait(terminal, request).await?.success()?.json()?;
-    format.print(terminal, &created, || text(&created["ID"]))
+    let Session { id, .. } = typed(&created)?;
+    format.print(terminal, &created, || id)
 }
 
 #[derive(Debug, Parser)]
@@ -163,8 +165,9 @@ pub(crate) async fn info(flags: InfoFlags, terminal: &mut Terminal<'_>) -> Resul
     let mut rows: Vec<_> = fields.map(|(name, value)| vec![name.clone(), shown(name, value)]).collect();
     // Consul has no such endpoint.
     let locks = store.wait(terminal, store.session(Method::GET, "locks", String::new())).await?;
-    if let Ok(locks) = locks.success().and_then(|reply| reply.json::<Value>()) {
-        rows.push(vec!["Holds".to_owned(), shown("Holds", &locks[session["ID"].as_str().unwrap_or(id)])]);
+    if let Ok(locks) = locks.success().and_then(|reply| reply.json::<BTreeMap<String, Value>>()) {
+        let held = locks.get(&typed::<Session>(&session)?.id);
+        rows.push(vec!["Holds".to_owned(), shown("Holds", held.unwrap_or(&Value::Null))]);
     }
     terminal.line(table::render(&rows)).map(|()| 0)
 }
@@ -190,7 +193,8 @@ fn shown(name: &str, value: &Value) -> String {
         }
         Value::Array(list) if list.is_empty() => "-".to_owned(),
         Value::Array(list) => {
-            let word = |it: &Value| it.as_str().map_or_else(|| text(&it["ID"]), str::to_owned);
+            let check_id = |it: &Value| typed::<SessionCheck>(it).unwrap_or_default().id;
+            let word = |it: &Value| it.as_str().map_or_else(|| check_id(it), str::to_owned);
             list.iter().map(word).collect::<Vec<_>>().join(", ")
         }
         other => other.to_string(),

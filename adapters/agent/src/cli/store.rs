@@ -6,8 +6,9 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
+use tidings_client::consul::KvEntry;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -28,45 +29,16 @@ const PATH_MAX: usize = 60_000;
 /// Characters to percent-encode in a path.
 const IN_PATHS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.');
 
-/// An entry, as the agent shows it.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Entry {
-    #[serde(default)]
-    pub(super) lock_index: u64,
-    pub(super) key: String,
-    /// The exact key, if it is not UTF-8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) key_base64: Option<String>,
-    #[serde(default)]
-    pub(super) flags: u64,
-    /// In base64; none if it is empty.
-    pub(super) value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) session: Option<String>,
-    #[serde(default)]
-    pub(super) create_index: u64,
-    #[serde(default)]
-    pub(super) modify_index: u64,
-}
-
-impl Entry {
-    pub(super) fn bytes(&self) -> Result<Vec<u8>, RequestError> {
-        let decoded = BASE64_STANDARD.decode(self.value.as_deref().unwrap_or_default());
-        decoded.map_err(|error| {
-            RequestError::Refused(format!("the value of '{}' is no base64: {error}", self.key))
-        })
-    }
-
-    /// The session that holds it, if one does.
-    pub(super) fn holder(&self) -> Option<&str> {
-        self.session.as_deref().filter(|session| !session.is_empty())
-    }
+/// The value of an entry.
+pub(super) fn decode_value(entry: &KvEntry) -> Result<Vec<u8>, RequestError> {
+    let decoded = BASE64_STANDARD.decode(entry.value.as_deref().unwrap_or_default());
+    decoded
+        .map_err(|error| RequestError::Refused(format!("the value of '{}' is no base64: {error}", entry.key)))
 }
 
 /// Entries that were read at one moment.
 pub(super) struct Page {
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<KvEntry>,
     /// No change below the prefix had a greater index then.
     pub(super) index: u64,
     /// The cursor of the next page, if there is one.
@@ -150,7 +122,7 @@ impl Store {
         }
     }
 
-    pub(super) async fn get(&self, key: &str) -> Result<Option<Entry>, RequestError> {
+    pub(super) async fn get(&self, key: &str) -> Result<Option<KvEntry>, RequestError> {
         match in_path(key) {
             Some(path) => Ok(self.read(&format!("{path}?")).await?.entries.pop()),
             None => match self.transact(&[json!({ "Verb": "get", "Key": key })]).await? {
@@ -161,7 +133,7 @@ impl Store {
     }
 
     /// All entries with this prefix.
-    pub(super) async fn below(&self, prefix: &str) -> Result<Vec<Entry>, RequestError> {
+    pub(super) async fn below(&self, prefix: &str) -> Result<Vec<KvEntry>, RequestError> {
         let (mut entries, mut next) = (Vec::new(), Some(String::new()));
         while let Some(cursor) = next {
             let page = self.page(prefix, &cursor).await?;
@@ -328,7 +300,7 @@ impl Store {
     pub(super) async fn transact(
         &self,
         operations: &[Value],
-    ) -> Result<Result<Vec<Entry>, Vec<String>>, RequestError> {
+    ) -> Result<Result<Vec<KvEntry>, Vec<String>>, RequestError> {
         let body: Vec<Value> = operations.iter().map(|operation| json!({ "KV": operation })).collect();
         let reply = self.request(Method::PUT, "/v1/txn", Value::from(body).to_string(), BULK_TIMEOUT).await?;
         if reply.status == StatusCode::CONFLICT {
@@ -368,7 +340,7 @@ struct Outcome {
 #[derive(Deserialize)]
 struct OperationResult {
     #[serde(rename = "KV")]
-    kv: Option<Entry>,
+    kv: Option<KvEntry>,
 }
 
 #[derive(Deserialize)]

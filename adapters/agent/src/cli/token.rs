@@ -12,9 +12,10 @@ use serde_json::{Value, json};
 
 use super::flags::Switch as _;
 use super::terminal::{Context as _, Failure, Terminal, no_words};
-use super::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, items, text};
+use super::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, typed};
 use crate::access::rules::quote;
 use crate::access::{HTTP_TOKEN, LIFETIME_MAX, Proof, Resource, SECRET_MAX, WITHOUT_SECRET, check_name};
+use crate::consul::{Permission, TokenInfo};
 use crate::errors::FileError;
 use crate::quote::{EscapedText, Quoted};
 use crate::{duration, uuid};
@@ -136,11 +137,13 @@ pub(crate) async fn itself(flags: SelfFlags, terminal: &mut Terminal<'_>) -> Res
             "No token is given, so this client is anonymous: set -token-file".to_owned(),
         ));
     }
-    let token: Value =
+    let json: Value =
         Question::Token.ask(&flags.web.client(terminal)?, true, terminal).await?.success()?.json()?;
-    format.print(terminal, &token, || {
-        let rules: String = text(&token["Rules"]).lines().map(|rule| format!("\n  {rule}")).collect();
-        format!("Name:    {}\nExpires: {}\nRules:{rules}", text(&token["Description"]), expiry(&token))
+    let token: TokenInfo = typed(&json)?;
+    format.print(terminal, &json, || {
+        let rules: String =
+            token.rules.as_deref().unwrap_or_default().lines().map(|rule| format!("\n  {rule}")).collect();
+        format!("Name:    {}\nExpires: {}\nRules:{rules}", token.name, expiry(&token))
     })
 }
 
@@ -197,20 +200,22 @@ impl Question {
 
     /// `None`: the response is an error that says nothing about the token.
     fn decision(&self, reply: &Reply) -> Option<Decision> {
-        let json = match reply.status {
-            StatusCode::OK => reply.json::<Value>().ok()?,
-            StatusCode::FORBIDDEN => return Some(Decision::Rejected),
-            StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => return Some(Decision::NoAcls),
+        Some(match (reply.status, self) {
+            (StatusCode::OK, Question::Token) => {
+                let token: TokenInfo = reply.json().ok()?;
+                Decision::Accepted {
+                    expiry: expiry(&token),
+                    name: token.name,
+                    rules: token.rules.unwrap_or_default(),
+                }
+            }
+            (StatusCode::OK, Question::Permission(_)) => {
+                let [permission]: [Permission; 1] = reply.json().ok()?;
+                if permission.allow { Decision::Allowed } else { Decision::Denied }
+            }
+            (StatusCode::FORBIDDEN, _) => Decision::Rejected,
+            (StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND, _) => Decision::NoAcls,
             _ => return None,
-        };
-        Some(match self {
-            Question::Token => Decision::Accepted {
-                name: text(&json["Description"]),
-                expiry: expiry(&json),
-                rules: text(&json["Rules"]),
-            },
-            Question::Permission(_) if json[0]["Allow"] == true => Decision::Allowed,
-            Question::Permission(_) => Decision::Denied,
         })
     }
 }
@@ -231,8 +236,8 @@ impl Decision {
     }
 }
 
-fn expiry(token: &Value) -> String {
-    token["ExpirationTime"].as_str().unwrap_or("never").to_owned()
+fn expiry(token: &TokenInfo) -> String {
+    token.expiration_time.as_deref().unwrap_or("never").to_owned()
 }
 
 #[derive(Debug, Parser)]
@@ -273,10 +278,10 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
     if reply.status == StatusCode::NOT_FOUND {
         return Err(Failure::because("Error querying agent", "it has no 'access' block, and so no rules"));
     }
-    let answers: Value = reply.success()?.json()?;
-    let (answer, is_allowed) = (&answers[0], answers[0]["Allow"] == true);
-    let rule = answer["Rule"].as_str().unwrap_or("no rule applies");
-    format.print(terminal, answer, || format!("{}: {rule}", if is_allowed { "yes" } else { "no" }))?;
+    let [json]: [Value; 1] = reply.success()?.json()?;
+    let Permission { allow: is_allowed, rule, .. } = typed(&json)?;
+    let rule = rule.as_deref().unwrap_or("no rule applies");
+    format.print(terminal, &json, || format!("{}: {rule}", if is_allowed { "yes" } else { "no" }))?;
     Ok(if is_allowed { 0 } else { NO })
 }
 
@@ -296,17 +301,10 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
     no_words(&flags.words)?;
     let format = flags.web.format()?;
     let tokens = flags.web.client(terminal)?.get("/v1/acl/tokens").await?;
-    let row = |token: &Value| {
-        let lists = [
-            ("", "Policies", "Name"),
-            ("service:", "ServiceIdentities", "ServiceName"),
-            ("node:", "NodeIdentities", "NodeName"),
-        ];
-        let rights = lists.into_iter().flat_map(|(kind, list, name)| {
-            items(&token[list]).map(move |item| format!("{kind}{}", text(&item[name])))
-        });
-        let rights = Some(rights.collect::<Vec<_>>().join(",")).filter(|rights| !rights.is_empty());
-        vec![text(&token["Description"]), rights.unwrap_or_else(|| "-".to_owned()), expiry(token)]
+    let row = |token: &TokenInfo| {
+        let grants = Some(token.grants().join(",")).filter(|grants| !grants.is_empty());
+        vec![token.name.clone(), grants.unwrap_or_else(|| "-".to_owned()), expiry(token)]
     };
-    format.list(terminal, &tokens, &items(&tokens).map(row).collect::<Vec<_>>())
+    let rows: Vec<_> = typed::<Vec<TokenInfo>>(&tokens)?.iter().map(row).collect();
+    format.list(terminal, &tokens, &rows)
 }

@@ -10,6 +10,7 @@ use clap::Parser;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
+use tidings_client::consul::HealthEntry;
 use tidings_client::discovery::{self, Event, Health, Instance, Query};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
@@ -25,7 +26,7 @@ use super::interrupt::Interrupt;
 use super::service::row;
 use super::signals::Signals;
 use super::terminal::{Failure, Terminal};
-use super::web::{HttpClient, HttpFlags, RequestError, items, part, text};
+use super::web::{HttpClient, HttpFlags, RequestError, part, typed};
 use crate::errors::not_started;
 use crate::quote::EscapedText;
 
@@ -88,14 +89,14 @@ async fn print_changes(
     terminal: &mut Terminal<'_>,
 ) -> Result<u8, Failure> {
     let mut interrupt = Interrupt::catch()?;
-    let mut known = None;
+    let mut known: Option<Vec<HealthEntry>> = None;
     loop {
-        let found = tokio::select! {
+        let (json, found) = tokio::select! {
             () = interrupt.wait() => return Ok(0),
-            found = source.next_change(known.as_ref(), terminal) => found?,
+            found = source.next_change(known.as_deref(), terminal) => found?,
         };
         match format {
-            Format::Json => terminal.line(&found)?,
+            Format::Json => terminal.line(&json)?,
             Format::Text => {
                 for line in lines(&known.unwrap_or_default(), &found) {
                     terminal.line(EscapedText(&line))?;
@@ -118,11 +119,11 @@ async fn run_on_changes(
     // Unlike a command under a lock it has no guard: what it leaves running, such as a reloaded server, is to stay.
     let mut launcher = Command::new(&command[0]);
     launcher.args(&command[1..]).env("TIDINGS_SERVICE", name).stdin(Stdio::piped()).process_group(0);
-    let mut known = None;
+    let mut known: Option<Vec<HealthEntry>> = None;
     loop {
-        let found = tokio::select! {
+        let (json, found) = tokio::select! {
             _ = signals.wait() => return Ok(0),
-            found = source.next_change(known.as_ref(), terminal) => found?,
+            found = source.next_change(known.as_deref(), terminal) => found?,
         };
         let mut process = match launcher.spawn() {
             Ok(process) => process,
@@ -133,7 +134,7 @@ async fn run_on_changes(
             }
         };
         // A task of its own, since the command need not read its input.
-        let (input, line) = (process.stdin.take(), format!("{found}\n"));
+        let (input, line) = (process.stdin.take(), format!("{json}\n"));
         let writer = tokio::spawn(async move { input?.write_all(line.as_bytes()).await.ok() });
         let status = tokio::select! {
             ended = process.wait() => child::status(&ended),
@@ -163,9 +164,10 @@ async fn stop(mut process: Child) {
 }
 
 /// What counts as a change of instances: neither the output of checks nor indexes do.
-fn essentials(found: &Value) -> BTreeMap<Vec<String>, [&Value; 3]> {
-    items(found)
-        .map(|it| (row(it), ["Meta", "Weights", "TaggedAddresses"].map(|field| &it["Service"][field])))
+fn essentials(found: &[HealthEntry]) -> BTreeMap<Vec<String>, impl PartialEq> {
+    found
+        .iter()
+        .map(|it| (row(it), (&it.service.meta, it.service.weights, &it.service.tagged_addresses)))
         .collect()
 }
 
@@ -205,21 +207,21 @@ impl Source {
         }
     }
 
-    /// Waits until the instances differ from the known ones, and reports outages meanwhile.
+    /// Waits until the instances differ from the known ones, and reports outages meanwhile. Returns their JSON too.
     async fn next_change(
         &mut self,
-        known: Option<&Value>,
+        known: Option<&[HealthEntry]>,
         terminal: &mut Terminal<'_>,
-    ) -> Result<Value, Failure> {
+    ) -> Result<(Value, Vec<HealthEntry>), Failure> {
         let mut is_unreachable = false;
         loop {
-            match self.next().await? {
-                Ok(found) => {
+            match self.next().await?.and_then(|json| Ok((typed::<Vec<HealthEntry>>(&json)?, json))) {
+                Ok((found, json)) => {
                     if std::mem::take(&mut is_unreachable) {
                         writeln!(terminal.stderr, "The {} answers again", self.kind())?;
                     }
                     if known.is_none_or(|known| essentials(known) != essentials(&found)) {
-                        return Ok(found);
+                        return Ok((json, found));
                     }
                 }
                 // After a first success, a refusal may end with the agent's next restart.
@@ -278,23 +280,24 @@ fn listed(instance: &Instance) -> Value {
 }
 
 /// The node and ID of an instance. Most stores know no nodes.
-fn key(instance: &Value) -> String {
-    let (node, id) = (text(&instance["Node"]["Node"]), text(&instance["Service"]["ID"]));
-    if node.is_empty() { id } else { format!("{node}/{id}") }
+fn key(instance: &HealthEntry) -> String {
+    let (node, id) = (&instance.node.name, &instance.service.id);
+    if node.is_empty() { id.clone() } else { format!("{node}/{id}") }
 }
 
 /// Each instance's state, by node and ID.
-fn instances(found: &Value) -> BTreeMap<String, String> {
-    items(found).map(|it| (key(it), row(it)[2..].join(" ").trim_end().to_owned())).collect()
+fn instances(found: &[HealthEntry]) -> BTreeMap<String, String> {
+    found.iter().map(|it| (key(it), row(it)[2..].join(" ").trim_end().to_owned())).collect()
 }
 
 /// The lines for a change. An instance with the same ID and address on another node has moved to another agent, and
 /// counts as changed.
-fn lines(known: &Value, found: &Value) -> Vec<String> {
-    let only_in = |list: &Value, others: &BTreeMap<String, String>| -> BTreeMap<Vec<String>, String> {
-        let all = items(list).map(|it| (row(it)[1..3].to_vec(), key(it)));
-        all.filter(|(_, key)| !others.contains_key(key)).collect()
-    };
+fn lines(known: &[HealthEntry], found: &[HealthEntry]) -> Vec<String> {
+    let only_in =
+        |list: &[HealthEntry], others: &BTreeMap<String, String>| -> BTreeMap<Vec<String>, String> {
+            let all = list.iter().map(|it| (row(it)[1..3].to_vec(), key(it)));
+            all.filter(|(_, key)| !others.contains_key(key)).collect()
+        };
     let (mut before, now) = (instances(known), instances(found));
     let removed = only_in(known, &now);
     for (id_and_address, new_key) in only_in(found, &before) {
@@ -312,7 +315,10 @@ mod tests {
 
     #[test]
     fn an_instance_that_moves_to_another_agent_stays() {
-        let on = |node: &str, port: u16| json!([{ "Node": { "Node": node }, "Service": { "ID": "x", "Address": "h", "Port": port } }]);
+        let on = |node: &str, port: u16| {
+            let service = json!({ "ID": "x", "Service": "web", "Address": "h", "Port": port });
+            typed::<Vec<HealthEntry>>(&json!([{ "Node": { "Node": node }, "Service": service }])).unwrap()
+        };
         assert_eq!(lines(&on("a", 80), &on("b", 80)), ["~ b/x h:80 passing"]);
         assert_eq!(lines(&on("a", 80), &on("b", 81)), ["- a/x", "+ b/x h:81 passing"]);
     }

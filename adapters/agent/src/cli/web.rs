@@ -301,6 +301,10 @@ impl HttpClient {
         Ok(self.within(Method::GET, path, String::new(), REQUEST_TIMEOUT).await?.value)
     }
 
+    pub(crate) async fn get_as<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        Ok(typed(&self.get(path).await?)?)
+    }
+
     /// A blocking query: returns once the index exceeds `index`, or the wait times out.
     pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<Answer, RequestError> {
         let wait = Duration::from_secs(60);
@@ -410,27 +414,9 @@ impl HttpClient {
     }
 }
 
-/// A JSON string, or empty for other values.
-pub(crate) fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
-}
-
-/// Joins a JSON list of strings with commas.
-pub(crate) fn list(value: &Value) -> String {
-    items(value).map(text).collect::<Vec<_>>().join(",")
-}
-
-/// The worst status among the checks of an instance.
-pub(crate) fn worst(checks: &Value) -> &'static str {
-    const WORDS: [&str; 3] = ["passing", "warning", "critical"];
-    let rank = |check: &Value| WORDS.iter().position(|word| check["Status"] == **word);
-    let worst = items(checks).filter_map(rank).max();
-    WORDS[worst.unwrap_or(0)]
-}
-
-/// The elements of a JSON array; none for any other value.
-pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
+/// Reads a response into its type. Commands keep the JSON too, because `-format=json` prints exactly what the agent sent.
+pub(crate) fn typed<T: DeserializeOwned>(json: &Value) -> Result<T, RequestError> {
+    T::deserialize(json).map_err(|error| RequestError::Refused(format!("unexpected response: {error}")))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chrono::SecondsFormat;
 use http::{Method, StatusCode};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::ConsulApi;
@@ -39,9 +40,12 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Answer, An
         (&Method::OPTIONS, _) => return Ok(not_allowed(request, "OPTIONS,GET")),
         (&Method::GET, "token/self") => {
             let token = caller.token().filter(|_| caller.is_authenticated()).ok_or(Denied::Unknown)?;
-            let mut shown = token_json(api, token);
-            shown["Rules"] = rules::render(&token.rights.rules()).into();
-            return Ok(Answer::json(shown));
+            let shown = token_json(api, token);
+            let rules = Some(rules::render(&token.rights.rules()));
+            return Ok(Answer::json(json!(Versioned {
+                object: TokenInfo { rules, ..shown.object },
+                ..shown
+            })));
         }
         (&Method::GET, "replication") => return Ok(Answer::json(replication())),
         (&Method::GET, _) => caller.require(Level::Read, Resource::Acl, "")?,
@@ -57,13 +61,17 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Answer, An
     let all_tokens = || tokens.by_name.values().map(|token| token_json(api, token));
     let policies = || tokens.policies.iter().map(|(name, rules)| policy_json(name, rules));
     let found = match path.split_once('/').unwrap_or((path, "")) {
-        ("tokens", "") => Some(all_tokens().collect()),
+        ("tokens", "") => Some(json!(all_tokens().collect::<Vec<_>>())),
         ("policies", "") => Some(policies().collect()),
         ("roles" | "auth-methods" | "binding-rules", "") => Some(json!([])),
-        ("token", id) => all_tokens().find(|token| token["AccessorID"] == id),
+        ("token", id) => all_tokens().find(|token| token.object.id == id).map(|token| json!(token)),
         ("policy", id) => match id.strip_prefix("name/") {
             Some(name) => tokens.policies.get(name).map(|rules| policy_json(name, rules)),
-            None => policies().find(|policy| policy["ID"] == id),
+            None => tokens
+                .policies
+                .iter()
+                .find(|(name, _)| self::id("policy", name) == id)
+                .map(|(name, rules)| policy_json(name, rules)),
         },
         _ => return Err(in_configuration()),
     };
@@ -96,6 +104,18 @@ pub(super) async fn authorize(api: &ConsulApi, request: &Request) -> Result<Answ
     questions.into_iter().map(|question| decide(token, question)).collect::<Result<_, _>>().map(Answer::json)
 }
 
+/// A permission that a client has asked about, and the decision.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct Permission {
+    access: String,
+    pub(crate) allow: bool,
+    resource: String,
+    /// The rule that decides, if any.
+    pub(crate) rule: Option<String>,
+    segment: String,
+}
+
 fn decide(token: &Token, question: Value) -> Result<Value, Answer> {
     let mut fields = Fields::of(question, &[]).map_err(RegistrationError::Body)?;
     let mut text = |names| fields.text(names).map_err(RegistrationError::Body);
@@ -110,7 +130,7 @@ fn decide(token: &Token, question: Value) -> Result<Value, Answer> {
     };
     let rule = token.rights.rule(resource, name.as_bytes()).map(Rule::to_string);
     let allow = token.rights.allows(level, resource, name.as_bytes());
-    Ok(json!({ "Resource": kind, "Segment": name, "Access": access, "Allow": allow, "Rule": rule }))
+    Ok(json!(Permission { resource: kind, segment: name, access, allow, rule }))
 }
 
 /// An ID in the form of a UUID. It follows from the name, so that it is the same at all agents.
@@ -126,42 +146,104 @@ fn id(kind: &str, name: &str) -> String {
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }
 
-/// Adds the fields by which clients notice changes.
-fn with_version(mut shown: Value) -> Value {
-    shown["Hash"] = STANDARD.encode(sha256(&[shown.to_string().as_bytes()])).into();
-    (shown["CreateIndex"], shown["ModifyIndex"]) = (1.into(), 1.into());
-    shown
+/// A token or a policy, with the fields by which clients notice changes.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Versioned<T> {
+    #[serde(flatten)]
+    object: T,
+    hash: String,
+    create_index: u64,
+    modify_index: u64,
 }
 
-fn token_json(api: &ConsulApi, token: &Token) -> Value {
-    let spec = &token.spec;
-    let policies: Value =
-        spec.policies.iter().map(|it| json!({ "ID": id("policy", it), "Name": it })).collect();
-    let mut shown = json!({
-        "AccessorID": id("token", &spec.name),
-        "SecretID": "<hidden>",
-        "Description": spec.name,
-        "Policies": policies,
-        "Local": false,
-        "CreateTime": NEVER,
-    });
-    if !spec.services.is_empty() {
-        shown["ServiceIdentities"] = spec.services.iter().map(|it| json!({ "ServiceName": it })).collect();
+fn with_version<T: Serialize>(object: T) -> Versioned<T> {
+    let hash = STANDARD.encode(sha256(&[json!(object).to_string().as_bytes()]));
+    Versioned { object, hash, create_index: 1, modify_index: 1 }
+}
+
+/// A token as the API shows it.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct TokenInfo {
+    #[serde(rename = "AccessorID")]
+    id: String,
+    #[serde(rename = "SecretID")]
+    secret: String,
+    #[serde(rename = "Description")]
+    pub(crate) name: String,
+    policies: Option<Vec<Link>>,
+    local: bool,
+    create_time: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    service_identities: Vec<Link>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    node_identities: Vec<Link>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expiration_time: Option<String>,
+    /// Only for the client's own token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rules: Option<String>,
+}
+
+/// Something that gives a token permissions.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged, rename_all_fields = "PascalCase")]
+enum Link {
+    Policy {
+        #[serde(rename = "ID")]
+        id: String,
+        name: String,
+    },
+    Service {
+        service_name: String,
+    },
+    Node {
+        node_name: String,
+        datacenter: String,
+    },
+}
+
+impl TokenInfo {
+    /// Its policies, then its identities as `service:NAME` and `node:NAME`.
+    pub(crate) fn grants(&self) -> Vec<String> {
+        let links =
+            self.policies.iter().flatten().chain(&self.service_identities).chain(&self.node_identities);
+        let describe = |link: &Link| match link {
+            Link::Policy { name, .. } => name.clone(),
+            Link::Service { service_name } => format!("service:{service_name}"),
+            Link::Node { node_name, .. } => format!("node:{node_name}"),
+        };
+        links.map(describe).collect()
     }
-    if !spec.nodes.is_empty() {
-        let identity = |name| json!({ "NodeName": name, "Datacenter": api.registry.datacenter });
-        shown["NodeIdentities"] = spec.nodes.iter().map(identity).collect();
-    }
-    if let Some(expires) = spec.expires {
-        shown["ExpirationTime"] = expires.to_rfc3339_opts(SecondsFormat::Secs, true).into();
-    }
-    with_version(shown)
+}
+
+fn token_json(api: &ConsulApi, token: &Token) -> Versioned<TokenInfo> {
+    let (spec, datacenter) = (&token.spec, &api.registry.datacenter);
+    let node = |name: &String| Link::Node { node_name: name.clone(), datacenter: datacenter.clone() };
+    with_version(TokenInfo {
+        id: id("token", &spec.name),
+        secret: "<hidden>".to_owned(),
+        name: spec.name.clone(),
+        policies: Some(
+            spec.policies.iter().map(|it| Link::Policy { id: id("policy", it), name: it.clone() }).collect(),
+        ),
+        create_time: NEVER.to_owned(),
+        service_identities: spec
+            .services
+            .iter()
+            .map(|it| Link::Service { service_name: it.clone() })
+            .collect(),
+        node_identities: spec.nodes.iter().map(node).collect(),
+        expiration_time: spec.expires.map(|time| time.to_rfc3339_opts(SecondsFormat::Secs, true)),
+        ..TokenInfo::default()
+    })
 }
 
 fn policy_json(name: &str, all: &[Rule]) -> Value {
-    with_version(
-        json!({ "ID": id("policy", name), "Name": name, "Description": "", "Rules": rules::render(all) }),
-    )
+    let policy =
+        json!({ "ID": id("policy", name), "Name": name, "Description": "", "Rules": rules::render(all) });
+    json!(with_version(policy))
 }
 
 fn replication() -> Value {

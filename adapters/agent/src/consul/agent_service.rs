@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use http::StatusCode;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+use tidings_client::consul;
 use tidings_core::CommandError;
 use tidings_core::registry::catalog::Node;
 use tidings_core::registry::check::{Check, Health};
@@ -189,11 +190,12 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
 }
 
 fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Denied> {
-    let found =
-        own(api, |node| Some(json::value(&json::own_service(id, node.service(id)?.record().service()?))));
-    let found = found.flatten();
-    let name = found.as_ref().and_then(|service| service["Service"].as_str());
-    caller.require_by_id(Level::Read, Resource::Service, name, id).map(|()| found)
+    let found = own(api, |node| {
+        let service = node.service(id)?.record().service()?;
+        Some((service.name.clone(), json::value(&json::own_service(id, service))))
+    });
+    let (name, found) = found.flatten().unzip();
+    caller.require_by_id(Level::Read, Resource::Service, name.as_deref(), id).map(|()| found)
 }
 
 /// An instance with its content hash. With `hash`, blocks until the hash differs.
@@ -230,7 +232,7 @@ fn content_hash(value: &Value) -> String {
 }
 
 /// The current state of all local checks.
-async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
+async fn own_checks(api: &ConsulApi) -> Vec<consul::Check> {
     let checks = api.catalog.node().inspect(|node| {
         let owned = node.checks().map(|it| (it.spec.clone(), it.status, it.output.clone()));
         owned.collect::<Vec<_>>()
@@ -244,19 +246,19 @@ async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
     .unwrap_or_default();
     let shown = checks.into_iter().filter_map(|(spec, status, output)| {
         let known = known.get(&*spec.id)?;
-        Some((spec.id.to_string(), json::own_check(api.name(), &spec, status, &output, known)))
+        Some(json::own_check(api.name(), &spec, status, &output, known))
     });
     shown.collect()
 }
 
 pub(super) async fn checks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let filter = ListFilter::of(&request.params, selectors::CHECK)?;
-    let sees = |check: &Value| match check["ServiceName"].as_str().unwrap_or_default() {
+    let sees = |check: &consul::Check| match &*check.service_name {
         "" => request.caller.sees(Resource::Node, api.name()),
         service => request.caller.sees(Resource::Service, service),
     };
-    let all = own_checks(api).await.into_iter().filter(|(_, check)| sees(check) && filter.passes(check));
-    Ok(Answer::json(all.collect::<Map<String, Value>>().into()))
+    let all = own_checks(api).await.into_iter().filter(|check| sees(check) && filter.passes(check));
+    Ok(Answer::json(all.map(|check| (check.id.clone(), json::value(&check))).collect()))
 }
 
 /// The aggregated health of an instance, also as one word for load balancers without JSON.
@@ -266,29 +268,25 @@ struct Aggregate {
 }
 
 /// Checks by the ID of their instance, which is empty for those of the node.
-fn by_instance(checks: &[(String, Value)]) -> HashMap<&str, Vec<&Value>> {
-    let mut groups: HashMap<&str, Vec<&Value>> = HashMap::new();
-    for (_, check) in checks {
-        groups.entry(check["ServiceID"].as_str().unwrap_or_default()).or_default().push(check);
+type ChecksByInstance<'a> = HashMap<&'a str, Vec<&'a consul::Check>>;
+
+fn by_instance(checks: &[consul::Check]) -> ChecksByInstance<'_> {
+    let mut groups = ChecksByInstance::new();
+    for check in checks {
+        groups.entry(&check.service_id).or_default().push(check);
     }
     groups
 }
 
 /// The checks of a hidden node count, but are not shown.
-fn aggregate(caller: &Caller, id: &str, service: Value, checks: &HashMap<&str, Vec<&Value>>) -> Aggregate {
-    let mut of_it: Vec<&Value> = [id, ""].iter().filter_map(|id| checks.get(id)).flatten().copied().collect();
-    of_it.sort_by_key(|check| check["CheckID"].as_str());
-    let maintenance = |check: &Value| {
-        let id = check["CheckID"].as_str().unwrap_or_default();
-        id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE)
-    };
-    let health = |check: &&Value| check["Status"].as_str().and_then(Health::from_word);
-    let worst = of_it.iter().filter_map(health).max().unwrap_or(Health::Passing);
-    let word = if of_it.iter().any(|check| maintenance(check)) { "maintenance" } else { worst.as_str() };
-    of_it.retain(|it| {
-        it["ServiceID"] != "" || caller.sees(Resource::Node, it["Node"].as_str().unwrap_or_default())
-    });
-    let shown: Vec<Value> = of_it.iter().map(|check| json::aggregated_check(check)).collect();
+fn aggregate(caller: &Caller, id: &str, service: Value, checks: &ChecksByInstance<'_>) -> Aggregate {
+    let mut of_it: Vec<_> = [id, ""].iter().filter_map(|id| checks.get(id)).flatten().copied().collect();
+    of_it.sort_by_key(|check| &check.id);
+    let in_maintenance =
+        of_it.iter().any(|it| it.id == NODE_MAINTENANCE || it.id.starts_with(SERVICE_MAINTENANCE));
+    let word = if in_maintenance { "maintenance" } else { consul::worst(of_it.iter().copied()).as_str() };
+    of_it.retain(|it| !it.service_id.is_empty() || caller.sees(Resource::Node, &it.node));
+    let shown: Vec<_> = of_it.into_iter().map(json::aggregated_check).collect();
     let entry = json!({ "AggregatedStatus": word, "Service": service, "Checks": shown });
     Aggregate { word, entry }
 }

@@ -85,6 +85,24 @@ pub(super) fn state(index: u64, body: Body) -> Answer {
         .with("x-consul-lastcontact", "0")
 }
 
+/// A response body with the fields that Consul adds to the results of prepared queries and read-only transactions.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct ReadMetadata<T> {
+    #[serde(flatten)]
+    body: T,
+    index: u64,
+    last_contact: u64,
+    known_leader: bool,
+    consistency_level: &'static str,
+}
+
+impl<T> ReadMetadata<T> {
+    pub(super) const fn of(body: T, consistency_level: &'static str) -> Self {
+        ReadMetadata { body, index: 0, last_contact: 0, known_leader: true, consistency_level }
+    }
+}
+
 /// The client's criteria for list entries.
 pub(super) struct ListFilter {
     filter: Filter,

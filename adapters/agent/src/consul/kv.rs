@@ -8,6 +8,7 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 use serde::{Serialize, Serializer};
+use tidings_client::consul::KvEntry;
 use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, SessionId};
 
 use super::ConsulApi;
@@ -75,35 +76,16 @@ pub(super) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Answer> {
 }
 
 /// An entry as the API shows it.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct EntryJson<'a> {
-    lock_index: u64,
-    key: Cow<'a, str>,
-    /// In pages, a key that is not UTF-8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
-    flags: u64,
-    /// `None` for an empty value.
-    value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    session: Option<String>,
-    create_index: u64,
-    modify_index: u64,
-}
-
-impl<'a> From<&'a Entry> for EntryJson<'a> {
-    fn from(entry: &'a Entry) -> Self {
-        EntryJson {
-            lock_index: entry.lock_index,
-            key: String::from_utf8_lossy(&entry.key),
-            key_base64: None,
-            flags: entry.flags,
-            value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
-            session: entry.session.map(|session| session.to_string()),
-            create_index: entry.create_index,
-            modify_index: entry.modify_index,
-        }
+pub(super) fn entry_json(entry: &Entry) -> KvEntry {
+    KvEntry {
+        lock_index: entry.lock_index,
+        key: String::from_utf8_lossy(&entry.key).into_owned(),
+        key_base64: None,
+        flags: entry.flags,
+        value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
+        session: entry.session.map(|session| session.to_string()),
+        create_index: entry.create_index,
+        modify_index: entry.modify_index,
     }
 }
 
@@ -122,7 +104,7 @@ impl Serialize for Listing<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.entries.iter().filter(|entry| is_shown(entry)).map(|entry| {
             let is_binary = self.is_page && str::from_utf8(&entry.key).is_err();
-            EntryJson { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry.into() }
+            KvEntry { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry_json(entry) }
         }))
     }
 }

@@ -65,11 +65,13 @@ mod unsupported;
 
 use std::sync::Arc;
 
+pub(crate) use self::acl::{Permission, TokenInfo};
 use self::cache::Cache;
 use self::entry_cache::EntryCache;
 use self::event_log::EventLog;
 use self::external_coordinates::ExternalCoordinates;
 use self::history::History;
+pub(crate) use self::overview::LockInfo;
 use self::overview_feed::LatestResponse;
 use self::query_store::Queries;
 pub(crate) use self::server::{Bound, MemberRequests, load_certificates};

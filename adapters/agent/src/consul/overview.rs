@@ -1,12 +1,11 @@
 //! Summaries of all services' health and all sessions' locks, which save the web UI and other clients a request for
 //! each (`adapters/agent/docs/http.md#catalog`).
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use chrono::SecondsFormat;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::check::Health;
 use tidings_core::store::{Entry, SessionId};
@@ -58,24 +57,24 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Answer {
 }
 
 /// A locked key, with what is known about its holder.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct LockJson<'a> {
-    key: Cow<'a, str>,
-    agent: Option<String>,
-    since: Option<String>,
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct LockInfo {
+    pub(crate) key: String,
+    pub(crate) agent: Option<String>,
+    pub(crate) since: Option<String>,
     /// `false`: the lock was acquired earlier than `since`, or at an unknown time.
-    exact: bool,
+    pub(crate) exact: bool,
 }
 
-impl<'a> LockJson<'a> {
-    fn new(entry: &'a Entry, Holder { agent, since }: Holder) -> Self {
+impl LockInfo {
+    fn new(entry: &Entry, Holder { agent, since }: Holder) -> Self {
         let time = match since {
             Since::At(time) | Since::Before(time) => Some(time.to_rfc3339_opts(SecondsFormat::Secs, true)),
             Since::Unknown => None,
         };
-        LockJson {
-            key: String::from_utf8_lossy(&entry.key),
+        LockInfo {
+            key: String::from_utf8_lossy(&entry.key).into_owned(),
             agent,
             since: time,
             exact: matches!(since, Since::At(_)),
@@ -90,7 +89,7 @@ pub(super) async fn locks(api: &ConsulApi, request: &Request) -> Result<Answer, 
     let answer = if request.params.has("detailed") {
         let mut holders = api.store_backend()?.holders().await?;
         let held = by_session(&found.entries, |session, entry| {
-            LockJson::new(entry, holders.remove(&(session, entry.key.clone())).unwrap_or_default())
+            LockInfo::new(entry, holders.remove(&(session, entry.key.clone())).unwrap_or_default())
         });
         kv::with_index(found.index, &held)
     } else {

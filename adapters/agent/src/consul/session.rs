@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use serde::Serialize;
 use serde_json::{Value, json};
+use tidings_client::consul::{self, SessionCheck};
 use tidings_core::registry::check::Health;
 use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
@@ -56,7 +56,7 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
             match api.store_backend()?.renew(change_session(api, request, id(argument)?).await?).await? {
                 Some(session) => {
                     api.store_backend()?.record_agent(session.id, called_agent(api, request));
-                    Ok(Answer::json(json!([SessionJson::from(&session)])))
+                    Ok(Answer::json(json!([session_json(&session)])))
                 }
                 None => {
                     Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found")))
@@ -99,47 +99,26 @@ async fn list(
     };
     let found = read_store(api, &request.params, what).await?;
     let sessions: Vec<_> =
-        found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(SessionJson::from).collect();
+        found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(session_json).collect();
     Ok(mark_hidden(&request.caller, &[Resource::Session], b"", with_index(found.index, &sessions)))
 }
 
 /// A session as the API shows it.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct SessionJson<'a> {
-    #[serde(rename = "ID")]
-    id: String,
-    name: &'a str,
-    node: &'a str,
-    /// In nanoseconds.
-    lock_delay: u128,
-    behavior: &'static str,
-    #[serde(rename = "TTL")]
-    ttl: &'a str,
-    node_checks: &'a [String],
-    service_checks: Option<Vec<Value>>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    checks: &'a [String],
-    create_index: u64,
-    modify_index: u64,
-}
-
-impl<'a> From<&'a Session> for SessionJson<'a> {
-    fn from(it: &'a Session) -> Self {
-        let of_services = it.service_checks.iter().map(|id| json!({ "ID": id, "Namespace": "" }));
-        SessionJson {
-            id: it.id.to_string(),
-            name: &it.name,
-            node: &it.node,
-            lock_delay: it.lock_delay.as_nanos(),
-            behavior: if it.behavior == Behavior::Delete { "delete" } else { "release" },
-            ttl: &it.ttl_text,
-            node_checks: &it.node_checks,
-            service_checks: (!it.service_checks.is_empty()).then(|| of_services.collect()),
-            checks: &it.checks,
-            create_index: it.create_index,
-            modify_index: it.modify_index,
-        }
+fn session_json(it: &Session) -> consul::Session {
+    let of_services =
+        it.service_checks.iter().map(|id| SessionCheck { id: id.clone(), namespace: String::new() });
+    consul::Session {
+        id: it.id.to_string(),
+        name: it.name.clone(),
+        node: it.node.clone(),
+        lock_delay: it.lock_delay.as_nanos().try_into().unwrap_or(u64::MAX),
+        behavior: if it.behavior == Behavior::Delete { "delete" } else { "release" }.to_owned(),
+        ttl: it.ttl_text.clone(),
+        node_checks: Some(it.node_checks.clone()),
+        service_checks: (!it.service_checks.is_empty()).then(|| of_services.collect()),
+        checks: (!it.checks.is_empty()).then(|| it.checks.clone()),
+        create_index: it.create_index,
+        modify_index: it.modify_index,
     }
 }
 

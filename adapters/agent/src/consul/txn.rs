@@ -4,10 +4,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidings_core::store::{Condition, Operation, RESERVED};
 
-use super::kv::{EntryJson, NO_UUID, number};
+use super::catalog_read::ReadMetadata;
+use super::kv::{NO_UUID, entry_json, number};
 use super::txn_registry::{self, Step};
 use super::{ConsulApi, judge, unsupported};
 use crate::access::{Caller, Resource};
@@ -81,7 +83,7 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
         match api.store_backend()?.transact(keys).await? {
             Ok(entries) => {
                 let visible = entries.iter().filter(|entry| caller.sees(Resource::Key, &entry.key));
-                results.extend(visible.map(|entry| json!({ "KV": EntryJson::from(entry) })))
+                results.extend(visible.map(|entry| json!({ "KV": entry_json(entry) })))
             }
             Err(failed) => {
                 let failed = failed.into_iter().map(|it| (key_positions[it.at], it.failure.to_string()));
@@ -139,36 +141,38 @@ async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -
     }
     match result {
         ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
-            let outcome: Value =
+            let outcome: Outcome =
                 serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))?;
-            Ok(outcome["Results"].as_array().cloned().unwrap_or_default())
+            Ok(outcome.results.unwrap_or_default())
         }
         ForwardResult::Forwarded(refusal) => Err(refusal),
         ForwardResult::Here | ForwardResult::NoStore => Err(unsupported::store()),
     }
 }
 
+/// The body of the response to a transaction.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Outcome {
+    results: Option<Vec<Value>>,
+    errors: Option<Vec<Value>>,
+}
+
+impl Outcome {
+    fn into_response(self, writes: bool) -> Answer {
+        Answer::json(if writes { json!(self) } else { json!(ReadMetadata::of(self, "")) })
+    }
+}
+
 /// The response to a committed transaction.
 pub(super) fn done(results: Vec<Value>, writes: bool) -> Answer {
-    Answer::json(with_read_metadata(json!({ "Results": results, "Errors": null }), writes))
+    Outcome { results: Some(results), errors: None }.into_response(writes)
 }
 
 /// The response to a failed transaction, with the position and reason of each failed operation.
 pub(super) fn failure(failed: impl Iterator<Item = (usize, String)>, writes: bool) -> Answer {
-    let errors: Vec<Value> = failed.map(|(at, what)| json!({ "OpIndex": at, "What": what })).collect();
-    let answer = with_read_metadata(json!({ "Results": null, "Errors": errors }), writes);
-    Answer { status: StatusCode::CONFLICT, ..Answer::json(answer) }
-}
-
-/// Adds the meta data of other look-ups to a read-only transaction's response.
-fn with_read_metadata(mut answer: Value, writes: bool) -> Value {
-    if !writes {
-        answer["Index"] = json!(0);
-        answer["LastContact"] = json!(0);
-        answer["KnownLeader"] = json!(true);
-        answer["ConsistencyLevel"] = json!("");
-    }
-    answer
+    let errors = Some(failed.map(|(at, what)| json!({ "OpIndex": at, "What": what })).collect());
+    Answer { status: StatusCode::CONFLICT, ..Outcome { results: None, errors }.into_response(writes) }
 }
 
 /// Reads a body.

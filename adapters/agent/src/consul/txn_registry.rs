@@ -88,7 +88,7 @@ impl Step {
 
     /// Why the operation would fail, as far as is known in advance.
     fn fault(&self, catalog: &Catalog) -> Option<String> {
-        let there = entry(catalog, self, "").map(|entry| modified(&entry));
+        let there = record(catalog, self, "").map(|record| record.modify_index);
         let stale = there.unwrap_or(0) != self.index;
         match &*self.verb {
             "get" if there.is_none() => Some(format!("{} doesn't exist", self.shown())),
@@ -103,12 +103,6 @@ impl Step {
             }
         }
     }
-}
-
-/// The index of the last change in an entry.
-fn modified(entry: &Value) -> u64 {
-    let record = entry.as_object().and_then(|entry| entry.values().next());
-    record.and_then(|record| record["ModifyIndex"].as_u64()).unwrap_or(0)
 }
 
 /// Leaves out the reads of hidden records. Returns the position and reason of each operation that is refused.
@@ -137,11 +131,9 @@ pub(super) fn judge(
 
 /// Whether a client may read a record. That there is none is reported only to who would have seen it.
 fn sees(caller: &Caller, catalog: &Catalog, step: &Step) -> bool {
-    let found = entry(catalog, step, "");
-    let service = match (step.kind, &found) {
+    let service = match (step.kind, record(catalog, step, "")) {
         (Kind::Node, _) => Some(""),
-        (Kind::Service, Some(found)) => found["Service"]["Service"].as_str(),
-        (Kind::Check, Some(found)) => found["Check"]["ServiceName"].as_str(),
+        (_, Some(record)) => Some(record.service),
         (_, None) => caller.may_all(Level::Read, Resource::Service, "").then_some(""),
     };
     service.map_or_else(|| !caller.hide(), |service| caller.sees_on(&step.node, service))
@@ -174,7 +166,8 @@ pub(super) async fn carry_out(
         // A write at another agent may not have been replicated here yet; then return what was sent.
         results.extend(remaining.map(|(_, step)| {
             let name = ["Node", "Service", "Check"][step.kind as usize];
-            entry(&catalog, step, &api.registry.datacenter).unwrap_or_else(|| json!({ name: step.object }))
+            let found = record(&catalog, step, &api.registry.datacenter);
+            json!({ name: found.map_or_else(|| json!(step.object), |record| record.json) })
         }));
     }
     Ok(results)
@@ -268,17 +261,27 @@ fn written(steps: &[(usize, Step)]) -> Map<String, Value> {
     all
 }
 
-fn entry(catalog: &Catalog, step: &Step, datacenter: &str) -> Option<Value> {
+/// The node, service or check that a step refers to.
+struct Record<'a> {
+    /// The name of the service that it belongs to, if any.
+    service: &'a str,
+    modify_index: u64,
+    json: Value,
+}
+
+fn record<'a>(catalog: &'a Catalog, step: &Step, datacenter: &str) -> Option<Record<'a>> {
     let node = catalog.node(&step.node)?;
-    Some(match step.kind {
-        Kind::Node => json!({ "Node": shown::value(&shown::node(node, datacenter)) }),
+    let (service, modify_index, json) = match step.kind {
+        Kind::Node => ("", node.modified, shown::value(&shown::node(node, datacenter))),
         Kind::Service => {
             let found = node.service(&step.id)?;
-            json!({ "Service": shown::value(&shown::service(found, found.record().service()?)) })
+            let service = found.record().service()?;
+            (&*service.name, found.modified, shown::value(&shown::service(found, service)))
         }
         Kind::Check => {
-            let checks = shown::all_checks(node).into_iter().map(|check| shown::value(&check));
-            json!({ "Check": checks.into_iter().find(|check| check["CheckID"] == *step.id)? })
+            let check = shown::all_checks(node).into_iter().find(|check| check.id == step.id)?;
+            (check.service_name, check.modify_index, shown::value(&check))
         }
-    })
+    };
+    Some(Record { service, modify_index, json })
 }

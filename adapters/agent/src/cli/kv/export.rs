@@ -4,8 +4,9 @@ use std::io::Write as _;
 
 use clap::Parser;
 use serde_json::Value;
+use tidings_client::consul::KvEntry;
 
-use super::super::store::{Entry, Store};
+use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::HttpFlags;
 use super::key;
@@ -67,7 +68,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 /// An importing store continues from the index; Consul's command ignores it.
-fn write_entry(out: &mut Vec<u8>, entry: Entry, index: u64) -> std::io::Result<()> {
+fn write_entry(out: &mut Vec<u8>, entry: KvEntry, index: u64) -> std::io::Result<()> {
     let (key, value) = (Value::from(entry.key), Value::from(entry.value.unwrap_or_default()));
     write!(out, "\n\t{{\n\t\t\"flags\": {},\n\t\t\"index\": {index},\n\t\t\"key\": {key},", entry.flags)?;
     if let Some(exact) = entry.key_base64 {

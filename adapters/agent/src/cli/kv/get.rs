@@ -2,10 +2,11 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Parser;
+use tidings_client::consul::KvEntry;
 
 use super::super::flags::Switch as _;
 use super::super::format::Format;
-use super::super::store::{Entry, Store};
+use super::super::store::{Store, decode_value};
 use super::super::table;
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::{DatacenterFlag, HttpFlags};
@@ -72,7 +73,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         Format::Json => format.print(terminal, &entry, String::new),
         Format::Text if flags.detailed => terminal.line(flags.details(&entry)?).map(|()| 0),
         Format::Text => {
-            let value = if flags.base64 { entry.value.unwrap_or_default().into() } else { entry.bytes()? };
+            let value =
+                if flags.base64 { entry.value.unwrap_or_default().into() } else { decode_value(&entry)? };
             terminal.stdout.write_all(&value)?;
             if !flags.raw {
                 terminal.stdout.write_all(b"\n")?;
@@ -84,7 +86,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 impl Flags {
-    fn show_all(&self, terminal: &mut Terminal<'_>, entries: &[Entry]) -> Result<u8, Failure> {
+    fn show_all(&self, terminal: &mut Terminal<'_>, entries: &[KvEntry]) -> Result<u8, Failure> {
         let mut text = String::new();
         for entry in entries {
             if self.detailed {
@@ -100,8 +102,8 @@ impl Flags {
         Ok(0)
     }
 
-    fn value(&self, entry: &Entry) -> Result<String, Failure> {
-        let bytes = entry.bytes()?;
+    fn value(&self, entry: &KvEntry) -> Result<String, Failure> {
+        let bytes = decode_value(&entry)?;
         Ok(if self.base64 {
             BASE64_STANDARD.encode(bytes)
         } else {
@@ -109,7 +111,7 @@ impl Flags {
         })
     }
 
-    fn details(&self, entry: &Entry) -> Result<String, Failure> {
+    fn details(&self, entry: &KvEntry) -> Result<String, Failure> {
         let rows = [
             ("CreateIndex", entry.create_index.to_string()),
             ("Flags", entry.flags.to_string()),

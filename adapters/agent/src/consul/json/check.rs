@@ -2,13 +2,14 @@
 
 use serde::Serialize;
 use serde::ser::Serializer;
-use serde_json::{Value, json};
+use serde_json::json;
+use tidings_client::consul;
 use tidings_core::registry::catalog::{Catalog, CatalogEntry, Instance, Node};
 use tidings_core::registry::check::{Check, CheckSpec, Definition, Health};
 use tidings_core::registry::service::Text;
 
 use super::node::{NodeEntry, node};
-use super::parts::{Texts, value};
+use super::parts::{Texts, fields};
 use super::service::{ServiceEntry, service};
 use crate::store::session_invalidation::SERF_HEALTH;
 
@@ -17,7 +18,7 @@ use crate::store::session_invalidation::SERF_HEALTH;
 pub(crate) struct CheckEntry<'a> {
     pub(crate) node: &'a str,
     #[serde(rename = "CheckID")]
-    id: &'a str,
+    pub(crate) id: &'a str,
     name: &'a str,
     status: &'static str,
     notes: &'a str,
@@ -29,7 +30,7 @@ pub(crate) struct CheckEntry<'a> {
     r#type: &'a str,
     definition: Defined<'a>,
     create_index: u64,
-    modify_index: u64,
+    pub(crate) modify_index: u64,
 }
 
 impl<'a> CheckEntry<'a> {
@@ -48,6 +49,26 @@ impl<'a> CheckEntry<'a> {
             definition: Defined(check.definition.as_deref()),
             create_index: 0,
             modify_index: 0,
+        }
+    }
+
+    fn to_shared(&self) -> consul::Check {
+        consul::Check {
+            node: self.node.to_owned(),
+            id: self.id.to_owned(),
+            status: self.status.to_owned(),
+            output: self.output.to_owned(),
+            service_id: self.service_id.to_owned(),
+            service_name: self.service_name.to_owned(),
+            service_tags: Some(self.service_tags.to_vec()),
+            kind: self.r#type.to_owned(),
+            other: fields([
+                ("Name", json!(self.name)),
+                ("Notes", json!(self.notes)),
+                ("Definition", json!(self.definition)),
+                ("CreateIndex", json!(self.create_index)),
+                ("ModifyIndex", json!(self.modify_index)),
+            ]),
         }
     }
 }
@@ -171,6 +192,19 @@ pub(crate) struct HealthEntry<'a> {
     checks: Vec<CheckEntry<'a>>,
 }
 
+impl HealthEntry<'_> {
+    /// An owned copy, which serializes to the same JSON.
+    pub(crate) fn to_shared(&self) -> consul::HealthEntry {
+        let checks = Some(self.checks.iter().map(CheckEntry::to_shared).collect());
+        consul::HealthEntry {
+            node: self.node.to_shared(),
+            service: self.service.to_shared(),
+            checks,
+            registered_at: None,
+        }
+    }
+}
+
 pub(crate) fn health<'a>(instance: &Instance<'a>, dc: &'a str) -> HealthEntry<'a> {
     let Instance { node: at, shown, service: it } = *instance;
     let mut checks = node_checks(at);
@@ -179,17 +213,22 @@ pub(crate) fn health<'a>(instance: &Instance<'a>, dc: &'a str) -> HealthEntry<'a
 }
 
 /// A check as its own agent shows it; `known` is its replicated record.
-pub(crate) fn own_check(node: &str, spec: &CheckSpec, status: Health, output: &Text, known: &Check) -> Value {
+pub(crate) fn own_check(
+    node: &str,
+    spec: &CheckSpec,
+    status: Health,
+    output: &Text,
+    known: &Check,
+) -> consul::Check {
     let entry = CheckEntry::new(node, &spec.id, known);
-    value(&CheckEntry { status: status.as_str(), output, ..entry })
+    CheckEntry { status: status.as_str(), output, ..entry }.to_shared()
 }
 
 /// A check within an instance's aggregated health. There Consul omits its type, and prints all fields of an empty
 /// definition.
-pub(crate) fn aggregated_check(check: &Value) -> Value {
-    let mut check = check.clone();
-    check["Type"] = json!("");
-    check["Definition"] = json!({
+pub(crate) fn aggregated_check(check: &consul::Check) -> consul::Check {
+    let mut check = consul::Check { kind: String::new(), ..check.clone() };
+    let definition = json!({
         "Body": "",
         "DeregisterCriticalServiceAfter": "0s",
         "HTTP": "",
@@ -200,8 +239,7 @@ pub(crate) fn aggregated_check(check: &Value) -> Value {
         "TLSSkipVerify": false,
         "Timeout": "0s",
     });
-    if check["ServiceID"] == json!("") {
-        check["ServiceTags"] = Value::Null;
-    }
+    check.other.insert("Definition".to_owned(), definition);
+    check.service_tags.take_if(|_| check.service_id.is_empty());
     check
 }

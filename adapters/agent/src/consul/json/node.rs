@@ -1,14 +1,16 @@
 //! Nodes.
 
+use std::fmt;
 use std::net::IpAddr;
 
 use serde::Serialize;
 use serde::ser::Serializer;
+use tidings_client::consul;
 use tidings_core::registry::catalog::Node;
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::Text;
 
-use super::parts::map_or_null;
+use super::parts::{fields, map_or_null, pairs};
 
 /// The meta data entry that every agent has.
 const SEGMENT: &str = "consul-network-segment";
@@ -34,7 +36,7 @@ pub(crate) fn node<'a>(node: &'a Node, dc: &'a str) -> NodeEntry<'a> {
     NodeEntry {
         id: info.map_or("", |info| &info.id),
         node: node.name(),
-        address: NodeAddress(node),
+        address: NodeAddress::of(node),
         datacenter: datacenter(info, dc),
         tagged_addresses: NodeAddresses(node),
         meta: NodeMeta(node),
@@ -47,42 +49,69 @@ pub(crate) fn datacenter<'a>(info: Option<&'a NodeInfo>, dc: &'a str) -> &'a str
     info.map(|info| &*info.datacenter).filter(|own| !own.is_empty()).unwrap_or(dc)
 }
 
-/// The address of a node: of a member its gossip address, of others what was registered.
-pub(crate) struct NodeAddress<'a>(pub(crate) &'a Node);
+impl NodeEntry<'_> {
+    pub(super) fn to_shared(&self) -> consul::Node {
+        consul::Node {
+            id: self.id.to_owned(),
+            name: self.node.to_owned(),
+            address: self.address.to_string(),
+            datacenter: self.datacenter.to_owned(),
+            tagged_addresses: pairs(self.tagged_addresses.entries()),
+            meta: pairs(meta(self.meta.0)),
+            other: fields([
+                ("CreateIndex", self.create_index.into()),
+                ("ModifyIndex", self.modify_index.into()),
+            ]),
+        }
+    }
+}
 
-impl Serialize for NodeAddress<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match (self.0.gossip_addr(), self.0.info()) {
-            (Some(addr), _) => addr.ip().serialize(serializer),
-            (None, info) => serializer.serialize_str(info.map_or("", |info| &info.address)),
+/// An address of a node.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum NodeAddress<'a> {
+    Gossip(IpAddr),
+    Registered(&'a str),
+}
+
+impl<'a> NodeAddress<'a> {
+    /// A member's gossip address, or the address that was registered for an external node.
+    pub(super) fn of(node: &'a Node) -> Self {
+        let registered = || NodeAddress::Registered(node.info().map_or("", |info| &info.address));
+        node.gossip_addr().map_or_else(registered, |addr| NodeAddress::Gossip(addr.ip()))
+    }
+}
+
+impl fmt::Display for NodeAddress<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NodeAddress::Gossip(addr) => addr.fmt(f),
+            NodeAddress::Registered(text) => text.fmt(f),
         }
     }
 }
 
 /// Tagged addresses: a member's address under its family's keys, or those registered for an external node.
-pub(crate) struct NodeAddresses<'a>(pub(crate) &'a Node);
+pub(super) struct NodeAddresses<'a>(pub(super) &'a Node);
 
-impl Serialize for NodeAddresses<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+impl<'a> NodeAddresses<'a> {
+    fn entries(&self) -> impl Iterator<Item = (&'a str, NodeAddress<'a>)> + use<'a> {
         let registered = self.0.info().map_or(&[] as &[(Text, Text)], |info| &info.tagged_addresses);
         let own = self.0.gossip_addr().map(|addr| addr.ip());
         let names = match own {
             Some(IpAddr::V4(_)) => ["lan", "lan_ipv4", "wan", "wan_ipv4"],
             _ => ["lan", "lan_ipv6", "wan", "wan_ipv6"],
         };
-        let given = |name: &str| registered.iter().any(|(registered, _)| **registered == *name);
-        let own = own.into_iter().flat_map(|addr| names.map(|name| (name, addr)));
-        let own = own.filter(|(name, _)| !given(name)).map(|(name, addr)| (name, Either::Own(addr)));
-        let registered = registered.iter().map(|(name, text)| (&**name, Either::Registered(text)));
-        map_or_null(serializer, registered.chain(own))
+        let own = own.into_iter().flat_map(move |addr| names.map(|name| (name, NodeAddress::Gossip(addr))));
+        let own = own.filter(|(name, _)| registered.iter().all(|(given, _)| **given != **name));
+        registered.iter().map(|(name, text)| (&**name, NodeAddress::Registered(text))).chain(own)
     }
 }
 
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Either<'a> {
-    Own(IpAddr),
-    Registered(&'a str),
+impl Serialize for NodeAddresses<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        map_or_null(serializer, self.entries())
+    }
 }
 
 /// A node's meta data; agents always have one entry that clients look for.

@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 use serde::ser::Serializer;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use tidings_client::consul::Pairs;
 use tidings_core::Coordinate;
 use tidings_core::registry::service::Text;
 
@@ -39,10 +40,27 @@ impl Serialize for MetaOrNull<'_> {
 
 pub(crate) struct Texts<'a>(pub(super) &'a [Text]);
 
+impl Texts<'_> {
+    pub(super) fn to_vec(&self) -> Vec<String> {
+        self.0.iter().map(ToString::to_string).collect()
+    }
+}
+
 impl Serialize for Texts<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0.iter().map(|text| &**text))
     }
+}
+
+/// An owned map; `None` if it is empty.
+pub(super) fn pairs(entries: impl Iterator<Item = (impl ToString, impl ToString)>) -> Option<Pairs> {
+    Some(entries.map(|(key, value)| (key.to_string(), value.to_string())).collect::<Pairs>())
+        .filter(|it| !it.is_empty())
+}
+
+/// The fields that the shared types only pass on.
+pub(super) fn fields<const N: usize>(fields: [(&str, Value); N]) -> Map<String, Value> {
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// A coordinate as clients read it.

@@ -2,11 +2,13 @@
 
 use serde::Serialize;
 use serde::ser::Serializer;
+use serde_json::json;
+use tidings_client::consul::{self, ServiceAddress, Weights};
 use tidings_core::registry::catalog::{CatalogEntry, Instance};
-use tidings_core::registry::service::{Address, Service, Text, Weights};
+use tidings_core::registry::service::{Address, Service, Text};
 
 use super::node::{NodeAddress, NodeAddresses, NodeMeta, datacenter};
-use super::parts::{Meta, MetaOrNull, Texts};
+use super::parts::{Meta, MetaOrNull, Texts, fields, pairs};
 
 struct Addresses<'a>(&'a [(Text, Address)]);
 
@@ -31,17 +33,8 @@ impl Serialize for Addresses<'_> {
     }
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Weighed {
-    passing: u16,
-    warning: u16,
-}
-
-impl From<Weights> for Weighed {
-    fn from(weights: Weights) -> Self {
-        Weighed { passing: weights.passing, warning: weights.warning }
-    }
+const fn weights(service: &Service) -> Weights {
+    Weights { passing: service.weights.passing, warning: service.weights.warning }
 }
 
 /// Service mesh fields.
@@ -70,7 +63,7 @@ pub(crate) fn own_service<'a>(id: &'a str, service: &'a Service) -> impl Seriali
         address: &'a str,
         #[serde(skip_serializing_if = "Addresses::is_empty")]
         tagged_addresses: Addresses<'a>,
-        weights: Weighed,
+        weights: Weights,
         enable_tag_override: bool,
     }
     Entry {
@@ -81,7 +74,7 @@ pub(crate) fn own_service<'a>(id: &'a str, service: &'a Service) -> impl Seriali
         port: service.port,
         address: &service.address,
         tagged_addresses: Addresses(&service.tagged_addresses),
-        weights: service.weights.into(),
+        weights: weights(service),
         enable_tag_override: service.enable_tag_override,
     }
 }
@@ -99,12 +92,38 @@ pub(crate) struct ServiceEntry<'a> {
     tagged_addresses: Addresses<'a>,
     meta: MetaOrNull<'a>,
     port: i64,
-    weights: Weighed,
+    weights: Weights,
     enable_tag_override: bool,
     proxy: Proxy,
     connect: Nothing,
     create_index: u64,
     modify_index: u64,
+}
+
+impl ServiceEntry<'_> {
+    pub(super) fn to_shared(&self) -> consul::Service {
+        let tagged = self.tagged_addresses.0.iter();
+        let tagged = tagged.map(|(name, it)| {
+            (name.to_string(), ServiceAddress { address: it.address.to_string(), port: it.port })
+        });
+        consul::Service {
+            id: self.id.to_owned(),
+            name: self.service.to_owned(),
+            tags: Some(self.tags.to_vec()),
+            address: self.address.to_owned(),
+            port: self.port,
+            tagged_addresses: (!self.tagged_addresses.is_empty()).then(|| tagged.collect()),
+            meta: pairs(self.meta.0.iter().map(|(key, value)| (key, value))),
+            weights: Some(self.weights),
+            create_index: self.create_index,
+            other: fields([
+                ("EnableTagOverride", json!(self.enable_tag_override)),
+                ("Proxy", json!(self.proxy)),
+                ("Connect", json!(self.connect)),
+                ("ModifyIndex", json!(self.modify_index)),
+            ]),
+        }
+    }
 }
 
 /// Combines an instance's catalog entry with its definition.
@@ -117,7 +136,7 @@ pub(crate) fn service<'a>(shown: &'a CatalogEntry, service: &'a Service) -> Serv
         tagged_addresses: Addresses(&service.tagged_addresses),
         meta: MetaOrNull(&service.meta),
         port: service.port,
-        weights: service.weights.into(),
+        weights: weights(service),
         enable_tag_override: service.enable_tag_override,
         proxy: Proxy::default(),
         connect: Nothing {},
@@ -145,7 +164,7 @@ pub(crate) struct CatalogEntryJson<'a> {
     service_address: &'a str,
     #[serde(skip_serializing_if = "Addresses::is_empty")]
     service_tagged_addresses: Addresses<'a>,
-    service_weights: Weighed,
+    service_weights: Weights,
     service_meta: Meta<'a>,
     service_port: i64,
     service_enable_tag_override: bool,
@@ -161,7 +180,7 @@ pub(crate) fn catalog_service<'a>(instance: &Instance<'a>, dc: &'a str) -> Catal
     CatalogEntryJson {
         id: info.map_or("", |info| &info.id),
         node: node.name(),
-        address: NodeAddress(node),
+        address: NodeAddress::of(node),
         datacenter: datacenter(info, dc),
         tagged_addresses: NodeAddresses(node),
         node_meta: NodeMeta(node),
@@ -171,7 +190,7 @@ pub(crate) fn catalog_service<'a>(instance: &Instance<'a>, dc: &'a str) -> Catal
         service_tags: Texts(&service.tags),
         service_address: &service.address,
         service_tagged_addresses: Addresses(&service.tagged_addresses),
-        service_weights: service.weights.into(),
+        service_weights: weights(service),
         service_meta: Meta(&service.meta),
         service_port: service.port,
         service_enable_tag_override: service.enable_tag_override,

@@ -10,13 +10,13 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
-use serde::Deserialize;
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::super::{Boxed, Elections, Leader, Lease, Version};
 use super::records::written;
 use super::{Agent, locked, plain, semaphore};
+use crate::consul::{KvEntry, Session};
 use crate::discovery::error::Error;
 
 /// Consul's flags for the key of a lock with one holder.
@@ -60,36 +60,10 @@ impl Seat {
     }
 }
 
-/// A key-value entry.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Entry {
-    pub(super) key: String,
-    #[serde(default)]
-    pub(super) flags: u64,
-    pub(super) value: Option<String>,
-    session: Option<String>,
-    create_index: u64,
-    /// Grows with each change of any key, whereas the key's own counter restarts at 1 after a deletion.
-    pub(super) modify_index: u64,
-}
-
-impl Entry {
-    pub(super) fn holder(&self) -> Option<&str> {
-        self.session.as_deref().filter(|session| !session.is_empty())
-    }
-
-    /// Whether the key can be that of a lock with one holder. Writing to such a key clears its flags, but a key that was
-    /// written once only has never been locked.
-    pub(super) fn is_lock(&self) -> bool {
-        self.flags == FLAGS || self.holder().is_some() || self.create_index != self.modify_index
-    }
-}
-
-#[derive(Deserialize)]
-struct CreatedSession {
-    #[serde(rename = "ID")]
-    id: String,
+/// Whether a key can be that of a lock with one holder. Writing to such a key clears its flags, but a key that was written only
+/// once has never been locked.
+pub(super) fn is_lock(entry: &KvEntry) -> bool {
+    entry.flags == FLAGS || entry.holder().is_some() || entry.create_index != entry.modify_index
 }
 
 /// What a write depends on.
@@ -115,7 +89,7 @@ impl Agent {
         key: &str,
         below: bool,
         after: Option<Version>,
-    ) -> Result<(Vec<Entry>, Version), Error> {
+    ) -> Result<(Vec<KvEntry>, Version), Error> {
         let recurse = if below { "&recurse=" } else { "" };
         let answer =
             self.hosts.read(&self.there(format!("{}?consistent={recurse}", path(key))), after).await?;
@@ -126,7 +100,11 @@ impl Agent {
         Ok((self.hosts.json(answer)?, version))
     }
 
-    async fn read_entry(&self, key: &str, after: Option<Version>) -> Result<(Option<Entry>, Version), Error> {
+    async fn read_entry(
+        &self,
+        key: &str,
+        after: Option<Version>,
+    ) -> Result<(Option<KvEntry>, Version), Error> {
         let (mut entries, version) = self.entries(key, false, after).await?;
         Ok((entries.pop(), version))
     }
@@ -178,7 +156,7 @@ impl Agent {
         let key = self.key(election);
         if let Some(entry) = self.read_entry(&key, None).await?.0
             && self.lock.holders == 1
-            && !entry.is_lock()
+            && !is_lock(&entry)
             // The list of a semaphore is taken over once its holders have ended.
             && entry.flags != semaphore::FLAGS
         {
@@ -198,7 +176,7 @@ impl Agent {
             "Behavior": if self.lock.holders == 1 { "release" } else { "delete" },
         });
         let path = self.there("/v1/session/create".to_owned());
-        let CreatedSession { id } = self.hosts.json(self.put(&path, session.to_string()).await?)?;
+        let Session { id, .. } = self.hosts.json(self.put(&path, session.to_string()).await?)?;
         Ok(Seat { session: id, proposal: proposal.to_vec(), key }.lease())
     }
 

@@ -19,8 +19,8 @@ use serde_json::json;
 pub(crate) use self::elections::Lock;
 use self::hosts::{AgentPool, Answer};
 use self::instance_key::InstanceKey;
-use self::records::{Check, Entry, Node, Service};
 use super::{Boxed, Elections, Lease, Store, Version};
+use crate::consul::{self, Check, HealthEntry, Node, Service};
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 use crate::discovery::host;
@@ -117,7 +117,7 @@ impl Agent {
         if answer.status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        self.hosts.json(answer).map(|service: Service| Some(service.service))
+        self.hosts.json(answer).map(|service: Service| Some(service.name))
     }
 
     async fn register(&self, instance: &Instance, ttl: Duration) -> Result<Lease, Error> {
@@ -201,16 +201,26 @@ impl Agent {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
         struct Itself {
-            member: Node,
+            member: Member,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Member {
+            name: String,
+            #[serde(default)]
+            addr: String,
         }
         let services: BTreeMap<String, Service> = self.hosts.json(self.get("/v1/agent/services").await?)?;
         let checks: BTreeMap<String, Check> = self.hosts.json(self.get("/v1/agent/checks").await?)?;
         // A token for services may not permit this.
-        let node = self.hosts.json(self.get("/v1/agent/self").await?).ok().map(|it: Itself| it.member);
+        let node = match self.hosts.json(self.get("/v1/agent/self").await?) {
+            Ok(Itself { member }) => Node { name: member.name, address: member.addr, ..Node::default() },
+            Err(_) => Node::default(),
+        };
         let of = |service: Service| {
             let concerns = |check: &&Check| check.service_id.is_empty() || check.service_id == service.id;
-            let health = records::worst(checks.values().filter(concerns));
-            service.on(node.clone(), health)
+            let health = consul::worst(checks.values().filter(concerns));
+            records::instance(service, node.clone(), health)
         };
         Ok(services.into_values().map(of).collect())
     }
@@ -242,7 +252,7 @@ impl Store for Agent {
             let path = self.there(format!("/v1/health/service/{}?registered-at", plain(service)));
             let answer = self.hosts.read(&path, after).await?;
             let version = answer.version;
-            let entries: Vec<Entry> = self.hosts.json(answer)?;
+            let entries: Vec<HealthEntry> = self.hosts.json(answer)?;
             Ok((records::instances(entries), version))
         })
     }

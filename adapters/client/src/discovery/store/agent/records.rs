@@ -1,12 +1,11 @@
 //! Instances as agents write them.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::consul::{HealthEntry, Node, Service};
 use crate::discovery::error::Error;
 use crate::discovery::instance::{Health, Instance, Weights};
 
@@ -82,67 +81,10 @@ pub(super) fn written(time: Duration) -> String {
     if time.subsec_nanos() == 0 { format!("{}s", time.as_secs()) } else { format!("{}ms", time.as_millis()) }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Entry {
-    node: Node,
-    service: Service,
-    checks: Option<Vec<Check>>,
-    /// Tidings' agents each have indexes of their own, and report this instead. Consul's share theirs.
-    registered_at: Option<u64>,
-}
-
-#[derive(Clone, Default, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Node {
-    #[serde(alias = "Name")]
-    pub(super) node: String,
-    #[serde(default, alias = "Addr")]
-    pub(super) address: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Service {
-    #[serde(rename = "ID")]
-    pub(super) id: String,
-    pub(super) service: String,
-    #[serde(default)]
-    address: String,
-    #[serde(default)]
-    port: i64,
-    tags: Option<Vec<String>>,
-    meta: Option<BTreeMap<String, String>>,
-    #[serde(default)]
-    create_index: u64,
-    weights: Option<ServiceWeights>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct ServiceWeights {
-    passing: u16,
-    warning: u16,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Check {
-    #[serde(default, rename = "ServiceID")]
-    pub(super) service_id: String,
-    status: String,
-}
-
-/// The worst status of checks.
-pub(super) fn worst<'a>(checks: impl IntoIterator<Item = &'a Check>) -> Health {
-    let status = |check: &Check| Health::from_word(&check.status).unwrap_or(Health::Critical);
-    checks.into_iter().map(status).max().unwrap_or(Health::Passing)
-}
-
-pub(super) fn instances(entries: Vec<Entry>) -> Vec<Instance> {
-    let of = |entry: Entry| {
-        let health = worst(entry.checks.iter().flatten());
-        let instance = entry.service.on(Some(entry.node), health);
+pub(super) fn instances(entries: Vec<HealthEntry>) -> Vec<Instance> {
+    let of = |entry: HealthEntry| {
+        let health = entry.health();
+        let instance = instance(entry.service, entry.node, health);
         Instance { created: entry.registered_at.unwrap_or(instance.created), ..instance }
     };
     let mut found: Vec<Instance> = entries.into_iter().map(of).collect();
@@ -154,37 +96,37 @@ pub(super) fn instances(entries: Vec<Entry>) -> Vec<Instance> {
     found
 }
 
-impl Service {
-    /// The instance, on a node that is known or not.
-    pub(super) fn on(self, node: Option<Node>, health: Health) -> Instance {
-        let (mut attributes, mut tags) = (self.meta.unwrap_or_default(), self.tags.unwrap_or_default());
-        // The library "reception" stored attributes this way before Consul had metadata.
-        if attributes.is_empty()
-            && let [tag] = &tags[..]
-            && let Ok(parsed) = serde_json::from_str(tag)
-        {
-            (attributes, tags) = (parsed, Vec::new());
-        }
-        let Node { node, address } = node.unwrap_or_default();
-        let host = if self.address.is_empty() { address } else { self.address };
-        let id = own_id(&self.service, self.id);
-        Instance {
-            node: Some(node).filter(|node| !node.is_empty()),
-            attributes,
-            tags,
-            health,
-            weights: self
-                .weights
-                .map(|it| Weights { passing: it.passing, warning: it.warning })
-                .unwrap_or_default(),
-            created: self.create_index,
-            ..Instance::new(self.service, id, host, u16::try_from(self.port).unwrap_or(0))
-        }
+/// Converts an instance. If its node is unknown, that is the default.
+pub(super) fn instance(service: Service, node: Node, health: Health) -> Instance {
+    let (mut attributes, mut tags) = (service.meta.unwrap_or_default(), service.tags.unwrap_or_default());
+    // The library "reception" stored attributes this way before Consul had metadata.
+    if attributes.is_empty()
+        && let [tag] = &tags[..]
+        && let Ok(parsed) = serde_json::from_str(tag)
+    {
+        (attributes, tags) = (parsed, Vec::new());
+    }
+    let Node { name: node, address, .. } = node;
+    let host = if service.address.is_empty() { address } else { service.address };
+    let id = own_id(&service.name, service.id);
+    Instance {
+        node: Some(node).filter(|node| !node.is_empty()),
+        attributes,
+        tags,
+        health,
+        weights: service
+            .weights
+            .map(|it| Weights { passing: it.passing, warning: it.warning })
+            .unwrap_or_default(),
+        created: service.create_index,
+        ..Instance::new(service.name, id, host, u16::try_from(service.port).unwrap_or(0))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     fn read(entries: Value) -> Vec<Instance> {

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::Agent;
-use super::elections::{Condition, Entry, RETRY, Seat};
+use super::elections::{Condition, RETRY, Seat, is_lock};
+use crate::consul::KvEntry;
 use crate::discovery::error::Error;
 
 /// Consul's flags for the keys of a semaphore.
@@ -35,7 +36,7 @@ struct List {
 }
 
 impl List {
-    fn of(entry: &Entry) -> List {
+    fn of(entry: &KvEntry) -> List {
         let value = STANDARD.decode(entry.value.as_deref().unwrap_or_default()).unwrap_or_default();
         // A malformed list has no holders.
         let Holders { limit, holders } = serde_json::from_slice(&value).unwrap_or_default();
@@ -83,7 +84,7 @@ impl Agent {
             }
             let mut list = found.map(List::of).unwrap_or_default();
             if list.holders.contains(&seat.session) {
-                let is_marked = |entry: &&Entry| {
+                let is_marked = |entry: &&KvEntry| {
                     entry.key == own && entry.holder() == Some(&seat.session) && entry.value.is_some()
                 };
                 if let Some(entry) = entries.iter().find(is_marked) {
@@ -142,7 +143,7 @@ impl Agent {
     }
 
     /// Converts a semaphore's key into that of a plain lock. `true`: no holders were left, and it is converted.
-    pub(super) async fn end_list(&self, seat: &Seat, entry: &Entry, flags: u64) -> Result<bool, Error> {
+    pub(super) async fn end_list(&self, seat: &Seat, entry: &KvEntry, flags: u64) -> Result<bool, Error> {
         let mut list = List::of(entry);
         let (entries, _) = self.entries(seat.prefix(), true, None).await?;
         if self.remove_ended(seat, &entries, &mut list).await?.living {
@@ -152,11 +153,11 @@ impl Agent {
     }
 
     /// Converts a plain lock's key into that of a semaphore, after the lock-delay of an invalidated holder.
-    async fn begin_list(&self, seat: &Seat, entry: &Entry, limit: usize) -> Result<(), Error> {
+    async fn begin_list(&self, seat: &Seat, entry: &KvEntry, limit: usize) -> Result<(), Error> {
         if entry.holder().is_some_and(|holder| holder != seat.session) {
             return Err(self.differs(1, limit));
         }
-        if !entry.is_lock() {
+        if !is_lock(entry) {
             return Err(self.no_lock(&seat.key));
         }
         if !self.write(&seat.key, FLAGS, Condition::Acquire(&seat.session), b"").await? {
@@ -168,8 +169,8 @@ impl Agent {
     }
 
     /// Removes holders whose session and lock-delay have both ended.
-    async fn remove_ended(&self, seat: &Seat, entries: &[Entry], list: &mut List) -> Result<Others, Error> {
-        let living: BTreeSet<&str> = entries.iter().filter_map(Entry::holder).collect();
+    async fn remove_ended(&self, seat: &Seat, entries: &[KvEntry], list: &mut List) -> Result<Others, Error> {
+        let living: BTreeSet<&str> = entries.iter().filter_map(KvEntry::holder).collect();
         let (living, ended): (Vec<_>, Vec<_>) =
             list.holders.iter().cloned().partition(|holder| living.contains(holder.as_str()));
         let mut others = Others { living: !living.is_empty(), ending: false };
