@@ -57,6 +57,7 @@ const AGENT: Rules = Rules {
         "daemon",
         "consul rpc joining",
         "blued checks dns operations",
+        "lookup",
         "federation",
         "event_hub persist control",
         "config",
@@ -66,10 +67,7 @@ const AGENT: Rules = Rules {
         "catalog append_file socket",
         "child_process clients counters duration errors files go hostname listen log mutex output quote rng spelling text tls uuid version",
     ],
-    exceptions: &[
-        ("handlers/", "checks::http", "webhooks use the HTTP client of health checks"),
-        ("handlers/services.rs", "consul::json", "handlers receive instances in the JSON of the HTTP API"),
-    ],
+    exceptions: &[("handlers/", "checks::http", "webhooks use the HTTP client of health checks")],
 };
 
 /// Source texts by their path below `src`.

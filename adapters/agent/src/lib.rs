@@ -97,6 +97,7 @@ mod hostname;
 mod joining;
 mod listen;
 pub mod log;
+mod lookup;
 mod mutex;
 mod operations;
 mod output;

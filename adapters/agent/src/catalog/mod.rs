@@ -3,6 +3,7 @@
 pub(crate) mod decode;
 mod directory;
 mod dns_warnings;
+pub(crate) mod json;
 pub(crate) mod registration;
 
 pub(crate) use self::decode::Fields;
@@ -14,3 +15,6 @@ pub use self::registration::Allowed;
 pub(crate) use self::registration::{
     Registration, RegistrationError, SCRIPTS_OFF, check_meta, lone_check, own_service, pairs,
 };
+
+/// The check that every member has.
+pub(crate) const SERF_HEALTH: &str = "serfHealth";

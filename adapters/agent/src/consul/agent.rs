@@ -7,8 +7,9 @@ use tidings_core::federation::datacenter_of;
 use tidings_core::{Member, Status};
 
 use super::ConsulApi;
-use super::{json, judge};
+use super::judge;
 use crate::access::{Need, Resource};
+use crate::catalog::json;
 use crate::log::Level;
 use crate::operations::stats;
 use crate::quote::redacted;

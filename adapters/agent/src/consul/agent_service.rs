@@ -17,9 +17,10 @@ use tokio::time::Instant;
 
 use super::ConsulApi;
 use super::catalog_read::ListFilter;
-use super::{json, judge};
+use super::judge;
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::catalog::decode::{DecodeError, Fields};
+use crate::catalog::json;
 use crate::catalog::registration::{self, RegistrationError};
 use crate::catalog::{Watch, warnings};
 use crate::filter::selectors;

@@ -9,9 +9,9 @@ use tidings_core::registry::service::Text;
 
 use super::ConsulApi;
 use super::catalog_read::{ListFilter, read};
-use super::json::{self, CheckEntry};
 use super::near::Near;
 use crate::access::{Caller, Resource};
+use crate::catalog::json::{self, CheckEntry};
 use crate::filter::selectors;
 use crate::go;
 use crate::store::announce::is_reserved;

@@ -10,8 +10,8 @@ use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tokio::time::Instant;
 
 use super::ConsulApi;
-use super::json;
 use crate::catalog::Watch;
+use crate::catalog::json;
 use crate::filter::{Filter, schema};
 use crate::web::EncodedJson;
 use crate::web::answer::{Answer, Body, WRITABLE};

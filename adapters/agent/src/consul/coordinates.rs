@@ -11,11 +11,12 @@ use tidings_core::{Coordinate, Member};
 use tokio::time::Instant;
 
 use super::catalog_write::as_spelt;
-use super::external_coordinates::EXTERNAL_MAX;
-use super::{ConsulApi, catalog_read, json};
+use super::{ConsulApi, catalog_read};
 use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
+use crate::catalog::json;
 use crate::catalog::registration::RegistrationError;
+use crate::lookup::external_coordinates::EXTERNAL_MAX;
 use crate::mutex::lock;
 use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};

@@ -13,7 +13,7 @@ use foldhash::fast::RandomState;
 use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::service::Text;
 
-use super::json;
+use crate::catalog::json;
 use crate::mutex::lock;
 use crate::web::answer::WRITABLE;
 

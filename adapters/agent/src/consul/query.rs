@@ -7,12 +7,13 @@ use serde_json::{Value, json};
 
 use super::judge::query as judge;
 use super::query_execute::execute;
-use super::query_store::{QuerySet, put};
 use super::query_sync::{self, Place};
-use super::{ConsulApi, catalog_read, template, unsupported};
+use super::{ConsulApi, catalog_read, unsupported};
 use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
+use crate::lookup::queries::{QuerySet, put};
+use crate::lookup::template;
 use crate::store::forward::ForwardResult;
 use crate::web::answer::{self, Answer};
 use crate::web::params::Params;

@@ -16,7 +16,7 @@ use tidings_core::store::{Condition, Failed, Failure, Operation};
 use tokio::time::{Instant, sleep};
 
 use super::ConsulApi;
-use super::query_store::{QuerySet, by_id, name_of, put};
+use crate::lookup::queries::{QuerySet, by_id, name_of, put};
 use crate::store::backup::QUERIES_VERSION;
 use crate::store::forward::ForwardResult;
 use crate::store::tracker::StoreState;

@@ -10,11 +10,11 @@ use tidings_core::registry::command::{RegistryCommand, RegistryError};
 use super::ConsulApi;
 use super::agent_service::{refusal, run_command};
 use super::catalog_write::{as_spelt, read_erase, read_write};
-use super::json as shown;
 use super::judge::registry::RegistryJudge;
 use crate::access::{Caller, Level, Resource};
 use crate::catalog::RegistrationError;
 use crate::catalog::decode::{DecodeError, Fields};
+use crate::catalog::json as shown;
 use crate::quote::Quoted;
 use crate::web::answer::{Answer, Body};
 

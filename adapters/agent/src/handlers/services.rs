@@ -14,7 +14,7 @@ use super::filter::EventFilter;
 use super::input::Trigger;
 use super::queue::{Queue, QueuedEvent};
 use crate::catalog::LiveCatalog;
-use crate::consul::json;
+use crate::catalog::json;
 use crate::store::announce::is_reserved;
 
 /// Changes within this time are one event. An instance and its checks are separate records, which may arrive apart.

@@ -6,7 +6,7 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
 use tidings_core::store::{Change, Commit, Session, SessionId, Store};
 
-use super::session_invalidation::SERF_HEALTH;
+use crate::catalog::SERF_HEALTH;
 
 /// Follows a store, so that the cost of a changed check depends on the number of referenced checks, not of sessions.
 #[derive(Default)]

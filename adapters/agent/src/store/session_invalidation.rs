@@ -11,10 +11,9 @@ use tidings_core::registry::service::Text;
 use super::StoreBackend;
 use super::local::Local;
 use crate::catalog::LiveCatalog;
+use crate::catalog::SERF_HEALTH;
 use crate::log::Log;
 
-/// The check that every member has.
-pub(crate) const SERF_HEALTH: &str = "serfHealth";
 /// How long sessions of unknown nodes survive after start-up, while the agent learns the members.
 const STARTUP_GRACE: Duration = Duration::from_secs(60);
 /// Pause before a failed invalidation is retried.

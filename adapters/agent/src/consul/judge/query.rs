@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::access::{Caller, Denied, Level, Resource};
-use crate::consul::template::is_template;
+use crate::lookup::template::is_template;
 use crate::web::answer::Answer;
 
 fn name_of(query: &Value) -> &str {

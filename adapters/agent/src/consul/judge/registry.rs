@@ -10,9 +10,9 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::{Service, Text};
 
 use crate::access::{Caller, Denied, Level, Need, Resource};
+use crate::catalog::SERF_HEALTH;
 use crate::consul::ConsulApi;
 use crate::consul::catalog::node_named;
-use crate::store::session_invalidation::SERF_HEALTH;
 
 /// Judges a command against the current catalog.
 ///

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::Backend;
 use super::cleanup::seconds;
 use super::records::{StoredSession, is_lease, read_session, write_session};
-use crate::store::session_invalidation::SERF_HEALTH;
+use crate::catalog::SERF_HEALTH;
 
 /// How long creating a session is retried while its node record changes.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(7);

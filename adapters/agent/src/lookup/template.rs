@@ -8,7 +8,7 @@ use serde_json::Value;
 const KIND: &str = "name_prefix_match";
 
 /// Whether a query matches names by prefix.
-pub(super) fn is_template(query: &Value) -> bool {
+pub(crate) fn is_template(query: &Value) -> bool {
     query["Template"]["Type"].as_str().is_some_and(|kind| !kind.is_empty())
 }
 
@@ -16,7 +16,7 @@ pub(super) fn is_template(query: &Value) -> bool {
 ///
 /// # Errors
 /// The template is invalid.
-pub(super) fn check(query: &Value) -> Result<(), String> {
+pub(crate) fn check(query: &Value) -> Result<(), String> {
     let kind = query["Template"]["Type"].as_str().unwrap_or_default();
     if kind != KIND {
         return Err(format!("Bad Template.Type '{kind}': only '{KIND}' is supported"));
@@ -29,7 +29,7 @@ pub(super) fn check(query: &Value) -> Result<(), String> {
 ///
 /// # Errors
 /// The template is invalid.
-pub(super) fn rendered(query: &Value, name: &str) -> Result<Value, String> {
+pub(crate) fn rendered(query: &Value, name: &str) -> Result<Value, String> {
     let regexp = query["Template"]["Regexp"].as_str().filter(|text| !text.is_empty());
     let regexp = regexp.map(Regex::new).transpose().map_err(|error| format!("Bad Regexp: {error}"))?;
     let found = regexp.and_then(|regexp| regexp.captures(name));

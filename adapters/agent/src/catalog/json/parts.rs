@@ -7,8 +7,6 @@ use tidings_client::consul::Pairs;
 use tidings_core::Coordinate;
 use tidings_core::registry::service::Text;
 
-use crate::web::answer::WRITABLE;
-
 /// A map; `null` if it is empty.
 pub(crate) fn map_or_null<S: Serializer, K: Serialize, V: Serialize>(
     serializer: S,
@@ -70,5 +68,5 @@ pub(crate) fn coordinate(it: &Coordinate) -> Value {
 
 /// Converts an entry to a JSON value, for further inspection.
 pub(crate) fn value(entry: &impl Serialize) -> Value {
-    serde_json::to_value(entry).expect(WRITABLE)
+    serde_json::to_value(entry).expect("all keys of entries are strings")
 }

@@ -18,32 +18,32 @@ use crate::persist::data_dir::SHARED_QUERIES;
 use crate::rng::SharedRng;
 use crate::store::first_index;
 
-pub(super) const QUERIES_MAX: usize = 4096;
+pub(crate) const QUERIES_MAX: usize = 4096;
 
 /// Queries by ID.
-pub(super) type QuerySet = BTreeMap<String, Value>;
+pub(crate) type QuerySet = BTreeMap<String, Value>;
 
-pub(super) struct Queries {
+pub(crate) struct Queries {
     own: Mutex<Arc<QuerySet>>,
     shared: Mutex<Arc<QuerySet>>,
     /// The change index. It starts above that of any earlier run.
-    pub(super) changed: watch::Sender<u64>,
+    pub(crate) changed: watch::Sender<u64>,
     /// The file of the own queries; that of the shared ones lies beside it.
     path: Option<PathBuf>,
     /// One change at a time, so that memory and disk agree.
     write_lock: tokio::sync::Mutex<()>,
     /// One read of the store at a time, so that an older state never replaces a newer one.
-    pub(super) load_lock: tokio::sync::Mutex<()>,
+    pub(crate) load_lock: tokio::sync::Mutex<()>,
     /// Without an RNG, instances are not shuffled.
-    pub(super) rng: Option<SharedRng>,
+    pub(crate) rng: Option<SharedRng>,
 }
 
-pub(super) fn name_of(query: &Value) -> &str {
+pub(crate) fn name_of(query: &Value) -> &str {
     query["Name"].as_str().unwrap_or_default()
 }
 
 /// The queries of a list that have an ID.
-pub(super) fn by_id(list: impl IntoIterator<Item = Value>) -> QuerySet {
+pub(crate) fn by_id(list: impl IntoIterator<Item = Value>) -> QuerySet {
     list.into_iter().filter_map(|query| Some((query["ID"].as_str()?.to_owned(), query))).collect()
 }
 
@@ -59,7 +59,7 @@ async fn write(path: Option<PathBuf>, queries: &QuerySet) -> Result<(), FileErro
 
 impl Queries {
     /// Loads the queries from this file and the one beside it, if there are any.
-    pub(super) fn new(path: Option<PathBuf>) -> Self {
+    pub(crate) fn new(path: Option<PathBuf>) -> Self {
         Queries {
             own: read(path.as_deref()),
             shared: read(path.as_ref().map(|path| path.with_file_name(SHARED_QUERIES)).as_deref()),
@@ -71,22 +71,22 @@ impl Queries {
         }
     }
 
-    pub(super) fn own(&self) -> Arc<QuerySet> {
+    pub(crate) fn own(&self) -> Arc<QuerySet> {
         Arc::clone(&lock(&self.own))
     }
 
-    pub(super) fn shared(&self) -> Arc<QuerySet> {
+    pub(crate) fn shared(&self) -> Arc<QuerySet> {
         Arc::clone(&lock(&self.shared))
     }
 
-    pub(super) fn all(&self) -> QuerySet {
+    pub(crate) fn all(&self) -> QuerySet {
         let (shared, own) = (self.shared(), self.own());
         shared.iter().chain(&*own).map(|(id, query)| (id.clone(), query.clone())).collect()
     }
 
     /// Finds a query by ID, then by name, then the template with the longest matching prefix. Names are
     /// case-insensitive, and an own query hides a shared one.
-    pub(super) fn find(&self, name: &str) -> Option<Value> {
+    pub(crate) fn find(&self, name: &str) -> Option<Value> {
         if name.is_empty() {
             return None;
         }
@@ -102,7 +102,7 @@ impl Queries {
     }
 
     /// Applies a change of the own queries once it is on disk. It is given its index.
-    pub(super) async fn change_own(
+    pub(crate) async fn change_own(
         &self,
         change: impl FnOnce(&mut QuerySet, u64) -> Result<(), String>,
     ) -> Result<(), String> {
@@ -119,7 +119,7 @@ impl Queries {
     ///
     /// # Errors
     /// The file cannot be written. The new queries are used nevertheless.
-    pub(super) async fn set_shared(&self, shared: QuerySet) -> Result<(), FileError> {
+    pub(crate) async fn set_shared(&self, shared: QuerySet) -> Result<(), FileError> {
         let _guard = self.write_lock.lock().await;
         if *self.shared() == shared {
             return Ok(());
@@ -133,7 +133,7 @@ impl Queries {
 }
 
 /// Adds or replaces a query, unless another has its name.
-pub(super) fn put(all: &mut QuerySet, id: &str, query: &Value, index: u64) -> Result<(), String> {
+pub(crate) fn put(all: &mut QuerySet, id: &str, query: &Value, index: u64) -> Result<(), String> {
     let name = name_of(query);
     let is_named = |other: &Value| {
         // Many queries may be unnamed, but only one can be the catch-all template.

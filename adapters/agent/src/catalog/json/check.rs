@@ -11,7 +11,7 @@ use tidings_core::registry::service::Text;
 use super::node::{NodeEntry, node};
 use super::parts::{Texts, fields};
 use super::service::{ServiceEntry, service};
-use crate::store::session_invalidation::SERF_HEALTH;
+use crate::catalog::SERF_HEALTH;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]

@@ -10,30 +10,30 @@ use tokio::time::Instant;
 use crate::mutex::lock;
 
 /// Maximum external nodes with a coordinate.
-pub(super) const EXTERNAL_MAX: usize = 16 << 10;
+pub(crate) const EXTERNAL_MAX: usize = 16 << 10;
 
 /// The coordinates that clients have set for external nodes. They are not persisted.
 #[derive(Default)]
-pub(super) struct ExternalCoordinates {
+pub(crate) struct ExternalCoordinates {
     reported: Mutex<BTreeMap<String, Coordinate>>,
-    pub(super) latest: Mutex<Latest>,
+    pub(crate) latest: Mutex<Latest>,
 }
 
 /// All coordinates at the last poll.
 #[derive(Default)]
-pub(super) struct Latest {
-    pub(super) at: Option<Instant>,
+pub(crate) struct Latest {
+    pub(crate) at: Option<Instant>,
     /// Starts at the wall-clock time in milliseconds, and grows when a poll finds a change.
-    pub(super) index: u64,
-    pub(super) all: Bytes,
+    pub(crate) index: u64,
+    pub(crate) all: Bytes,
 }
 
 impl ExternalCoordinates {
-    pub(super) fn all(&self) -> BTreeMap<String, Coordinate> {
+    pub(crate) fn all(&self) -> BTreeMap<String, Coordinate> {
         lock(&self.reported).clone()
     }
 
-    pub(super) fn put(&self, node: String, coordinate: Coordinate) -> bool {
+    pub(crate) fn put(&self, node: String, coordinate: Coordinate) -> bool {
         let mut all = lock(&self.reported);
         let fits = all.len() < EXTERNAL_MAX || all.contains_key(&node);
         if fits {
@@ -43,7 +43,7 @@ impl ExternalCoordinates {
     }
 
     /// Drops the coordinates of unknown nodes.
-    pub(super) fn retain(&self, known: impl Fn(&str) -> bool) {
+    pub(crate) fn retain(&self, known: impl Fn(&str) -> bool) {
         lock(&self.reported).retain(|node, _| known(node));
     }
 }
