@@ -176,6 +176,26 @@ fn the_agent_imports_only_downwards() {
     assert_layered("adapters/agent/src", &AGENT);
 }
 
+/// The layers allow it, since `web` is below `lookup`. But DNS must get its results as types, not as HTTP responses.
+#[test]
+fn dns_imports_nothing_from_the_http_layer() {
+    let mut sources = Sources::new();
+    read_sources(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src/dns"),
+        "",
+        &mut sources,
+    );
+    assert!(sources.len() > 10);
+    for (file, text) in sources {
+        for path in paths_after(&["crate::", "use "], &text) {
+            assert!(
+                !["consul", "web", "http", "hyper"].contains(&module_of(&path)),
+                "dns/{file} imports {path}"
+            );
+        }
+    }
+}
+
 #[test]
 fn each_kind_of_violation_is_reported() {
     let rules = Rules {

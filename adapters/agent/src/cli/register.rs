@@ -10,7 +10,7 @@ use tidings_core::Config;
 use super::discovery::StoreFlag;
 use super::flags::{self, Order, Switch as _, port};
 use super::terminal::{Context as _, Failure, Terminal};
-use super::web::{self, HttpClient, HttpFlags};
+use super::web::{HttpClient, HttpFlags};
 use super::{FlagStyle, keep, tag};
 use crate::catalog::{Allowed, SCRIPTS_OFF};
 use crate::config::{Defined, Definition, DefinitionKind, parse_as};

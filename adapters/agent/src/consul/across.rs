@@ -1,7 +1,7 @@
 //! Requests with the `dc` of another datacentre (`adapters/agent/docs/datacenters.md#what-crosses`), at the agent that
 //! the client asks. The gateway there answers them in `from_across`.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,18 +11,14 @@ use tokio::time::{sleep, timeout, timeout_at};
 
 use super::routes::{Crossing, Endpoint};
 use super::{ConsulApi, history, query_execute};
-use crate::access::{Credentials, Denied, Identity, Level, Resource};
+use crate::access::Denied;
+use crate::lookup::remote::{OVERVIEW, TRANSLATE};
 use crate::quote::Quoted;
-use crate::store::forward::{read_answer, write_request_as};
+use crate::store::forward::read_answer;
 use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
 
-/// The parameter by which a question requests `wan` addresses.
-pub(super) const TRANSLATE: &str = "wan-addresses";
-/// The parameter by which a question refuses the answer of a gateway that enforces no rules.
-pub(super) const ONLY_JUDGED: &str = "only-judged";
-const OVERVIEW: &str = "/v1/agent/overview";
 /// Parameters that do not change a copy. Distances mean nothing across datacentres, so `near` is among them.
 const AT_HOME: &[&str] = &[
     "index",
@@ -105,7 +101,7 @@ pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str)
     let consistency = request.params.consistency().map_err(Answer::bad)?;
     let waiting = request.params.waiting().map_err(Answer::bad)?;
     // Clients with one token share the copy, wherever they are.
-    let question = question(api, request, request.params.clone().without(AT_HOME), None);
+    let question = api.lookups.encode_for_gateway(request, request.params.clone().without(AT_HOME), None);
     let read = |read| api.federation.read(datacenter, question.clone(), read);
     let now = if consistency == "consistent" { Read::Current } else { Read::Last };
     let mut reading = read(now).await;
@@ -143,41 +139,14 @@ async fn passed(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<
         Ok(Some(_)) => Mode::Wait,
         _ => Mode::Read,
     };
-    let question =
-        question(api, request, request.params.clone().without(&["dc", "pretty"]), request.credentials.from);
+    let question = api.lookups.encode_for_gateway(
+        request,
+        request.params.clone().without(&["dc", "pretty"]),
+        request.credentials.from,
+    );
     let reading =
         api.federation.pass(Fetch { datacenter: datacenter.into(), question, mode, is_urgent: false });
     decoded(api, request, datacenter, &reading.await.map_err(|error| failure(api, datacenter, &error))?.body)
-}
-
-/// Encodes a request for the gateway there, which judges it. `from`: the client's address, for its log.
-fn question(api: &ConsulApi, request: &Request, mut params: Params, from: Option<IpAddr>) -> Bytes {
-    if api.federation.translates() {
-        params = params.with(TRANSLATE, "");
-    }
-    if is_restricted(api, request) {
-        params = params.with(ONLY_JUDGED, "");
-    }
-    let identity =
-        if is_token_withheld(api, request) { Identity::Anonymous } else { request.credentials.identity };
-    write_request_as(request, &params, Credentials { identity, from })
-}
-
-/// Whether this agent's rules hide something of this kind from the client. A datacentre without rules would show it all.
-fn is_restricted(api: &ConsulApi, request: &Request) -> bool {
-    let caller = api.control.gate().identify(request.credentials);
-    let kinds: &[Resource] = match &*request.path {
-        OVERVIEW => &[Resource::Node, Resource::Service, Resource::Event],
-        path if path.starts_with("/v1/status/") => &[],
-        _ => &[Resource::Node, Resource::Service],
-    };
-    caller.is_enforced() && !kinds.iter().all(|kind| caller.may_all(Level::Read, *kind, ""))
-}
-
-/// Whether the client's token would travel to a gateway without encryption.
-fn is_token_withheld(api: &ConsulApi, request: &Request) -> bool {
-    matches!(request.credentials.identity, Identity::Proof(_))
-        && !api.federation.is_private(|gateway| api.control.gate().is_private(gateway))
 }
 
 fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -> Result<Answer, Answer> {
@@ -188,7 +157,7 @@ fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -
     answer
         .headers
         .retain(|(name, _)| ["x-consul-", "x-tidings-"].iter().any(|it| name.as_str().starts_with(it)));
-    if answer.status == StatusCode::FORBIDDEN && is_token_withheld(api, request) {
+    if answer.status == StatusCode::FORBIDDEN && api.lookups.withholds_token(request.credentials) {
         return Err(Answer::refused(
             "a token is not passed on to a gateway while this agent's gossip is not encrypted: set 'encrypt_key'",
         ));

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use tidings_core::registry::catalog::{Catalog, Instance, Node};
+use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
 
 use super::ConsulApi;
 use super::catalog_read::{ListFilter, read};
-use super::near::Near;
 use crate::access::{Caller, Resource};
 use crate::catalog::json::{self, CheckEntry};
 use crate::filter::selectors;
 use crate::go;
+use crate::lookup::near::Near;
+use crate::lookup::{instances, node_named};
 use crate::store::announce::is_reserved;
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
@@ -26,17 +27,6 @@ fn sees_node(caller: &Caller, node: &Node) -> bool {
     caller.sees(Resource::Node, &**node.name())
 }
 
-/// The instances of a service that a client may see.
-pub(super) fn instances<'a>(
-    catalog: &'a Catalog,
-    caller: &Caller,
-    name: &str,
-) -> impl Iterator<Item = Instance<'a>> {
-    // Judged by the name that was requested, so that a response is marked as filtered whether it exists or not.
-    let sees_service = caller.sees(Resource::Service, name);
-    catalog.service(name).filter(move |it| sees_service && sees_node(caller, it.node))
-}
-
 pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
     api.federation.settled().await;
     let routes = api.federation.routes();
@@ -47,7 +37,7 @@ pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
     let filter = ListFilter::of(params, selectors::NODE)?;
-    let near = Near::of(api, params).await;
+    let near = Near::to(&api.lookups, params.get("near").unwrap_or_default()).await;
     read(api, params, |catalog| {
         let mut nodes: Vec<_> =
             catalog.nodes().filter(|node| sees_node(&request.caller, node) && filter.node(node)).collect();
@@ -60,11 +50,6 @@ pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, 
 /// Whether a service appears in lists and templates. The agents' internal services are found only by name.
 pub(super) fn is_shown(service: &str) -> bool {
     !is_reserved(service)
-}
-
-/// Finds a node by its exact name, or else case-insensitively, like a service.
-pub(super) fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Node> {
-    catalog.node(name).or_else(|| catalog.node_in_any_spelling(&name.to_lowercase()))
 }
 
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
@@ -100,7 +85,7 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
 pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let (params, name) = (&request.params, required(request, "service name")?);
     let filter = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
-    let near = Near::of(api, params).await;
+    let near = Near::to(&api.lookups, params.get("near").unwrap_or_default()).await;
     read(api, params, |catalog| {
         let mut found: Vec<_> =
             instances(catalog, &request.caller, name).filter(|it| filter.instance(it)).collect();
@@ -148,7 +133,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
             let service =
                 shown.record().service().filter(|it| request.caller.sees(Resource::Service, &*it.name))?;
             let entry = json::service(shown, service);
-            filter.passes(&entry).then_some((&**shown.id(), entry))
+            filter.passes(&entry).then(|| (&**shown.id(), filter.translate(entry)))
         });
         let services = if as_list {
             let list: Vec<_> = services.map(|(_, entry)| entry).collect();
@@ -156,7 +141,13 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
         } else {
             Services::ById(services.collect())
         };
-        (index, answer::written(&OfNode { node: json::node(node, &api.registry.datacenter), services }))
+        (
+            index,
+            answer::written(&OfNode {
+                node: filter.translate(json::node(node, &api.registry.datacenter)),
+                services,
+            }),
+        )
     })
 }
 
@@ -219,7 +210,7 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
         Some(text) => go::parse_bool(text).ok_or_else(|| Answer::bad("Invalid value for ?passing"))?,
     };
     let filter = ListFilter::of(params, selectors::HEALTH_SERVICE)?;
-    let near = Near::of(api, params).await;
+    let near = Near::to(&api.lookups, params.get("near").unwrap_or_default()).await;
     read(api, params, |catalog| {
         let mut found: Vec<_> = instances(catalog, &request.caller, name)
             .filter(|it| filter.instance(it) && (!passing || it.health() == Health::Passing))
@@ -229,7 +220,7 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
         if filter.has_filter() {
             found.retain(|it| filter.passes(&json::health(it, datacenter)));
         }
-        let list = api.entry_cache.health(&found, datacenter, params.has("registered-at"));
+        let list = api.entry_cache.health(&found, datacenter, params.has("registered-at"), filter.translates);
         (catalog.service_index(name), list)
     })
 }

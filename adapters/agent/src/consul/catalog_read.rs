@@ -13,6 +13,7 @@ use super::ConsulApi;
 use crate::catalog::Watch;
 use crate::catalog::json;
 use crate::filter::{Filter, schema};
+use crate::lookup::remote::TRANSLATE;
 use crate::web::EncodedJson;
 use crate::web::answer::{Answer, Body, WRITABLE};
 use crate::web::params::Params;
@@ -108,6 +109,8 @@ pub(super) struct ListFilter {
     filter: Filter,
     node_meta: Vec<(String, String)>,
     tags: Vec<String>,
+    /// Entries get their WAN addresses, after the filter has seen the usual ones.
+    pub(super) translates: bool,
 }
 
 impl ListFilter {
@@ -126,6 +129,7 @@ impl ListFilter {
             filter,
             node_meta: params.all("node-meta").map(pair).collect(),
             tags: params.all("tag").filter(|tag| !tag.is_empty()).map(str::to_lowercase).collect(),
+            translates: params.has(TRANSLATE),
         })
     }
 
@@ -142,17 +146,24 @@ impl ListFilter {
     }
 
     /// Encodes the entries that pass the filter.
-    pub(super) fn list<T: Serialize>(&self, entries: impl IntoIterator<Item = T>) -> Bytes {
+    pub(super) fn list<T: json::Entry>(&self, entries: impl IntoIterator<Item = T>) -> Bytes {
         let mut out = Vec::with_capacity(1024);
         for entry in entries.into_iter().filter(|entry| self.passes(entry)) {
             out.push(if out.is_empty() { b'[' } else { b',' });
-            serde_json::to_writer(&mut out, &entry).expect(WRITABLE);
+            serde_json::to_writer(&mut out, &self.translate(entry)).expect(WRITABLE);
         }
         if out.is_empty() {
             out.push(b'[');
         }
         out.push(b']');
         out.into()
+    }
+
+    pub(super) fn translate<T: json::Entry>(&self, mut entry: T) -> T {
+        if self.translates {
+            entry.use_wan_addresses();
+        }
+        entry
     }
 
     pub(super) fn has_filter(&self) -> bool {

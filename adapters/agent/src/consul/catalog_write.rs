@@ -10,7 +10,6 @@ use tidings_core::registry::service::{Service, Text};
 
 use super::ConsulApi;
 use super::agent_service::{run_command, warned};
-use super::catalog::node_named;
 use crate::access::{Level, Resource};
 use crate::catalog::decode::{DecodeError, Fields, positive};
 use crate::catalog::registration::{self, Allowed, RegistrationError};
@@ -25,7 +24,7 @@ fn refused(message: &str) -> RegistrationError {
 pub(super) async fn register(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let (datacenter, write) = read_write(&request.body)?;
     api.check_datacenter(&datacenter)?;
-    let write = Write { node: as_spelt(api, write.node), ..write };
+    let write = Write { node: api.lookups.canonical_name(write.node), ..write };
     let service = write.service.iter().flat_map(|(_, service)| warnings(service));
     let warnings = write.info.iter().filter_map(|info| warning_of(&info.address)).chain(service).collect();
     Ok(warned(
@@ -38,7 +37,7 @@ pub(super) async fn register(api: &ConsulApi, request: &Request) -> Result<Answe
 pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let (datacenter, erase) = read_erase(&request.body)?;
     api.check_datacenter(&datacenter)?;
-    let erase = Erase { node: as_spelt(api, erase.node), ..erase };
+    let erase = Erase { node: api.lookups.canonical_name(erase.node), ..erase };
     if erase.what != Erased::Node || !has_failed(api, &erase.node) {
         return Ok(true_on_success(run_command(api, &request.caller, RegistryCommand::Erase(erase)).await));
     }
@@ -46,11 +45,6 @@ pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Ans
     // It cannot leave by itself any more.
     let left = api.control.force_leave(erase.node.to_string(), false).await;
     left.map(|()| Answer::json(json!(true))).map_err(|error| Answer::refused(error.to_string()))
-}
-
-/// A node's name in the catalog's letter case. Names are case-insensitive.
-pub(super) fn as_spelt(api: &ConsulApi, name: Text) -> Text {
-    node_named(&api.catalog.catalog(), &name).map_or(name, |node| node.name().clone())
 }
 
 fn has_failed(api: &ConsulApi, node: &str) -> bool {

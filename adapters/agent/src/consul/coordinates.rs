@@ -1,16 +1,15 @@
 //! `/v1/coordinate/...` (`adapters/agent/docs/http.md#status-and-coordinates`).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use bytes::Bytes;
 use http::StatusCode;
 use serde_json::{Value, json};
 use tidings_core::federation::datacenter_of;
 use tidings_core::{Coordinate, Member};
 use tokio::time::Instant;
 
-use super::catalog_write::as_spelt;
 use super::{ConsulApi, catalog_read};
 use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
@@ -18,8 +17,7 @@ use crate::catalog::json;
 use crate::catalog::registration::RegistrationError;
 use crate::lookup::external_coordinates::EXTERNAL_MAX;
 use crate::mutex::lock;
-use crate::web::EncodedJson;
-use crate::web::answer::{self, Answer, Body};
+use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
 
@@ -36,8 +34,8 @@ pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer,
     };
     // The coordinate of an unknown node is dropped.
     if external(&node) {
-        api.external_coordinates.retain(external);
-        if !api.external_coordinates.put(node, coordinate) {
+        api.lookups.external_coordinates.retain(external);
+        if !api.lookups.external_coordinates.put(node, coordinate) {
             return Err(Answer::refused(format!(
                 "this agent stores the coordinates of {EXTERNAL_MAX} nodes at most"
             )));
@@ -64,22 +62,25 @@ pub(super) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationErro
 }
 
 /// The coordinates of these nodes, of those that have one.
-async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<Value> {
-    let reported = api.external_coordinates.all();
+async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<(String, Coordinate)> {
+    let reported = api.lookups.external_coordinates.all();
     let found = api.control.node().inspect(move |node| {
         let of = |name: String| {
             let known = node.coordinate(&name).or_else(|| reported.get(&name).copied());
-            Some((known?, name))
+            Some((name, known?))
         };
         names.into_iter().filter_map(of).collect::<Vec<_>>()
     });
-    let found = found.await.unwrap_or_default().into_iter();
-    found.map(|(it, name)| json!({ "Node": name, "Segment": "", "Coord": json::coordinate(&it) })).collect()
+    found.await.unwrap_or_default()
+}
+
+fn entry((name, coordinate): &(String, Coordinate)) -> Value {
+    json!({ "Node": name, "Segment": "", "Coord": json::coordinate(coordinate) })
 }
 
 /// All coordinates and their index, cached for up to `max_age`.
-async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
-    let latest = || lock(&api.external_coordinates.latest);
+async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Arc<[(String, Coordinate)]>) {
+    let latest = || lock(&api.lookups.external_coordinates.latest);
     {
         let latest = latest();
         if latest.at.is_some_and(|at| at.elapsed() < max_age) {
@@ -88,9 +89,9 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
     }
     let view = api.control.node().view();
     let members = view.iter().map(|it| it.name().to_owned());
-    let others = api.external_coordinates.all().into_keys().filter(|name| view.get(name).is_none());
+    let others = api.lookups.external_coordinates.all().into_keys().filter(|name| view.get(name).is_none());
     let names: Vec<String> = members.chain(others).collect();
-    let all = answer::written(&coordinates(api, names).await);
+    let all: Arc<[_]> = coordinates(api, names).await.into();
     let mut latest = latest();
     latest.at = Some(Instant::now());
     if latest.all != all {
@@ -102,7 +103,7 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
 }
 
 /// The coordinates; a blocking query waits until they change.
-async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answer> {
+async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Arc<[(String, Coordinate)]>), Answer> {
     let waiting = params.waiting().map_err(Answer::bad)?;
     let mut max_age = Duration::ZERO;
     let known = waiting.and_then(|waiting| Some((waiting.index()?, waiting.end())));
@@ -120,21 +121,17 @@ async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answe
 }
 
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let (index, mut all) = awaited(api, &request.params).await?;
-    if !request.caller.may_all(Level::Read, Resource::Node, "") {
-        let mut list: Vec<Value> = serde_json::from_slice(&all).unwrap_or_default();
-        list.retain(|it| request.caller.sees(Resource::Node, it["Node"].as_str().unwrap_or_default()));
-        all = answer::written(&list);
-    }
-    Ok(catalog_read::state(index, Body::Written(EncodedJson::new(all))))
+    let (index, all) = awaited(api, &request.params).await?;
+    let visible = all.iter().filter(|(name, _)| request.caller.sees(Resource::Node, name));
+    Ok(catalog_read::state(index, Body::Json(visible.map(entry).collect())))
 }
 
 pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let Request { params, argument: name, .. } = request;
     let (index, _) = awaited(api, params).await?;
-    match coordinates(api, vec![as_spelt(api, name.as_str().into()).to_string()]).await {
+    match coordinates(api, vec![api.lookups.canonical_name(name.as_str().into()).to_string()]).await {
         found if found.is_empty() => Ok(Answer::new(StatusCode::NOT_FOUND, Body::Empty)),
-        found => Ok(catalog_read::state(index, Body::Json(found.into()))),
+        found => Ok(catalog_read::state(index, Body::Json(found.iter().map(entry).collect()))),
     }
 }
 
@@ -147,13 +144,13 @@ pub(super) async fn datacenters(api: &ConsulApi, request: &Request) -> Answer {
                 node.view().iter().filter_map(located).collect::<BTreeMap<_, _>>()
             });
             for (name, it) in pool.await.unwrap_or_default() {
-                let entry = json!({ "Node": name, "Segment": "", "Coord": json::coordinate(&it) });
                 let entries = all.entry(datacenter_of(&name).unwrap_or_default().to_owned()).or_default();
-                entries.extend(request.caller.sees_gateway(&name).then_some(entry));
+                entries.extend(request.caller.sees_gateway(&name).then(|| entry(&(name, it))));
             }
         }
         None => {
-            all.insert(api.registry.datacenter.clone(), coordinates(api, vec![api.name().to_owned()]).await);
+            let own = coordinates(api, vec![api.name().to_owned()]).await;
+            all.insert(api.registry.datacenter.clone(), own.iter().map(entry).collect());
         }
     }
     let entry = |(name, all)| json!({ "Datacenter": name, "AreaID": "wan", "Coordinates": all });

@@ -3,12 +3,13 @@
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
 
-use super::catalog::node_named;
 use super::routes::{self, Endpoint};
 use super::{ConsulApi, across, catalog_read, control, judge, kv, store_host, txn, ui, unsupported};
 use crate::access::{Need, Resource};
 use crate::catalog::Watch;
 use crate::log::Log;
+use crate::lookup::node_named;
+use crate::lookup::remote::TRANSLATE;
 use crate::store::forward::ForwardResult;
 use crate::store::forward::upload::SNAPSHOT;
 use crate::web::access::{Access, credentials, is_cross_origin};
@@ -120,7 +121,11 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     if !request.path.starts_with(kv::KEYS) && !params::is_utf8(argument) {
         return Answer::bad("the name in the path is not valid UTF-8");
     }
-    let request = Request { argument: params::argument(argument), ..request };
+    let mut request = Request { argument: params::argument(argument), ..request };
+    // Only a remote datacenter can request WAN addresses.
+    if request.forwarded_by.is_none() && request.params.has(TRANSLATE) {
+        request.params = request.params.without(&[TRANSLATE]);
+    }
     if let Some(datacenter) = across::target(api, &request.params) {
         // Boxed: it executes prepared queries, and would enlarge the future of every request.
         return Box::pin(across::answer(api, endpoint, request, &datacenter)).await.into();

@@ -13,7 +13,7 @@ use foldhash::fast::RandomState;
 use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::service::Text;
 
-use crate::catalog::json;
+use crate::catalog::json::{self, Entry as _};
 use crate::mutex::lock;
 use crate::web::answer::WRITABLE;
 
@@ -40,7 +40,14 @@ struct Part {
 
 impl EntryCache {
     /// The health of these instances, as a list in JSON. `with_times`: each entry has `RegisteredAt` as well.
-    pub(super) fn health(&self, instances: &[Instance<'_>], datacenter: &str, with_times: bool) -> Bytes {
+    /// `translates`: they have their WAN addresses, and are not cached.
+    pub(super) fn health(
+        &self,
+        instances: &[Instance<'_>],
+        datacenter: &str,
+        with_times: bool,
+        translates: bool,
+    ) -> Bytes {
         let mut cached = lock(&self.0);
         let mut out = Vec::with_capacity(2048 * instances.len() + 2);
         out.push(b'[');
@@ -48,7 +55,13 @@ impl EntryCache {
             if out.len() > 1 {
                 out.push(b',');
             }
-            cached.write(&mut out, instance, datacenter);
+            if translates {
+                let mut entry = json::health(instance, datacenter);
+                entry.use_wan_addresses();
+                serde_json::to_writer(&mut out, &entry).expect(WRITABLE);
+            } else {
+                cached.write(&mut out, instance, datacenter);
+            }
             if with_times {
                 // Replace the entry's closing brace, so that both forms share the cached entries.
                 out.pop();

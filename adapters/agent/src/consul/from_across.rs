@@ -3,21 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::StatusCode;
-use serde_json::Value;
 use tidings_core::federation::{Fetch, Fetched, Mode, Outcome, digest};
 use tidings_tokio::MemberRequest;
 use tokio::time::{sleep, timeout};
 
-use super::across::{ONLY_JUDGED, TRANSLATE, stays_at_home};
+use super::across::stays_at_home;
 use super::forwarded::WaitLimits;
 use super::routes::{self, Crossing};
 use super::{ConsulApi, dispatch, history};
 use crate::access;
+use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::store::forward::{read_request, write_answer};
-use crate::web::EncodedJson;
-use crate::web::answer::{self, Answer, Body};
+use crate::web::answer::Answer;
 use crate::web::params;
 use crate::web::request::Request;
 
@@ -63,7 +61,7 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
     let found = routes::find(&request.path);
     let is_stored =
         found.is_some_and(|(endpoint, _)| endpoint.stored && endpoint.crossing_of(&request).is_some());
-    if let Some(refusal) = refusal_without_rules(api, is_stored, request.params.has(ONLY_JUDGED)) {
+    if let Some(refusal) = refusal_without_rules(api, is_stored, request.params.has(ONLY_WITH_ACLS)) {
         return Outcome::Transient(write_answer(refusal));
     }
     // The other datacentre has checked this, but may be of another version, or hostile.
@@ -107,66 +105,8 @@ fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) 
 
 /// The current answer, in a form that changes only with its content.
 async fn copy(api: &ConsulApi, request: Request) -> Outcome {
-    let translates = request.params.has(TRANSLATE);
     let mut answer = dispatch::answer(api, request).await;
     answer.headers.retain(|(name, _)| !VOLATILE.contains(&name.as_str()));
-    if translates && let Body::Written(json) = &answer.body {
-        answer.body = Body::Written(EncodedJson::new(translated(json.plain())));
-    }
     let is_kept = matches!(answer, Answer { status: StatusCode::OK | StatusCode::NOT_FOUND, .. });
     if is_kept { Outcome::Answer(write_answer(answer)) } else { Outcome::Transient(write_answer(answer)) }
-}
-
-/// JSON in which each node and instance has its `wan` address, if it has one.
-fn translated(json: &Bytes) -> Bytes {
-    let Ok(mut value) = serde_json::from_slice(json) else { return json.clone() };
-    translate(&mut value);
-    answer::written(&value)
-}
-
-fn translate(value: &mut Value) {
-    let object = match value {
-        Value::Array(list) => return list.iter_mut().for_each(translate),
-        Value::Object(object) => object,
-        _ => return,
-    };
-    // The catalog's flat entries have both: the node's fields, and the instance's with a prefix.
-    for prefix in ["", "Service"] {
-        let field = |name: &str| format!("{prefix}{name}");
-        match object.get(&field("TaggedAddresses")).and_then(|all| all.get("wan")).cloned() {
-            Some(Value::Object(wan)) => object.extend(wan.into_iter().map(|(name, it)| (field(&name), it))),
-            Some(Value::String(wan)) if !wan.is_empty() => drop(object.insert(field("Address"), wan.into())),
-            _ => {}
-        }
-    }
-    object.values_mut().for_each(translate);
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn nodes_and_instances_get_their_wan_addresses() {
-        let (node, wan) =
-            (json!({"wan": "192.0.2.1"}), json!({"wan": {"Address": "192.0.2.2", "Port": 443}}));
-        let mut value = json!([
-            {"Node": {"Address": "10.0.0.1", "TaggedAddresses": node},
-             "Service": {"Address": "10.0.0.2", "Port": 80, "TaggedAddresses": wan}},
-            {"Address": "10.0.0.1", "TaggedAddresses": node,
-             "ServiceAddress": "10.0.0.2", "ServicePort": 80, "ServiceTaggedAddresses": wan},
-            {"Address": "10.0.0.3", "TaggedAddresses": null},
-        ]);
-        translate(&mut value);
-        let expected = json!([
-            {"Node": {"Address": "192.0.2.1", "TaggedAddresses": node},
-             "Service": {"Address": "192.0.2.2", "Port": 443, "TaggedAddresses": wan}},
-            {"Address": "192.0.2.1", "TaggedAddresses": node,
-             "ServiceAddress": "192.0.2.2", "ServicePort": 443, "ServiceTaggedAddresses": wan},
-            {"Address": "10.0.0.3", "TaggedAddresses": null},
-        ]);
-        assert_eq!(value, expected);
-    }
 }

@@ -51,7 +51,7 @@ pub(crate) fn body(bytes: &[u8]) {
         }
         4 => {
             if let Ok(query) = prepared::read(body) {
-                assert_ne!(query["Service"]["Service"], "", "a query for no service");
+                assert_ne!(query.service.service, "", "a query for no service");
             }
         }
         5 => drop(coordinates::read(body)),

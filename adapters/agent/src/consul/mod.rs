@@ -41,7 +41,6 @@ mod host;
 mod judge;
 mod kv;
 mod metrics;
-mod near;
 mod overview;
 mod overview_feed;
 mod problems;
@@ -76,8 +75,7 @@ use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
 use crate::dns::Counts;
 use crate::federation::Federation;
-use crate::lookup::external_coordinates::ExternalCoordinates;
-use crate::lookup::queries::Queries;
+use crate::lookup::Lookups;
 pub use crate::operations::ReloadRequest;
 use crate::operations::{Operator, Process};
 use crate::store::StoreBackend;
@@ -97,8 +95,7 @@ pub(crate) struct ConsulApi {
     latest_overview: LatestResponse,
     cache: Cache,
     entry_cache: EntryCache,
-    queries: Queries,
-    external_coordinates: ExternalCoordinates,
+    lookups: Arc<Lookups>,
     /// The store, if this agent has one.
     store_backend: Option<Arc<StoreBackend>>,
     /// Forwards requests to the agent that hosts the store.

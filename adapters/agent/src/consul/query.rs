@@ -3,8 +3,10 @@
 //! Queries are kept in the store if there is one (`query_sync`), and otherwise at the agent that created them.
 
 use http::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
+use super::catalog_read::ReadMetadata;
 use super::judge::query as judge;
 use super::query_execute::execute;
 use super::query_sync::{self, Place};
@@ -12,7 +14,9 @@ use super::{ConsulApi, catalog_read, unsupported};
 use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
+use crate::lookup::LookupError;
 use crate::lookup::queries::{QuerySet, put};
+use crate::lookup::query::{Criteria, Failover, PreparedQuery, QueryDns, Template};
 use crate::lookup::template;
 use crate::store::forward::ForwardResult;
 use crate::web::answer::{self, Answer};
@@ -27,7 +31,12 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer
         Method::GET => {
             request.caller.on_list(Resource::Query);
             let all = || {
-                api.queries.all().into_values().filter_map(|it| judge::shown(&request.caller, it)).collect()
+                api.lookups
+                    .queries
+                    .all()
+                    .into_values()
+                    .filter_map(|it| judge::shown(&request.caller, it))
+                    .collect()
             };
             blocking(api, &request.params, all).await
         }
@@ -44,29 +53,27 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
         return execute(api, request, name).await;
     }
     if let Some(name) = of("/explain") {
-        judge::require(&request.caller, Level::Read, api.queries.find(name).as_ref(), name)?;
-        let query = judge::shown(&request.caller, resolved(api, name)?);
-        return Ok(with_index(
-            &json!({ "Query": query, "Index": 0, "LastContact": 0, "KnownLeader": true, "ConsistencyLevel": "leader" }),
-            1,
-        ));
+        judge::require(&request.caller, Level::Read, api.lookups.queries.find(name).as_ref(), name)?;
+        let query = judge::shown(&request.caller, api.lookups.resolve_query(name)?);
+        return Ok(with_index(&ReadMetadata::of(json!({ "Query": query }), "leader"), 1));
     }
     let level = if request.method == Method::GET { Level::Read } else { Level::Write };
     if request.method != Method::OPTIONS {
-        judge::require(&request.caller, level, api.queries.all().get(argument), argument)?;
+        judge::require(&request.caller, level, api.lookups.queries.all().get(argument), argument)?;
     }
     match request.method {
         Method::GET => {
             let one = || {
-                api.queries
+                api.lookups
+                    .queries
                     .all()
                     .remove(argument)
                     .and_then(|it| judge::shown(&request.caller, it))
                     .into_iter()
-                    .collect::<Value>()
+                    .collect::<Vec<_>>()
             };
-            if one().as_array().is_none_or(Vec::is_empty) {
-                return Err(unknown());
+            if one().is_empty() {
+                return Err(LookupError::UnknownQuery.into());
             }
             blocking(api, &request.params, one).await
         }
@@ -80,31 +87,21 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
     }
 }
 
-fn unknown() -> Answer {
-    Answer::error(StatusCode::NOT_FOUND, "Query not found")
-}
-
-/// The query with this ID or name, or else the matching template, rendered.
-pub(super) fn resolved(api: &ConsulApi, name: &str) -> Result<Value, Answer> {
-    let query = api.queries.find(name).ok_or_else(unknown)?;
-    if template::is_template(&query) {
-        template::rendered(&query, name).map_err(Answer::refused)
-    } else {
-        Ok(query)
-    }
-}
-
 fn missing(id: &str) -> String {
     format!("Cannot modify non-existent prepared query: '{id}'")
 }
 
-pub(super) fn with_index(value: &Value, index: u64) -> Answer {
+fn with_index(value: &impl Serialize, index: u64) -> Answer {
     catalog_read::with_headers((index, answer::written(value)), "leader")
 }
 
 /// Reads the current value; a blocking query first waits for a change.
-async fn blocking(api: &ConsulApi, params: &Params, reader: impl Fn() -> Value) -> Result<Answer, Answer> {
-    let mut changed = api.queries.changed.subscribe();
+async fn blocking(
+    api: &ConsulApi,
+    params: &Params,
+    reader: impl Fn() -> Vec<PreparedQuery>,
+) -> Result<Answer, Answer> {
+    let mut changed = api.lookups.queries.changed.subscribe();
     if let Some(waiting) = params.waiting().map_err(Answer::bad)?
         && let Some(index) = waiting.index()
     {
@@ -144,7 +141,8 @@ async fn change(
     api.catalog.synced().await;
     api.control.store().synced().await;
     // This agent's own queries are not those of the agent that has forwarded the request.
-    let is_own = request.forwarded_by.is_none() && id.is_some_and(|id| api.queries.own().contains_key(id));
+    let is_own =
+        request.forwarded_by.is_none() && id.is_some_and(|id| api.lookups.queries.own().contains_key(id));
     match query_sync::place(api) {
         Place::Here(backend) if !is_own => query_sync::change(api, backend, change).await?,
         Place::Elsewhere(_) | Place::Unavailable if !is_own => {
@@ -157,16 +155,16 @@ async fn change(
             }
             return Ok(answer);
         }
-        _ if !is_own && id.is_some_and(|id| api.queries.shared().contains_key(id)) => {
+        _ if !is_own && id.is_some_and(|id| api.lookups.queries.shared().contains_key(id)) => {
             return Err(unsupported::store());
         }
-        _ => api.queries.change_own(change).await.map_err(Answer::refused)?,
+        _ => api.lookups.queries.change_own(change).await.map_err(Answer::refused)?,
     }
     Ok(done)
 }
 
 /// Parses a query, and fills in the defaults.
-pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
+pub(super) fn read(body: &[u8]) -> Result<PreparedQuery, RegistrationError> {
     let invalid = |message: &str| RegistrationError::Refused(format!("Invalid prepared query: {message}"));
     let mut fields = Fields::parse(body)?;
     let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
@@ -176,11 +174,12 @@ pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
         ));
     }
     let mut template = fields.object(&["Template"])?.unwrap_or_default();
-    let template = json!({
-        "Type": template.text(&["Type"])?,
-        "Regexp": template.text(&["Regexp"])?,
-        "RemoveEmptyTags": template.boolean(&["RemoveEmptyTags"])?,
-    });
+    let template = Template {
+        kind: template.text(&["Type"])?,
+        regexp: template.text(&["Regexp"])?,
+        remove_empty_tags: template.boolean(&["RemoveEmptyTags"])?,
+        ..Template::default()
+    };
     let mut service = fields.object(&["Service"])?.unwrap_or_default();
     let of = service.text(&["Service"])?;
     if of.is_empty() {
@@ -194,37 +193,27 @@ pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
             "Bad DNS TTL '{ttl}': it must be a duration such as 10s, and not negative"
         )));
     }
-    let list = |texts: Vec<String>| if texts.is_empty() { Value::Null } else { json!(texts) };
-    let map = |pairs: Vec<(String, String)>| {
-        if pairs.is_empty() {
-            Value::Null
-        } else {
-            pairs.into_iter().map(|(key, it)| (key, json!(it))).collect()
-        }
-    };
-    let query = json!({
-        "ID": "",
-        "Name": name,
-        "Session": "",
-        "Token": token,
-        "Template": template,
-        "Service": {
-            "Service": of,
-            "Failover": {
-                "NearestN": failover.number(&["NearestN"])?.unwrap_or(0),
-                "Datacenters": list(failover.texts(&["Datacenters"])?),
-            },
-            "OnlyPassing": service.boolean(&["OnlyPassing"])?,
-            "IgnoreCheckIDs": list(service.texts(&["IgnoreCheckIDs"])?),
-            "Near": service.text(&["Near"])?,
-            "Tags": list(service.texts(&["Tags"])?),
-            "NodeMeta": map(service.pairs(&["NodeMeta"])?),
-            "ServiceMeta": map(service.pairs(&["ServiceMeta"])?),
-            "Connect": service.boolean(&["Connect"])?,
+    let list = |texts: Vec<String>| (!texts.is_empty()).then_some(texts);
+    let map = |pairs: Vec<(String, String)>| (!pairs.is_empty()).then(|| pairs.into_iter().collect());
+    let service = Criteria {
+        service: of,
+        failover: Failover {
+            nearest_n: failover.number(&["NearestN"])?.unwrap_or(0),
+            datacenters: list(failover.texts(&["Datacenters"])?),
+            ..Failover::default()
         },
-        "DNS": { "TTL": ttl },
-    });
-    if template::is_template(&query) {
+        only_passing: service.boolean(&["OnlyPassing"])?,
+        ignored_checks: list(service.texts(&["IgnoreCheckIDs"])?),
+        near: service.text(&["Near"])?,
+        tags: list(service.texts(&["Tags"])?),
+        node_meta: map(service.pairs(&["NodeMeta"])?),
+        service_meta: map(service.pairs(&["ServiceMeta"])?),
+        connect: service.boolean(&["Connect"])?,
+        ..Criteria::default()
+    };
+    let dns = QueryDns { ttl, ..QueryDns::default() };
+    let query = PreparedQuery { name, token, template, service, dns, ..PreparedQuery::default() };
+    if query.is_template() {
         template::check(&query).map_err(|why| invalid(&why))?;
     }
     Ok(query)

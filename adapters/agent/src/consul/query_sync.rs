@@ -11,12 +11,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidings_core::store::{Condition, Failed, Failure, Operation};
 use tokio::time::{Instant, sleep};
 
 use super::ConsulApi;
-use crate::lookup::queries::{QuerySet, by_id, name_of, put};
+use crate::lookup::queries::{QuerySet, by_id, put};
+use crate::lookup::query::PreparedQuery;
 use crate::store::backup::QUERIES_VERSION;
 use crate::store::forward::ForwardResult;
 use crate::store::tracker::StoreState;
@@ -70,6 +73,14 @@ pub(super) fn is_change(request: &Request) -> bool {
     request.method != Method::GET && (request.path == "/v1/query" || request.path.starts_with("/v1/query/"))
 }
 
+/// The response at [`PATH`].
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct AllQueries {
+    version: String,
+    queries: Vec<PreparedQuery>,
+}
+
 struct Stored {
     queries: QuerySet,
     version: String,
@@ -97,12 +108,14 @@ pub(super) async fn change(
     backend: &StoreBackend,
     change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
 ) -> Result<(), Answer> {
-    let _guard = api.queries.load_lock.lock().await;
+    let _guard = api.lookups.queries.load_lock.lock().await;
     for _ in 0..ATTEMPTS {
         let Stored { queries: before, index, .. } = read_stored(api, backend).await?;
         let mut after = before.clone();
-        change(&mut after, first_index().max(*api.queries.changed.borrow() + 1)).map_err(Answer::refused)?;
-        after.values_mut().for_each(hide_token);
+        change(&mut after, first_index().max(*api.lookups.queries.changed.borrow() + 1))
+            .map_err(Answer::refused)?;
+        // A query's token is never used, and must reach neither other agents nor a backup.
+        after.values_mut().for_each(PreparedQuery::hide_token);
         let mut operations = writes(&before, &after)?;
         if !operations.is_empty() {
             operations.push(new_version(Condition::Index(index))?);
@@ -123,13 +136,6 @@ pub(super) async fn change(
 fn new_version(condition: Condition) -> Result<Operation, Answer> {
     let version = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
     Ok(Operation::Put { key: VERSION.into(), value: version.into(), flags: 0, condition })
-}
-
-/// A query's token is never used, and must reach neither other agents nor a backup.
-fn hide_token(query: &mut Value) {
-    if let Some(token) = query.get_mut("Token").filter(|token| **token != "") {
-        *token = "<hidden>".into();
-    }
 }
 
 fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Answer> {
@@ -153,7 +159,7 @@ fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Answer>
 }
 
 async fn keep(api: &ConsulApi, queries: QuerySet) {
-    if let Err(error) = api.queries.set_shared(queries).await {
+    if let Err(error) = api.lookups.queries.set_shared(queries).await {
         api.control
             .log()
             .error("store", format_args!("Failed to save the copy of prepared queries: {error}"));
@@ -162,16 +168,15 @@ async fn keep(api: &ConsulApi, queries: QuerySet) {
 
 /// Brings this agent's copy up to date, and returns its version.
 pub(super) async fn load(api: &ConsulApi) -> Result<String, Answer> {
-    let _guard = api.queries.load_lock.lock().await;
+    let _guard = api.lookups.queries.load_lock.lock().await;
     let (queries, version) = match &api.store_backend {
         Some(backend) => read_stored(api, backend).await.map(|stored| (stored.queries, stored.version))?,
         None => {
-            let all = ask_store(api, Request::of_agent(Method::GET, PATH.into())).await?;
-            let queries = all["Queries"].as_array().cloned().unwrap_or_default();
-            (by_id(queries), all["Version"].as_str().unwrap_or_default().to_owned())
+            let all: AllQueries = ask_store(api, Request::of_agent(Method::GET, PATH.into())).await?;
+            (by_id(all.queries), all.version)
         }
     };
-    let copy = api.queries.shared();
+    let copy = api.lookups.queries.shared();
     if version == NO_VERSION && !copy.is_empty() {
         // The store is a new one. Names that clients look up must not be lost with its predecessor.
         let count = copy.len();
@@ -182,13 +187,13 @@ pub(super) async fn load(api: &ConsulApi) -> Result<String, Answer> {
             copy.iter().for_each(|(id, query)| _ = own.entry(id.clone()).or_insert_with(|| query.clone()));
             Ok(())
         };
-        api.queries.change_own(take_back).await.map_err(Answer::refused)?;
+        api.lookups.queries.change_own(take_back).await.map_err(Answer::refused)?;
     }
     keep(api, queries).await;
     Ok(version)
 }
 
-async fn ask_store(api: &ConsulApi, request: Request) -> Result<Value, Answer> {
+async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Request) -> Result<T, Answer> {
     match api.forwarder.answer(false, &request).await {
         ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
             serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))
@@ -203,11 +208,9 @@ pub(super) async fn serve(api: &ConsulApi, request: &Request) -> Result<Answer, 
     let backend = api.store_backend()?;
     if request.method == Method::GET {
         let Stored { queries, version, .. } = read_stored(api, backend).await?;
-        return Ok(Answer::json(
-            json!({ "Version": version, "Queries": queries.values().collect::<Vec<_>>() }),
-        ));
+        return Ok(Answer::json(json!(AllQueries { version, queries: queries.into_values().collect() })));
     }
-    let offered: Vec<Value> =
+    let offered: Vec<PreparedQuery> =
         serde_json::from_slice(&request.body).map_err(|it| Answer::bad(it.to_string()))?;
     adopt(api, backend, &by_id(offered.into_iter().take(BATCH.0))).await?;
     Ok(Answer::json(Value::Null))
@@ -217,8 +220,8 @@ pub(super) async fn serve(api: &ConsulApi, request: &Request) -> Result<Answer, 
 async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> Result<(), Answer> {
     change(api, backend, |all, index| {
         for (id, query) in offered {
-            if !all.contains_key(id) && query["Service"].is_object() {
-                let _ = put(all, id, query, query["ModifyIndex"].as_u64().unwrap_or(index).min(index));
+            if !all.contains_key(id) && !query.service.service.is_empty() {
+                let _ = put(all, id, query, query.modify_index.unwrap_or(index).min(index));
             }
         }
         Ok(())
@@ -228,7 +231,7 @@ async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> R
 
 /// Offers this agent's own queries to the store, and drops those that it has taken. `offered`: those that it has left.
 async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), Answer> {
-    let own = api.queries.own();
+    let own = api.lookups.queries.own();
     let mut pending =
         own.iter().filter(|(id, _)| !offered.contains(*id)).collect::<Vec<_>>().into_iter().peekable();
     while pending.peek().is_some() {
@@ -242,21 +245,21 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
             Err(refusal) if refusal.status == StatusCode::PAYLOAD_TOO_LARGE => {}
             result => result?,
         }
-        let shared = api.queries.shared();
+        let shared = api.lookups.queries.shared();
         let drop_taken = |own: &mut QuerySet, _| {
             // One that a client has changed meanwhile stays.
             own.retain(|id, query| !shared.contains_key(id) || batch.get(id) != Some(query));
             Ok(())
         };
-        api.queries.change_own(drop_taken).await.map_err(Answer::refused)?;
+        api.lookups.queries.change_own(drop_taken).await.map_err(Answer::refused)?;
         for (id, query) in batch.iter().filter(|(id, _)| !shared.contains_key(*id)) {
-            let (name, why) = (name_of(query), "the store has another of that name, or is full");
+            let (name, why) = (&query.name, "the store has another of that name, or is full");
             let advice = "Delete it here to use that of the store";
             let line =
                 format_args!("Prepared query {name:?} ({id}) stays at this agent alone: {why}. {advice}");
             api.control.log().warn("store", line);
         }
-        let own = api.queries.own();
+        let own = api.lookups.queries.own();
         offered.extend(batch.into_keys().filter(|id| own.contains_key(id)));
     }
     Ok(())
@@ -266,10 +269,10 @@ async fn offer(api: &ConsulApi, batch: &QuerySet) -> Result<(), Answer> {
     if let Some(backend) = &api.store_backend {
         return adopt(api, backend, batch).await;
     }
-    let mut list: Vec<Value> = batch.values().cloned().collect();
-    list.iter_mut().for_each(hide_token);
+    let mut list: Vec<PreparedQuery> = batch.values().cloned().collect();
+    list.iter_mut().for_each(PreparedQuery::hide_token);
     let body = answer::written(&list).into();
-    ask_store(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
+    ask_store::<()>(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
     load(api).await.map(drop)
 }
 
@@ -282,7 +285,7 @@ pub(super) async fn follow(api: Arc<ConsulApi>) {
             Place::Here(backend) => follow_backend(&api, backend, &mut offered).await,
             Place::Elsewhere(version) if known.as_ref() != Some(&version) => {
                 // A store that never had a query need not be asked.
-                let loaded = if version == NO_VERSION && api.queries.shared().is_empty() {
+                let loaded = if version == NO_VERSION && api.lookups.queries.shared().is_empty() {
                     Ok(())
                 } else {
                     load(&api).await.map(drop)

@@ -17,7 +17,7 @@ use super::forwarded::{self, WaitLimits, serve_all};
 use super::history::{self, History};
 use super::overview_feed::LatestResponse;
 use super::snapshot::Snapshots;
-use super::{ConsulApi, dispatch, from_across, query_sync};
+use super::{ConsulApi, from_across, query_sync};
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
@@ -25,10 +25,8 @@ use crate::dns::{self, Counts};
 use crate::errors::ListenError;
 use crate::federation::Federation;
 use crate::listen::{self, RpcListener};
-use crate::lookup::external_coordinates::ExternalCoordinates;
-use crate::lookup::queries::Queries;
+use crate::lookup::Lookups;
 use crate::operations::{Operator, Process, ReloadRequest};
-use crate::persist::data_dir::QUERIES;
 use crate::socket::Listener;
 use crate::store;
 use crate::store::forward::Forwarder;
@@ -64,7 +62,7 @@ impl Bound {
     pub(crate) fn serve(
         self,
         registry: &RegistryConfig,
-        catalog: &LiveCatalog,
+        lookups: Arc<Lookups>,
         operator: &Operator,
         dns: Option<&dns::Server>,
         store: store::StoreHandle,
@@ -73,17 +71,18 @@ impl Bound {
         let setup = Setup {
             config: registry.http.clone().unwrap_or_else(HttpConfig::unserved),
             registry: registry.clone(),
-            directory: catalog.clone(),
+            directory: lookups.catalog.clone(),
             control: operator.control.clone(),
             dns_port: dns.map(|dns| dns.addr().port()),
             dns_counts: dns.map(dns::Server::counts).unwrap_or_default(),
             certificates: self.certificates,
-            queries: registry.data_dir.as_ref().map(|dir| dir.join(QUERIES)),
+            // `lookups` has them.
+            queries: None,
             reload: operator.process.reloads.clone(),
             store,
         };
         let listener = self.listener.map(Listener::new).transpose()?;
-        Server::start_with(listener, setup, members, Some(operator.clone()), dns)
+        Server::start_with(listener, setup, members, Some(operator.clone()), lookups)
     }
 }
 
@@ -166,7 +165,15 @@ impl Server {
         // There is no agent that would track the store.
         let (catalog, log) = (setup.directory.clone(), setup.control.log().clone());
         let tracking = setup.control.store().start(catalog, setup.store.0.as_ref(), None, None, log);
-        let mut server = Server::start_with(Some(Listener::Tcp(listener)), setup, members, None, None)?;
+        let federation = Federation::new(setup.directory.node(), None, &setup.registry.datacenter, false);
+        let lookups = Lookups::new(
+            setup.directory.clone(),
+            setup.control.gate().clone(),
+            federation,
+            setup.queries.clone(),
+        );
+        let mut server =
+            Server::start_with(Some(Listener::Tcp(listener)), setup, members, None, Arc::new(lookups))?;
         server.tasks.push(tokio::spawn(tracking));
         Ok(server)
     }
@@ -177,7 +184,7 @@ impl Server {
         setup: Setup,
         members: MemberRequests,
         operator: Option<Operator>,
-        dns: Option<&dns::Server>,
+        lookups: Arc<Lookups>,
     ) -> std::io::Result<Server> {
         let addr = listener.as_ref().map_or(Ok(listen::NOWHERE), Listener::local_addr)?;
         let Setup {
@@ -188,9 +195,9 @@ impl Server {
             dns_port,
             dns_counts,
             certificates,
-            queries,
             reload,
             store,
+            ..
         } = setup;
         let mut tasks = vec![tokio::spawn(directory.clone().follow())];
         let process = operator.as_ref().map_or_else(|| Process::new(reload), |it| it.process.clone());
@@ -209,8 +216,6 @@ impl Server {
             control.log().clone(),
             control.gate().clone(),
         );
-        let alone = || Federation::new(directory.node(), None, &registry.datacenter, false);
-        let federation = operator.as_ref().map_or_else(alone, |it| it.federation.clone());
         let api = Arc::new(ConsulApi {
             config,
             registry,
@@ -223,24 +228,16 @@ impl Server {
             latest_overview: LatestResponse::default(),
             cache: Cache::default(),
             entry_cache: EntryCache::default(),
-            queries: Queries::new(queries),
-            external_coordinates: ExternalCoordinates::default(),
             store_backend: store.0,
             forwarder,
-            federation,
+            federation: lookups.federation.clone(),
+            lookups,
             snapshots: Snapshots::default(),
             process: process.clone(),
             operator,
         });
         tasks.extend(members.serve(&api));
         tasks.push(tokio::spawn(query_sync::follow(Arc::clone(&api))));
-        if let Some(dns) = dns {
-            let api = Arc::clone(&api);
-            dns.use_api(api.federation.clone(), move |request| {
-                let api = Arc::clone(&api);
-                Box::pin(async move { dispatch::answer(&api, request).await })
-            });
-        }
         tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates.clone())));
         Ok(Server { addr, tasks, process, certificates })
     }

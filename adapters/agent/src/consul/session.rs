@@ -10,8 +10,6 @@ use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
 use super::ConsulApi;
-use super::catalog::node_named;
-use super::catalog_write::as_spelt;
 use super::judge::mark_hidden;
 use super::judge::store::{change_session, node_of};
 use super::kv::{NO_UUID, read_store, with_index};
@@ -20,6 +18,7 @@ use crate::catalog::SERF_HEALTH;
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::RegistrationError;
 use crate::duration;
+use crate::lookup::node_named;
 use crate::store::ReadTarget;
 use crate::store::session_invalidation::health;
 use crate::uuid;
@@ -67,7 +66,7 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
         "info" => list(api, request, ReadTarget::Session(id(argument)?), |_| true).await,
         "node" if argument.is_empty() => Err(Answer::bad("Missing node name")),
         "node" => {
-            let node = as_spelt(api, argument.into());
+            let node = api.lookups.canonical_name(argument.into());
             list(api, request, ReadTarget::Sessions, |session| *session.node == *node).await
         }
         _ => list(api, request, ReadTarget::Sessions, |_| true).await,

@@ -9,7 +9,7 @@ use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
 use super::ConsulApi;
 use super::agent_service::{refusal, run_command};
-use super::catalog_write::{as_spelt, read_erase, read_write};
+use super::catalog_write::{read_erase, read_write};
 use super::judge::registry::RegistryJudge;
 use crate::access::{Caller, Level, Resource};
 use crate::catalog::RegistrationError;
@@ -69,7 +69,7 @@ pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
 impl Step {
     /// Adopts the catalog's letter case of the node's name.
     pub(super) fn resolve_node(&mut self, api: &ConsulApi) {
-        self.node = as_spelt(api, self.node.as_str().into()).to_string();
+        self.node = api.lookups.canonical_name(self.node.as_str().into()).to_string();
     }
 
     pub(super) fn writes(&self) -> bool {

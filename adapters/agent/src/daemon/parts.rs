@@ -21,8 +21,9 @@ use crate::consul::MemberRequests;
 use crate::control::Control;
 use crate::federation::{self, Gateway};
 use crate::log::Log;
+use crate::lookup::Lookups;
 use crate::operations::Operator;
-use crate::persist::data_dir::DataDir;
+use crate::persist::data_dir::{DataDir, QUERIES};
 use crate::persist::{self, DataError, SnapshotMembers};
 use crate::store::etcd::Etcd;
 use crate::store::local::Local;
@@ -124,16 +125,22 @@ impl BoundParts {
             let server = rest.serve(registry, &catalog, control, rpc_addr).await;
             parts.rest = Some(server.map_err(StartError::listen(Interface::Rest))?);
         }
+        let queries = registry.data_dir.as_ref().map(|dir| dir.join(QUERIES));
+        let lookups = Arc::new(Lookups::new(
+            catalog.clone(),
+            control.gate().clone(),
+            operator.federation.clone(),
+            queries,
+        ));
         if let Some(dns) = self.dns {
-            parts.dns = Some(
-                dns.serve(registry, &catalog, control.gate()).map_err(StartError::listen(Interface::Dns))?,
-            );
+            parts.dns =
+                Some(dns.serve(registry, Arc::clone(&lookups)).map_err(StartError::listen(Interface::Dns))?);
         }
-        // DNS asks it about prepared queries and other datacentres.
+        // DNS needs it too, because it keeps the prepared queries in sync with the store.
         if self.http.is_some() || self.members.home.is_some() || parts.dns.is_some() {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
-            let server = http.serve(registry, &catalog, operator, parts.dns.as_ref(), store, self.members);
+            let server = http.serve(registry, lookups, operator, parts.dns.as_ref(), store, self.members);
             *slot = Some(server.map_err(StartError::listen(Interface::Http))?);
         } else {
             // Otherwise the HTTP server updates the catalog.

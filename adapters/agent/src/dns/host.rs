@@ -1,9 +1,9 @@
 //! Nodes and instances, as far as records need them: from the catalog, or listed by another datacentre or a query.
 
+use tidings_client::consul;
 use tidings_core::registry::catalog::{Instance, Node};
 use tidings_core::registry::check::Health;
 
-use super::listed::ListedNode;
 use super::reach::Target;
 
 /// The meta data entry that every agent has.
@@ -12,14 +12,14 @@ const SEGMENT: &str = "consul-network-segment";
 #[derive(Clone, Copy)]
 pub(super) enum Host<'a> {
     Catalog(&'a Node),
-    Listed(&'a ListedNode),
+    Listed(&'a consul::Node),
 }
 
 impl<'a> Host<'a> {
     pub(super) fn name(self) -> &'a str {
         match self {
             Host::Catalog(node) => node.name(),
-            Host::Listed(node) => &node.node,
+            Host::Listed(node) => &node.name,
         }
     }
 

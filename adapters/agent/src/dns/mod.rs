@@ -11,7 +11,7 @@
 //! | `request` | from bytes to a question |
 //! | `zone`, `question` | which names are ours, and what they refer to |
 //! | `answer` | looks up the records for a question |
-//! | `listed` | names of other datacentres and prepared queries, from the agent's HTTP API |
+//! | `listed` | names of other datacentres and prepared queries, through `lookup` |
 //! | `host` | nodes and instances of either source |
 //! | `judge` | which names the rules of access control show |
 //! | `reach` | addresses of nodes and instances, and their names |

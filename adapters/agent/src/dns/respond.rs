@@ -1,6 +1,6 @@
 //! From the bytes of a question to those of its answer.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use super::answer::{Lookup, Outcome, is_address_query, soa};
 use super::counts::{Counts, QueryKind};
 use super::encode::Style;
-use super::listed::{Listing, LocalApi};
+use super::listed::{self, Listing};
 use super::name::Name;
 use super::question::{QueryTarget, listed_target};
 use super::record::{Data, Rcode, Record, Reply, kind};
@@ -19,6 +19,7 @@ use super::zone::Zone;
 use crate::access::{Credentials, Gate};
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
+use crate::lookup::Lookups;
 use crate::rng::SharedRng;
 
 /// Maximum external names resolved for one answer.
@@ -32,8 +33,8 @@ pub(super) struct Responder {
     pub(super) rng: Arc<SharedRng>,
     pub(super) recursors: Arc<Recursors>,
     pub(super) counts: Arc<Counts>,
-    /// Set once the agent's HTTP API runs; never for a server without an agent.
-    pub(super) api: Arc<OnceLock<LocalApi>>,
+    /// `None` for a server without an agent.
+    pub(super) lookups: Option<Arc<Lookups>>,
     pub(super) gate: Gate,
 }
 
@@ -123,21 +124,26 @@ impl Responder {
 
     /// How a name that the catalog lacks may still exist.
     fn listed(&self, name: &Name) -> Option<Resolution> {
-        let federation = &self.api.get()?.federation;
+        let federation = &self.lookups.as_ref()?.federation;
         let (datacenter, target) = listed_target(&self.zone, name)?;
         let may_exist =
             datacenter.as_ref().is_none_or(|name| !federation.is_settled() || federation.knows(name));
         may_exist.then_some(Resolution::Listed(datacenter, target))
     }
 
-    async fn reply_from_api(
+    async fn reply_from_lookup(
         &self,
         pending: &PendingQuestion,
         datacenter: Option<&str>,
         target: &QueryTarget,
     ) -> Reply {
-        let Some(api) = self.api.get() else { return Reply::failed(Rcode::ServFail) };
-        let listing = match api.list(datacenter, target).await {
+        let Some(lookups) = &self.lookups else { return Reply::failed(Rcode::ServFail) };
+        let caller = &self.gate.identify(Credentials::DNS);
+        let listing = listed::look_up(lookups, caller, datacenter, target).await;
+        if datacenter.is_none() {
+            super::judge::record(caller, &pending.request.name);
+        }
+        let listing = match listing {
             Ok(listing) => listing,
             Err(Rcode::NxDomain) => {
                 let domain = self.zone.domain_of(&pending.request.name);
@@ -156,7 +162,6 @@ impl Responder {
         };
         let (catalog, records_max) = (&self.directory.catalog(), self.room(request, *transport).records());
         let (zone, config, rng) = (&self.zone, &self.config, &*self.rng);
-        let caller = &self.gate.identify(Credentials::DNS);
         Lookup { catalog, zone, domain, config, rng, caller, records_max }.listed(
             &request.name,
             request.kind,
@@ -198,7 +203,7 @@ impl Responder {
             }
         }
         if let Resolution::Listed(datacenter, target) = &pending.known {
-            let reply = self.reply_from_api(&pending, datacenter.as_deref(), target).await;
+            let reply = self.reply_from_lookup(&pending, datacenter.as_deref(), target).await;
             let is_complete =
                 self.recursors.is_empty() || self.foreign(&reply, pending.request.kind).next().is_none();
             pending.known = Resolution::Reply(reply);

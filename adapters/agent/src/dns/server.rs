@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -16,7 +16,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::counts::Counts;
 use super::datagrams::Datagrams;
-use super::listed::{LocalApi, Responding};
 use super::recursor::Recursors;
 use super::respond::{Responder, Response};
 use super::truncate::Transport;
@@ -25,10 +24,9 @@ use crate::access::Gate;
 use crate::catalog::LiveCatalog;
 use crate::config::{DnsConfig, RegistryConfig};
 use crate::errors::ListenError;
-use crate::federation::Federation;
 use crate::log::{Level, Log};
+use crate::lookup::Lookups;
 use crate::rng::SharedRng;
-use crate::web::Request;
 
 /// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;
@@ -124,19 +122,15 @@ impl Bound {
         Ok(Bound(Sockets::bind(config.addr)?, config.clone()))
     }
 
-    pub(crate) fn serve(
-        self,
-        registry: &RegistryConfig,
-        catalog: &LiveCatalog,
-        gate: &Gate,
-    ) -> io::Result<Server> {
+    pub(crate) fn serve(self, registry: &RegistryConfig, lookups: Arc<Lookups>) -> io::Result<Server> {
         let Bound(sockets, config) = self;
         let (domain, datacenter) = (registry.domain.clone(), registry.datacenter.clone());
-        let (directory, limits, counts) = (catalog.clone(), Limits::default(), Arc::default());
+        let (directory, limits, counts) = (lookups.catalog.clone(), Limits::default(), Arc::default());
         Server::start_with(
             sockets,
             Setup { directory, config, domain, datacenter, limits, counts },
-            gate.clone(),
+            lookups.gate.clone(),
+            Some(lookups),
         )
     }
 }
@@ -169,16 +163,20 @@ impl Server {
     /// Outside a tokio runtime.
     pub fn start(sockets: Sockets, setup: Setup) -> io::Result<Server> {
         let gate = Gate::new(&setup.directory.node().config().name, Log::new(Level::Info, None));
-        Server::start_with(sockets, setup, gate)
+        Server::start_with(sockets, setup, gate, None)
     }
 
-    /// Like [`start`](Self::start), under an agent's access control.
-    fn start_with(sockets: Sockets, setup: Setup, gate: Gate) -> io::Result<Server> {
+    /// Like [`start`](Self::start), with an agent's ACLs, prepared queries and remote datacenters.
+    fn start_with(
+        sockets: Sockets,
+        setup: Setup,
+        gate: Gate,
+        lookups: Option<Arc<Lookups>>,
+    ) -> io::Result<Server> {
         let Setup { directory, config, domain, datacenter, limits, counts } = setup;
         let rng = Arc::new(SharedRng::seeded().map_err(|error| io::Error::other(error.to_string()))?);
-        let responder =
-            responder(directory, config, (&domain, &datacenter), rng, counts, gate, Arc::default())
-                .map_err(io::Error::other)?;
+        let responder = responder(directory, config, (&domain, &datacenter), rng, counts, gate, lookups)
+            .map_err(io::Error::other)?;
         let udp = UdpSocket::from_std(sockets.udp)?;
         let tcp = TcpListener::from_std(sockets.tcp)?;
         let addr = udp.local_addr()?;
@@ -205,20 +203,11 @@ impl Server {
         }
         let (directory, rng, counts) =
             (before.directory.clone(), Arc::clone(&before.rng), Arc::clone(&before.counts));
-        let (names, gate, api) =
-            ((&*self.domain, &*self.datacenter), before.gate.clone(), Arc::clone(&before.api));
-        let responder = responder(directory, config, names, rng, counts, gate, api)?;
+        let (names, gate, lookups) =
+            ((&*self.domain, &*self.datacenter), before.gate.clone(), before.lookups.clone());
+        let responder = responder(directory, config, names, rng, counts, gate, lookups)?;
         *self.serving.responder.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(responder);
         Ok(())
-    }
-
-    /// Answers prepared queries and the names of other datacentres from now on, by requests to the agent's HTTP API.
-    pub(crate) fn use_api(
-        &self,
-        federation: Federation,
-        respond: impl Fn(Request) -> Responding + Send + Sync + 'static,
-    ) {
-        self.serving.responder().api.get_or_init(|| LocalApi { federation, respond: Box::new(respond) });
     }
 
     pub(crate) fn counts(&self) -> Arc<Counts> {
@@ -239,13 +228,13 @@ fn responder(
     rng: Arc<SharedRng>,
     counts: Arc<Counts>,
     gate: Gate,
-    api: Arc<OnceLock<LocalApi>>,
+    lookups: Option<Arc<Lookups>>,
 ) -> Result<Responder, NamesTooLong> {
     let agent = directory.node().config().name.clone();
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
     let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
-    Ok(Responder { directory, zone, config, rng, recursors, counts, gate, api })
+    Ok(Responder { directory, zone, config, rng, recursors, counts, gate, lookups })
 }
 
 struct Serving {

@@ -1,9 +1,8 @@
 //! Coordinates of external nodes, and the last polled state of all coordinates.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
 use tidings_core::Coordinate;
 use tokio::time::Instant;
 
@@ -25,7 +24,7 @@ pub(crate) struct Latest {
     pub(crate) at: Option<Instant>,
     /// Starts at the wall-clock time in milliseconds, and grows when a poll finds a change.
     pub(crate) index: u64,
-    pub(crate) all: Bytes,
+    pub(crate) all: Arc<[(String, Coordinate)]>,
 }
 
 impl ExternalCoordinates {

@@ -1,5 +1,87 @@
-//! Lookups that HTTP and DNS share.
+//! Lookups that HTTP and DNS share: the instances of a service, a node, and the execution of a prepared query. Authorization and
+//! failover happen here, so that both interfaces give the same results.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `remote` | lookups in remote datacenters, through the cache of their responses |
+//! | `query`, `template`, `queries` | a prepared query, templates, and the queries that this agent knows |
+//! | `execute` | executes a prepared query, with failover to remote datacenters |
+//! | `near`, `external_coordinates` | sorting by distance |
 
+pub(crate) mod execute;
 pub(crate) mod external_coordinates;
+pub(crate) mod near;
 pub(crate) mod queries;
+pub(crate) mod query;
+pub(crate) mod remote;
 pub(crate) mod template;
+
+use std::path::PathBuf;
+
+use thiserror::Error;
+use tidings_core::registry::catalog::{Catalog, Instance, Node};
+use tidings_core::registry::service::Text;
+
+use self::external_coordinates::ExternalCoordinates;
+use self::queries::Queries;
+use crate::access::{Caller, Denied, Gate, Resource};
+use crate::catalog::LiveCatalog;
+use crate::federation::Federation;
+
+/// Everything that lookups read.
+pub(crate) struct Lookups {
+    pub(crate) catalog: LiveCatalog,
+    pub(crate) gate: Gate,
+    pub(crate) federation: Federation,
+    pub(crate) queries: Queries,
+    pub(crate) external_coordinates: ExternalCoordinates,
+}
+
+/// Why a lookup has no result.
+#[derive(Debug, Error)]
+pub(crate) enum LookupError {
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    #[error("Query not found")]
+    UnknownQuery,
+    /// The query is a template that cannot be rendered.
+    #[error("{0}")]
+    Template(String),
+    /// The remote datacenter is unreachable, or has sent an error or an unreadable response.
+    #[error("the remote datacenter is unavailable")]
+    Unavailable,
+}
+
+impl Lookups {
+    /// `queries` is the file that persists prepared queries, if any.
+    pub(crate) fn new(
+        catalog: LiveCatalog,
+        gate: Gate,
+        federation: Federation,
+        queries: Option<PathBuf>,
+    ) -> Lookups {
+        let (queries, external_coordinates) = (Queries::new(queries), ExternalCoordinates::default());
+        Lookups { catalog, gate, federation, queries, external_coordinates }
+    }
+
+    /// A node's name in the catalog's letter case. Names are case-insensitive.
+    pub(crate) fn canonical_name(&self, name: Text) -> Text {
+        node_named(&self.catalog.catalog(), &name).map_or(name, |node| node.name().clone())
+    }
+}
+
+/// The instances of a service that a client may see.
+pub(crate) fn instances<'a>(
+    catalog: &'a Catalog,
+    caller: &Caller,
+    name: &str,
+) -> impl Iterator<Item = Instance<'a>> {
+    // Authorized by the name that was requested, so that a response is marked as filtered whether it exists or not.
+    let sees_service = caller.sees(Resource::Service, name);
+    catalog.service(name).filter(move |it| sees_service && caller.sees(Resource::Node, &**it.node.name()))
+}
+
+/// Finds a node by its exact name, or else case-insensitively, like a service.
+pub(crate) fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Node> {
+    catalog.node(name).or_else(|| catalog.node_in_any_spelling(&name.to_lowercase()))
+}

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::template::is_template;
+use super::query::PreparedQuery;
 use crate::errors::FileError;
 use crate::files;
 use crate::mutex::lock;
@@ -21,7 +21,7 @@ use crate::store::first_index;
 pub(crate) const QUERIES_MAX: usize = 4096;
 
 /// Queries by ID.
-pub(crate) type QuerySet = BTreeMap<String, Value>;
+pub(crate) type QuerySet = BTreeMap<String, PreparedQuery>;
 
 pub(crate) struct Queries {
     own: Mutex<Arc<QuerySet>>,
@@ -38,18 +38,16 @@ pub(crate) struct Queries {
     pub(crate) rng: Option<SharedRng>,
 }
 
-pub(crate) fn name_of(query: &Value) -> &str {
-    query["Name"].as_str().unwrap_or_default()
-}
-
 /// The queries of a list that have an ID.
-pub(crate) fn by_id(list: impl IntoIterator<Item = Value>) -> QuerySet {
-    list.into_iter().filter_map(|query| Some((query["ID"].as_str()?.to_owned(), query))).collect()
+pub(crate) fn by_id(list: impl IntoIterator<Item = PreparedQuery>) -> QuerySet {
+    list.into_iter().filter(|query| !query.id.is_empty()).map(|query| (query.id.clone(), query)).collect()
 }
 
 fn read(path: Option<&Path>) -> Mutex<Arc<QuerySet>> {
     let text = path.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
-    Mutex::new(Arc::new(by_id(serde_json::from_str::<Vec<Value>>(&text).unwrap_or_default())))
+    // One by one, so that a query that was edited by hand cannot hide the others.
+    let list = serde_json::from_str::<Vec<Value>>(&text).unwrap_or_default();
+    Mutex::new(Arc::new(by_id(list.into_iter().filter_map(|query| serde_json::from_value(query).ok()))))
 }
 
 async fn write(path: Option<PathBuf>, queries: &QuerySet) -> Result<(), FileError> {
@@ -86,18 +84,18 @@ impl Queries {
 
     /// Finds a query by ID, then by name, then the template with the longest matching prefix. Names are
     /// case-insensitive, and an own query hides a shared one.
-    pub(crate) fn find(&self, name: &str) -> Option<Value> {
+    pub(crate) fn find(&self, name: &str) -> Option<PreparedQuery> {
         if name.is_empty() {
             return None;
         }
         let (own, shared) = (self.own(), self.shared());
         let all = || own.values().chain(shared.values());
-        let named = |query: &&Value| name_of(query).eq_ignore_ascii_case(name);
-        let covers = |query: &&Value| {
-            let begins = |head: &str| head.eq_ignore_ascii_case(name_of(query));
-            is_template(query) && name.get(..name_of(query).len()).is_some_and(begins)
+        let named = |query: &&PreparedQuery| query.name.eq_ignore_ascii_case(name);
+        let covers = |query: &&PreparedQuery| {
+            let begins = |head: &str| head.eq_ignore_ascii_case(&query.name);
+            query.is_template() && name.get(..query.name.len()).is_some_and(begins)
         };
-        let template = || all().rev().filter(covers).max_by_key(|query| name_of(query).len());
+        let template = || all().rev().filter(covers).max_by_key(|query| query.name.len());
         own.get(name).or_else(|| shared.get(name)).or_else(|| all().find(named)).or_else(template).cloned()
     }
 
@@ -124,7 +122,7 @@ impl Queries {
         if *self.shared() == shared {
             return Ok(());
         }
-        let newest = shared.values().filter_map(|query| query["ModifyIndex"].as_u64()).max().unwrap_or(0);
+        let newest = shared.values().filter_map(|query| query.modify_index).max().unwrap_or(0);
         let shared = Arc::new(shared);
         *lock(&self.shared) = Arc::clone(&shared);
         self.changed.send_modify(|index| *index = newest.max(*index + 1));
@@ -133,24 +131,21 @@ impl Queries {
 }
 
 /// Adds or replaces a query, unless another has its name.
-pub(crate) fn put(all: &mut QuerySet, id: &str, query: &Value, index: u64) -> Result<(), String> {
-    let name = name_of(query);
-    let is_named = |other: &Value| {
+pub(crate) fn put(all: &mut QuerySet, id: &str, query: &PreparedQuery, index: u64) -> Result<(), String> {
+    let name = &query.name;
+    let is_named = |other: &PreparedQuery| {
         // Many queries may be unnamed, but only one can be the catch-all template.
-        name_of(other).eq_ignore_ascii_case(name)
-            && (!name.is_empty() || is_template(query) && is_template(other))
+        other.name.eq_ignore_ascii_case(name)
+            && (!name.is_empty() || query.is_template() && other.is_template())
     };
-    if all.values().any(|other| is_named(other) && other["ID"] != *id) {
+    if all.values().any(|other| is_named(other) && other.id != id) {
         return Err(format!("name '{name}' aliases an existing query name"));
     }
     if all.len() >= QUERIES_MAX && !all.contains_key(id) {
         return Err(format!("this agent has reached its limit of {QUERIES_MAX} prepared queries"));
     }
-    let created = all.get(id).unwrap_or(query)["CreateIndex"].as_u64().unwrap_or(index);
-    let mut query = query.clone();
-    query["ID"] = json!(id);
-    query["CreateIndex"] = json!(created);
-    query["ModifyIndex"] = json!(index);
+    let create_index = all.get(id).unwrap_or(query).create_index.or(Some(index));
+    let query = PreparedQuery { id: id.to_owned(), create_index, modify_index: Some(index), ..query.clone() };
     all.insert(id.to_owned(), query);
     Ok(())
 }

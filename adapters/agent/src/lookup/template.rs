@@ -2,39 +2,34 @@
 //! (`adapters/agent/docs/http.md#prepared-queries`).
 
 use regex::Regex;
-use serde_json::Value;
+
+use super::query::PreparedQuery;
 
 /// The only template type.
 const KIND: &str = "name_prefix_match";
-
-/// Whether a query matches names by prefix.
-pub(crate) fn is_template(query: &Value) -> bool {
-    query["Template"]["Type"].as_str().is_some_and(|kind| !kind.is_empty())
-}
 
 /// Validates a query's template.
 ///
 /// # Errors
 /// The template is invalid.
-pub(crate) fn check(query: &Value) -> Result<(), String> {
-    let kind = query["Template"]["Type"].as_str().unwrap_or_default();
+pub(crate) fn check(query: &PreparedQuery) -> Result<(), String> {
+    let kind = &query.template.kind;
     if kind != KIND {
         return Err(format!("Bad Template.Type '{kind}': only '{KIND}' is supported"));
     }
-    let name = query["Name"].as_str().unwrap_or_default();
-    rendered(query, name).map(|_| ())
+    rendered(query, &query.name).map(drop)
 }
 
 /// Renders a template for one name.
 ///
 /// # Errors
 /// The template is invalid.
-pub(crate) fn rendered(query: &Value, name: &str) -> Result<Value, String> {
-    let regexp = query["Template"]["Regexp"].as_str().filter(|text| !text.is_empty());
+pub(crate) fn rendered(query: &PreparedQuery, name: &str) -> Result<PreparedQuery, String> {
+    let regexp = Some(&*query.template.regexp).filter(|text| !text.is_empty());
     let regexp = regexp.map(Regex::new).transpose().map_err(|error| format!("Bad Regexp: {error}"))?;
     let found = regexp.and_then(|regexp| regexp.captures(name));
     let groups = found.iter().flat_map(|found| found.iter());
-    let prefix = query["Name"].as_str().unwrap_or_default();
+    let prefix = &query.name;
     let variables = Variables {
         name,
         prefix,
@@ -43,11 +38,17 @@ pub(crate) fn rendered(query: &Value, name: &str) -> Result<Value, String> {
         matches: groups.map(|group| group.map_or("", |it| it.as_str())).collect(),
     };
     let mut query = query.clone();
-    fill(&mut query["Service"], &variables)?;
-    if query["Template"]["RemoveEmptyTags"] == true
-        && let Some(tags) = query["Service"]["Tags"].as_array_mut()
-    {
-        tags.retain(|tag| tag != "");
+    let it = &mut query.service;
+    let lists =
+        [&mut it.failover.datacenters, &mut it.ignored_checks, &mut it.tags].into_iter().flatten().flatten();
+    let maps =
+        [&mut it.node_meta, &mut it.service_meta].into_iter().flatten().flat_map(|map| map.values_mut());
+    for text in [&mut it.service, &mut it.near].into_iter().chain(lists).chain(maps) {
+        *text =
+            interpolated(text, &variables).map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
+    }
+    if let Some(tags) = it.tags.as_mut().filter(|_| query.template.remove_empty_tags) {
+        tags.retain(|tag| !tag.is_empty());
     }
     Ok(query)
 }
@@ -59,19 +60,6 @@ struct Variables<'a> {
     suffix: &'a str,
     /// The complete match of the regular expression, and its groups.
     matches: Vec<&'a str>,
-}
-
-fn fill(value: &mut Value, variables: &Variables<'_>) -> Result<(), String> {
-    match value {
-        Value::String(text) => {
-            *text = interpolated(text, variables)
-                .map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
-            Ok(())
-        }
-        Value::Array(list) => list.iter_mut().try_for_each(|value| fill(value, variables)),
-        Value::Object(map) => map.values_mut().try_for_each(|value| fill(value, variables)),
-        _ => Ok(()),
-    }
 }
 
 /// Expands each `${...}`; `$${` is a literal `${`.
@@ -120,12 +108,13 @@ mod tests {
 
     use super::*;
 
-    fn template(regexp: &str, service: &str, tags: &[&str]) -> Value {
-        json!({
+    fn template(regexp: &str, service: &str, tags: &[&str]) -> PreparedQuery {
+        let query = json!({
             "Name": "geo-",
             "Template": {"Type": KIND, "Regexp": regexp, "RemoveEmptyTags": true},
             "Service": {"Service": service, "Tags": tags, "NodeMeta": {"rack": "${match(2)}"}},
-        })
+        });
+        serde_json::from_value(query).unwrap()
     }
 
     #[test]
@@ -140,7 +129,7 @@ mod tests {
         ] {
             let query = template(regexp, service, &["${match(2)}", "fixed"]);
             assert_eq!(check(&query), Ok(()), "{service}");
-            let made = rendered(&query, "geo-db-master").unwrap();
+            let made = json!(rendered(&query, "geo-db-master").unwrap());
             assert_eq!(made["Service"]["Service"], expected);
             let second = if regexp.contains("[^-]") { "master" } else { "" };
             assert_eq!(made["Service"]["NodeMeta"]["rack"], second);
@@ -160,7 +149,7 @@ mod tests {
             assert!(error.starts_with(expected), "{error}");
         }
         let mut other = template("", "a", &[]);
-        other["Template"]["Type"] = json!("x");
+        other.template.kind = "x".to_owned();
         assert!(check(&other).unwrap_err().starts_with("Bad Template.Type 'x'"));
     }
 }

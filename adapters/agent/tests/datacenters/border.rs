@@ -179,4 +179,28 @@ async fn wan_addresses_are_shown_to_those_who_translate() {
             [format!("web.service.dc2.consul. 0 IN A {service}")]
         );
     }
+    let query = r#"{"Name": "near-web", "Service": {"Service": "web"}}"#;
+    assert_eq!(
+        crate::support::web::send(http(&two.agents[0]), "POST", "/v1/query", &[], query).await.status,
+        200
+    );
+    for (path, node, service, port) in [
+        ("catalog/service/web", "/0/Address", "/0/ServiceAddress", "/0/ServicePort"),
+        ("catalog/node/a2", "/Node/Address", "/Services/web-1/Address", "/Services/web-1/Port"),
+        (
+            "query/near-web/execute",
+            "/Nodes/0/Node/Address",
+            "/Nodes/0/Service/Address",
+            "/Nodes/0/Service/Port",
+        ),
+    ] {
+        let found =
+            until(http(&one.agents[1]), &format!("/v1/{path}?dc=dc2"), |it| it.status == 200).await.json();
+        let found = [node, service, port].map(|field| found.pointer(field).cloned());
+        assert_eq!(json!(found), json!(["192.0.2.7", "192.0.2.9", 443]), "{path}");
+    }
+    // A local client cannot ask for them, and does not get them from the cache.
+    let local =
+        until(http(&two.agents[0]), "/v1/catalog/service/web?wan-addresses", |it| it.status == 200).await;
+    assert_eq!(local.json()[0]["ServiceAddress"], "10.2.0.1");
 }

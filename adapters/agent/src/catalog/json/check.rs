@@ -9,7 +9,7 @@ use tidings_core::registry::check::{Check, CheckSpec, Definition, Health};
 use tidings_core::registry::service::Text;
 
 use super::node::{NodeEntry, node};
-use super::parts::{Texts, fields};
+use super::parts::{Entry, Texts, fields};
 use super::service::{ServiceEntry, service};
 use crate::catalog::SERF_HEALTH;
 
@@ -32,6 +32,8 @@ pub(crate) struct CheckEntry<'a> {
     create_index: u64,
     pub(crate) modify_index: u64,
 }
+
+impl Entry for CheckEntry<'_> {}
 
 impl<'a> CheckEntry<'a> {
     fn new(node: &'a str, id: &'a str, check: &'a Check) -> Self {
@@ -190,6 +192,13 @@ pub(crate) struct HealthEntry<'a> {
     node: NodeEntry<'a>,
     service: ServiceEntry<'a>,
     checks: Vec<CheckEntry<'a>>,
+}
+
+impl Entry for HealthEntry<'_> {
+    fn use_wan_addresses(&mut self) {
+        self.node.use_wan_addresses();
+        self.service.use_wan_addresses();
+    }
 }
 
 impl HealthEntry<'_> {

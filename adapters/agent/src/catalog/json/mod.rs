@@ -11,5 +11,5 @@ pub(crate) use self::check::{
     CheckEntry, aggregated_check, all_checks, checks_of_service, checks_with_status, health, own_check,
 };
 pub(crate) use self::node::{NodeEntry, NodeMeta, datacenter, meta, node};
-pub(crate) use self::parts::{coordinate, value};
+pub(crate) use self::parts::{Entry, coordinate, value};
 pub(crate) use self::service::{ServiceEntry, catalog_service, own_service, service};

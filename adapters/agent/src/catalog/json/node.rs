@@ -10,7 +10,7 @@ use tidings_core::registry::catalog::Node;
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::Text;
 
-use super::parts::{fields, map_or_null, pairs};
+use super::parts::{Entry, fields, map_or_null, pairs};
 
 /// The meta data entry that every agent has.
 const SEGMENT: &str = "consul-network-segment";
@@ -66,6 +66,12 @@ impl NodeEntry<'_> {
     }
 }
 
+impl Entry for NodeEntry<'_> {
+    fn use_wan_addresses(&mut self) {
+        self.address = self.tagged_addresses.wan();
+    }
+}
+
 /// An address of a node.
 #[derive(Serialize)]
 #[serde(untagged)]
@@ -95,6 +101,13 @@ impl fmt::Display for NodeAddress<'_> {
 pub(super) struct NodeAddresses<'a>(pub(super) &'a Node);
 
 impl<'a> NodeAddresses<'a> {
+    /// The address tagged `wan`, or else the node's usual one.
+    pub(super) fn wan(&self) -> NodeAddress<'a> {
+        let wan =
+            self.entries().find(|(name, it)| *name == "wan" && !matches!(it, NodeAddress::Registered("")));
+        wan.map_or_else(|| NodeAddress::of(self.0), |(_, address)| address)
+    }
+
     fn entries(&self) -> impl Iterator<Item = (&'a str, NodeAddress<'a>)> + use<'a> {
         let registered = self.0.info().map_or(&[] as &[(Text, Text)], |info| &info.tagged_addresses);
         let own = self.0.gossip_addr().map(|addr| addr.ip());

@@ -7,6 +7,12 @@ use tidings_client::consul::Pairs;
 use tidings_core::Coordinate;
 use tidings_core::registry::service::Text;
 
+/// An entry of a list in the API.
+pub(crate) trait Entry: Serialize {
+    /// Replaces its addresses with those tagged `wan`, where it has them.
+    fn use_wan_addresses(&mut self) {}
+}
+
 /// A map; `null` if it is empty.
 pub(crate) fn map_or_null<S: Serializer, K: Serialize, V: Serialize>(
     serializer: S,

@@ -8,11 +8,15 @@ use tidings_core::registry::catalog::{CatalogEntry, Instance};
 use tidings_core::registry::service::{Address, Service, Text};
 
 use super::node::{NodeAddress, NodeAddresses, NodeMeta, datacenter};
-use super::parts::{Meta, MetaOrNull, Texts, fields, pairs};
+use super::parts::{Entry, Meta, MetaOrNull, Texts, fields, pairs};
 
 struct Addresses<'a>(&'a [(Text, Address)]);
 
-impl Addresses<'_> {
+impl<'a> Addresses<'a> {
+    fn wan(&self) -> Option<(&'a str, i64)> {
+        self.0.iter().find(|(name, _)| &**name == "wan").map(|(_, it)| (&*it.address, it.port))
+    }
+
     const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -100,6 +104,12 @@ pub(crate) struct ServiceEntry<'a> {
     modify_index: u64,
 }
 
+impl Entry for ServiceEntry<'_> {
+    fn use_wan_addresses(&mut self) {
+        (self.address, self.port) = self.tagged_addresses.wan().unwrap_or((self.address, self.port));
+    }
+}
+
 impl ServiceEntry<'_> {
     pub(super) fn to_shared(&self) -> consul::Service {
         let tagged = self.tagged_addresses.0.iter();
@@ -172,6 +182,14 @@ pub(crate) struct CatalogEntryJson<'a> {
     service_connect: Nothing,
     create_index: u64,
     modify_index: u64,
+}
+
+impl Entry for CatalogEntryJson<'_> {
+    fn use_wan_addresses(&mut self) {
+        self.address = self.tagged_addresses.wan();
+        let usual = (self.service_address, self.service_port);
+        (self.service_address, self.service_port) = self.service_tagged_addresses.wan().unwrap_or(usual);
+    }
 }
 
 pub(crate) fn catalog_service<'a>(instance: &Instance<'a>, dc: &'a str) -> CatalogEntryJson<'a> {

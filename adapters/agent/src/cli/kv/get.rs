@@ -103,7 +103,7 @@ impl Flags {
     }
 
     fn value(&self, entry: &KvEntry) -> Result<String, Failure> {
-        let bytes = decode_value(&entry)?;
+        let bytes = decode_value(entry)?;
         Ok(if self.base64 {
             BASE64_STANDARD.encode(bytes)
         } else {
