@@ -3,7 +3,7 @@
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::{Check, Health};
 
-use super::Outcome;
+use super::outcome::Outcome;
 
 /// The worst status among the checks of a node and of `service`, which may be empty. An empty `node` means this one.
 ///

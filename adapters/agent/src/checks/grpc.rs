@@ -15,7 +15,7 @@ use tidings_net::grpc::{failure, framed, unframed};
 use tidings_net::tls::{self, Connection, Trust};
 use tokio::time::{Instant, timeout_at};
 
-use super::Outcome;
+use super::outcome::Outcome;
 
 /// Maximum bytes of a response, which contains only a status.
 const ANSWER_MAX: usize = 4096;

@@ -17,8 +17,8 @@ use tidings_net::tls::{self, Connection, Trust};
 use tokio::time::{Instant, timeout_at};
 use url::{ParseError, Position, Url};
 
-use super::Outcome;
 use super::exchange::{Answer, exchange};
+use super::outcome::Outcome;
 
 const REDIRECTS_MAX: usize = 10;
 

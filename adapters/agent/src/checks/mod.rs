@@ -8,18 +8,20 @@ mod exchange;
 mod forbidden;
 mod grpc;
 pub(crate) mod http;
+mod outcome;
 mod script;
 mod tcp;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
+use tidings_core::registry::check::{Action, CheckSpec, Probe};
 use tidings_net::tls::Trust;
 use tidings_tokio::{CheckRequest, Options};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
+use self::outcome::Outcome;
 use crate::catalog::LiveCatalog;
 use crate::config::AgentConfig;
 use crate::control::Control;
@@ -29,22 +31,6 @@ const PROBES: usize = 4096;
 /// Maximum concurrent probes.
 const RUNNING_MAX: usize = 512;
 const SCRIPTS_MAX: usize = 64;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    pub(crate) status: Health,
-    pub(crate) output: String,
-}
-
-impl Outcome {
-    fn new(status: Health, output: impl Into<String>) -> Self {
-        Outcome { status, output: output.into() }
-    }
-
-    fn critical(output: impl Into<String>) -> Self {
-        Outcome::new(Health::Critical, output)
-    }
-}
 
 /// The node's queue of probes that are due.
 pub(crate) struct ProbeQueue(mpsc::Receiver<CheckRequest>);

@@ -11,7 +11,7 @@ use tidings_core::registry::check::Health;
 use tokio::net::unix::pipe;
 use tokio::process::Command;
 
-use super::Outcome;
+use super::outcome::Outcome;
 use crate::child_process;
 use crate::errors::{not_started, reason};
 use crate::output::OutputTail;

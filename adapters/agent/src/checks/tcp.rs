@@ -6,7 +6,7 @@ use tidings_core::registry::check::Health;
 use tidings_net::dial;
 use tokio::time::Instant;
 
-use super::Outcome;
+use super::outcome::Outcome;
 
 pub(super) async fn probe(address: &str, timeout: Duration) -> Outcome {
     match dial::tcp(address, Instant::now() + timeout).await {

@@ -8,7 +8,7 @@ use tidings_client::Client;
 use super::format::Format;
 use super::rpc::{self, RpcFlags};
 use super::terminal::{Failure, Terminal};
-pub(super) use crate::operations::examine::Finding;
+pub(super) use crate::operations::examine::finding::Finding;
 use crate::operations::examine::{Answer, Request};
 use crate::quote::EscapedText;
 

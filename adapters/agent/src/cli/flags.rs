@@ -243,6 +243,17 @@ fn shown_flag(arg: &Arg) -> Option<FlagHelp> {
     Some(FlagHelp { name, value: value.filter(|_| !is_switch), help })
 }
 
+/// How a client command parses flags and reports errors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FlagStyle {
+    /// Flags come first, and errors go to stdout.
+    Serf,
+    /// Flags may appear anywhere, and errors go to stderr.
+    Own,
+    /// Like `Own`, but flags come first: the remaining arguments are a value or another program's.
+    Verbatim,
+}
+
 #[cfg(test)]
 mod tests {
 

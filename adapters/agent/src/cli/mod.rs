@@ -71,7 +71,7 @@ use std::pin::{Pin, pin};
 use clap::Parser;
 use tidings_client::protocol::error_text;
 
-use self::flags::{FlagError, Order};
+use self::flags::{FlagError, FlagStyle, Order};
 use self::help::Stream;
 use self::terminal::{Failure, Terminal};
 
@@ -89,17 +89,6 @@ struct Command {
     flags: fn() -> Vec<flags::FlagHelp>,
     /// Runs the command with the arguments after its name, and returns the exit status.
     run: fn(&[OsString], &mut Terminal<'_>) -> u8,
-}
-
-/// How a client command parses flags and reports errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FlagStyle {
-    /// Flags come first, and errors go to stdout.
-    Serf,
-    /// Flags may appear anywhere, and errors go to stderr.
-    Own,
-    /// Like `Own`, but flags come first: the remaining arguments are a value or another program's.
-    Verbatim,
 }
 
 /// A client command: `module` has its `Flags` and its `run`, or both are named.

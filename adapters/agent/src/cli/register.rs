@@ -8,17 +8,16 @@ use tidings_client::discovery::Registration;
 use tidings_core::Config;
 
 use super::discovery::StoreFlag;
-use super::flags::{self, Order, Switch as _, port};
+use super::flags::{self, FlagStyle, Order, Switch as _, port};
 use super::terminal::{Context as _, Failure, Terminal};
 use super::web::{HttpClient, HttpFlags};
-use super::{FlagStyle, keep, tag};
+use super::{keep, tag};
 use crate::catalog::{Allowed, SCRIPTS_OFF};
 use crate::config::{Defined, Definition, DefinitionKind, parse_as};
-use crate::duration;
 use crate::listen::NOWHERE;
 use crate::quote::EscapedText;
 use crate::store::announce::RESERVED;
-use crate::text;
+use crate::{duration, text};
 
 #[derive(Debug, Parser)]
 #[command(

@@ -16,11 +16,10 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::FlagStyle;
 use super::changes::changes;
 use super::child;
 use super::discovery::StoreFlag;
-use super::flags::{self, Order};
+use super::flags::{self, FlagStyle, Order};
 use super::format::Format;
 use super::interrupt::Interrupt;
 use super::service::row;

@@ -9,6 +9,7 @@ use tidings_client::socket_path;
 
 use super::error::ConfigError;
 use super::hcl;
+use super::sections::{AccessSettings, Block};
 use super::values::Settings;
 use crate::access::rules::{self, Fault, entries};
 use crate::access::{
@@ -21,23 +22,6 @@ use crate::quote::redacted;
 const POLICY_BYTES_MAX: usize = 64 << 10;
 const NO_HASH: &str = "'hash' must be \"v1:\" and 64 hexadecimal digits, or a list of such. If this is the secret \
                        itself, it must not stand in a file: `tidings token create -stdin` prints its hash";
-
-/// The settings of access control, as given.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AccessSettings {
-    pub(super) blocks: Vec<Block>,
-    /// `http_hosts`
-    pub(super) hosts: Vec<String>,
-}
-
-/// The value of `access` in one file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Block {
-    value: Value,
-    file: PathBuf,
-    /// The text of that file, in which an error's line is looked up.
-    text: String,
-}
 
 impl AccessSettings {
     pub(super) fn set_source(&mut self, file: &Path, text: &str) {

@@ -5,21 +5,9 @@ use tidings_core::Encryption;
 use super::error::ConfigError;
 use super::keys::decode_key;
 use super::row;
+use super::sections::ControlSettings;
 use super::values::Settings;
 use crate::listen::is_off;
-
-/// Access control settings as given; empty and `None` mean unset.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ControlSettings {
-    /// Permissions of the socket files of RPC and HTTP, in octal; `0600` by default.
-    pub rpc_socket_mode: String,
-    /// `false` disables the control API at `/v1/control/`.
-    pub http_control: Option<bool>,
-    /// `false` accepts unencrypted gossip although there is a key.
-    pub encrypt_verify_incoming: Option<bool>,
-    /// `false` sends unencrypted gossip although there is a key.
-    pub encrypt_verify_outgoing: Option<bool>,
-}
 
 impl ControlSettings {
     /// The permissions of RPC's socket file.

@@ -2,24 +2,22 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use serde_json::Value;
 
-use super::access::Block;
 use super::definitions::{Definition, DefinitionKind};
 use super::hcl;
 use super::row::{Slot, is_secret};
+use super::sections::Block;
 use super::timings::TimingError;
 use super::values::Settings;
-use crate::duration;
 use crate::errors::FileError;
 use crate::handlers::EventScript;
 use crate::quote::may_hold_secret;
-use crate::text;
+use crate::{duration, text};
 
 /// A larger file is surely not a configuration file.
 const FILE_BYTES_MAX: u64 = 16 << 20;

@@ -43,7 +43,7 @@ pub fn access_rules(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
     if let Ok(value) = hcl::parse(text) {
         let mut settings = super::Settings::default();
-        settings.access.blocks.push(access::Block::new(value));
+        settings.access.blocks.push(super::sections::Block::new(value));
         settings.access.set_source("fuzzed.hcl".as_ref(), text);
         drop(AccessConfig::new(&settings));
     }

@@ -1,25 +1,9 @@
 //! Rules and limits of the HTTP server (`adapters/agent/docs/http.md#settings`).
 
-use std::collections::BTreeMap;
-
 use super::error::ConfigError;
 use super::row;
+use super::sections::HttpSettings;
 use crate::web::{Limits, Rules};
-
-/// The settings in `http_config` and `limits`, as given.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HttpSettings {
-    /// Headers added to every response.
-    pub response_headers: BTreeMap<String, String>,
-    /// Path prefixes to block.
-    pub block_endpoints: Vec<String>,
-    /// Networks from which writes are accepted.
-    pub allow_write_from: Vec<String>,
-    /// Status for an update of an unknown check: 404 as in newer Consul versions, or 500.
-    pub unknown_check_status: i64,
-    /// Connections that one address may have.
-    pub connections_per_client: i64,
-}
 
 impl HttpSettings {
     /// The checked rules.

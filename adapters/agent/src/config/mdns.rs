@@ -1,20 +1,8 @@
 //! Settings for auto-discovery by multicast DNS (mDNS).
 
 use super::error::ConfigError;
+use super::sections::MdnsSettings;
 use super::values::Settings;
-
-/// mDNS settings as given; empty and `false` mean unset.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MdnsSettings {
-    /// Cluster name for discovery; empty: off.
-    pub discover: String,
-    /// Network interface for mDNS.
-    pub interface: String,
-    /// Does not use IPv4.
-    pub disable_ipv4: bool,
-    /// Does not use IPv6.
-    pub disable_ipv6: bool,
-}
 
 /// Configuration of auto-discovery on the local network.
 #[derive(Clone, Debug, PartialEq, Eq)]

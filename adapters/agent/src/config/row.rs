@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::access::Block;
 use super::definitions::Definition;
 use super::error::ConfigError;
+use super::sections::Block;
 use super::settings::SECTIONS;
 use super::timings::{self, Timing, TimingSettings};
 use super::values::Settings;

@@ -7,16 +7,12 @@ use std::time::Duration;
 
 use tidings_core::ConfigError as CoreError;
 
-use super::access::AccessSettings;
-use super::control::ControlSettings;
 use super::definitions::Definition;
 use super::dns_settings::DnsSettings;
 use super::error::ConfigError;
-use super::http::HttpSettings;
-use super::mdns::MdnsSettings;
 use super::row::{self, Setting, Slot};
+use super::sections::{AccessSettings, ControlSettings, HttpSettings, MdnsSettings, WanSettings};
 use super::timings::{self, TimingSettings};
-use super::wan::WanSettings;
 use crate::store::EtcdSettings;
 
 /// Every setting as it was given; zero, empty and `false` mean "not given".

@@ -15,22 +15,6 @@ use super::{keys, net};
 /// The port of the WAN pool, as in Consul.
 const PORT: u16 = 8302;
 
-/// WAN settings as given; empty and `false` mean unset.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct WanSettings {
-    /// Address to listen on for the gateways of all datacentres; empty: this agent is no gateway.
-    pub bind: String,
-    /// The address at which other datacentres reach this host.
-    pub advertise: String,
-    /// Gateways to join.
-    pub join: Vec<String>,
-    /// The keys of the WAN pool in base64. The first encrypts.
-    pub keys: Vec<String>,
-    /// Answers from other datacentres show the `wan` addresses of nodes and services.
-    pub translate_addresses: bool,
-}
-
 /// The validated WAN settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WanConfig {

@@ -10,7 +10,7 @@ use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::access::{
     ANONYMOUS, Denied, GLOBAL_MANAGEMENT, Level, Resource, Rule, Token, Tokens, rules, sha256,
 };

@@ -9,11 +9,10 @@ use http::{Method, StatusCode};
 use tidings_core::federation::{BorderError, Fetch, Mode, Read, Reading};
 use tokio::time::{sleep, timeout, timeout_at};
 
-use super::routes::{Crossing, Endpoint};
-use super::{ConsulApi, history, query_execute};
+use super::api::ConsulApi;
+use super::history;
 use crate::access::Denied;
 use crate::lookup::remote::{OVERVIEW, TRANSLATE};
-use crate::quote::Quoted;
 use crate::store::forward::read_answer;
 use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
@@ -44,29 +43,6 @@ pub(super) fn target(api: &ConsulApi, params: &Params) -> Option<String> {
     (!name.eq_ignore_ascii_case(&api.registry.datacenter)).then(|| name.to_lowercase())
 }
 
-pub(super) async fn answer(
-    api: &ConsulApi,
-    endpoint: &Endpoint,
-    request: Request,
-    datacenter: &str,
-) -> Result<Answer, Answer> {
-    api.federation.settled().await;
-    if !api.federation.knows(datacenter) {
-        return Err(no_path(api, datacenter));
-    }
-    match endpoint.crossing_of(&request) {
-        Some(Crossing::Copied(_)) if query_execute::is_execution(&request) => {
-            query_execute::across(api, &request, datacenter).await
-        }
-        Some(Crossing::Copied(_)) => copied(api, &request, datacenter).await,
-        Some(Crossing::Passed) => passed(api, &request, datacenter).await,
-        None => {
-            let member = timeout(ADVICE_TIME, member_of(api, &request, datacenter)).await.ok().flatten();
-            Err(stays_at_home(&format!("{} {}", request.method, Quoted(&request.path)), datacenter, member))
-        }
-    }
-}
-
 /// Consul's error for a datacentre without a route. Clients compare its text, so the reason is in a header.
 pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Answer {
     let routes = api.federation.routes();
@@ -90,8 +66,11 @@ pub(super) fn stays_at_home(what: &str, datacenter: &str, member: Option<String>
 }
 
 /// The IP address of a live member of another datacentre.
-async fn member_of(api: &ConsulApi, client: &Request, datacenter: &str) -> Option<String> {
-    let answer = passed(api, &client.get("/v1/status/leader".into()), datacenter).await.ok()?;
+pub(super) async fn member_of(api: &ConsulApi, client: &Request, datacenter: &str) -> Option<String> {
+    let answer = timeout(ADVICE_TIME, passed(api, &client.get("/v1/status/leader".into()), datacenter))
+        .await
+        .ok()?
+        .ok()?;
     let Body::Written(json) = answer.body else { return None };
     Some(serde_json::from_slice::<SocketAddr>(json.plain()).ok()?.ip().to_string())
 }
@@ -133,7 +112,7 @@ pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str)
 }
 
 /// Passes a request on as it is.
-async fn passed(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
+pub(super) async fn passed(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
     let mode = match request.params.waiting() {
         _ if request.method != Method::GET => Mode::Write,
         Ok(Some(_)) => Mode::Wait,

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use tidings_core::federation::datacenter_of;
 use tidings_core::{Member, Status};
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::judge;
 use crate::access::{Need, Resource};
 use crate::catalog::json;

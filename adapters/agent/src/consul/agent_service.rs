@@ -15,14 +15,13 @@ use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use tidings_tokio::Error;
 use tokio::time::Instant;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::catalog_read::ListFilter;
 use super::judge;
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::catalog::decode::{DecodeError, Fields};
-use crate::catalog::json;
 use crate::catalog::registration::{self, RegistrationError};
-use crate::catalog::{Watch, warnings};
+use crate::catalog::{Watch, json, warnings};
 use crate::filter::selectors;
 use crate::go;
 use crate::store::announce::is_reserved;

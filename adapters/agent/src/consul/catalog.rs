@@ -7,7 +7,7 @@ use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::catalog_read::{ListFilter, read};
 use crate::access::{Caller, Resource};
 use crate::catalog::json::{self, CheckEntry};

@@ -9,9 +9,8 @@ use serde::Serialize;
 use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tokio::time::Instant;
 
-use super::ConsulApi;
-use crate::catalog::Watch;
-use crate::catalog::json;
+use super::api::ConsulApi;
+use crate::catalog::{Watch, json};
 use crate::filter::{Filter, schema};
 use crate::lookup::remote::TRANSLATE;
 use crate::web::EncodedJson;

@@ -8,8 +8,9 @@ use tidings_core::registry::command::{Erase, Erased, RegistryCommand, Write};
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::{Service, Text};
 
-use super::ConsulApi;
+use super::across;
 use super::agent_service::{run_command, warned};
+use super::api::ConsulApi;
 use crate::access::{Level, Resource};
 use crate::catalog::decode::{DecodeError, Fields, positive};
 use crate::catalog::registration::{self, Allowed, RegistrationError};
@@ -222,4 +223,18 @@ pub(super) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationErr
         Erased::Node
     };
     Ok((datacenter, Erase { node: node.as_str().into(), what }))
+}
+
+impl ConsulApi {
+    /// Refuses a write whose body names another datacentre. An empty name means the local one.
+    fn check_datacenter(&self, datacenter: &str) -> Result<(), Answer> {
+        let name = datacenter.to_lowercase();
+        if name.is_empty() || name == self.registry.datacenter {
+            Ok(())
+        } else if self.federation.knows(&name) {
+            Err(across::stays_at_home("A change of the catalog", &name, None))
+        } else {
+            Err(across::no_path(self, &name))
+        }
+    }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::operations::{self, Done, OperationError, Operator, Outcome};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{Params, argument};

@@ -10,7 +10,8 @@ use tidings_core::federation::datacenter_of;
 use tidings_core::{Coordinate, Member};
 use tokio::time::Instant;
 
-use super::{ConsulApi, catalog_read};
+use super::api::ConsulApi;
+use super::catalog_read;
 use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::json;

@@ -3,13 +3,15 @@
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
 
-use super::routes::{self, Endpoint};
-use super::{ConsulApi, across, catalog_read, control, judge, kv, store_host, txn, ui, unsupported};
+use super::api::ConsulApi;
+use super::routes::{self, Crossing, Endpoint};
+use super::{across, catalog_read, control, judge, kv, query_execute, store_host, txn, ui, unsupported};
 use crate::access::{Need, Resource};
 use crate::catalog::Watch;
 use crate::log::Log;
 use crate::lookup::node_named;
 use crate::lookup::remote::TRANSLATE;
+use crate::quote::Quoted;
 use crate::store::forward::ForwardResult;
 use crate::store::forward::upload::SNAPSHOT;
 use crate::web::access::{Access, credentials, is_cross_origin};
@@ -31,6 +33,11 @@ const ANY_NAME: [&str; 7] = [
     "/v1/session/node/",
     "/v1/query/",
 ];
+
+/// Paths below it may have a secret in them, as in Consul's first API for tokens.
+const ACL: &str = "/v1/acl/";
+/// Logged like reads: they come every few seconds, and would bury the changes.
+const HEARTBEATS: [&str; 3] = ["/v1/session/renew/", "/v1/agent/check/pass/", "/v1/agent/check/update/"];
 
 const CROSS_SITE: &str =
     "Permission denied: cross-site request refused: Origin does not match Host, and no token is set";
@@ -128,7 +135,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     }
     if let Some(datacenter) = across::target(api, &request.params) {
         // Boxed: it executes prepared queries, and would enlarge the future of every request.
-        return Box::pin(across::answer(api, endpoint, request, &datacenter)).await.into();
+        return Box::pin(serve_remote(api, endpoint, request, &datacenter)).await.into();
     }
     if store_host::is_requested(&request)
         && let Some(answer) = Box::pin(store_host::ask(api, &request)).await
@@ -143,11 +150,66 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
             ForwardResult::Forwarded(answer) => return store_host::name_in_refusal(api, answer),
         }
     }
-    judge::answer(api, endpoint, request).await
+    authorize_and_serve(api, endpoint, request).await
+}
+
+/// Serves a request for a remote datacenter in the way that its route names.
+async fn serve_remote(
+    api: &ConsulApi,
+    endpoint: &Endpoint,
+    request: Request,
+    datacenter: &str,
+) -> Result<Answer, Answer> {
+    api.federation.settled().await;
+    if !api.federation.knows(datacenter) {
+        return Err(across::no_path(api, datacenter));
+    }
+    match endpoint.crossing_of(&request) {
+        Some(Crossing::Copied(_)) if query_execute::is_execution(&request) => {
+            query_execute::across(api, &request, datacenter).await
+        }
+        Some(Crossing::Copied(_)) => across::copied(api, &request, datacenter).await,
+        Some(Crossing::Passed) => across::passed(api, &request, datacenter).await,
+        None => {
+            let member = across::member_of(api, &request, datacenter).await;
+            Err(across::stays_at_home(
+                &format!("{} {}", request.method, Quoted(&request.path)),
+                datacenter,
+                member,
+            ))
+        }
+    }
+}
+
+/// Answers a request with the rights of its credentials, and logs it.
+async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Answer {
+    let waits = request.method == Method::GET && matches!(request.params.waiting(), Ok(Some(_)));
+    let mut answer = attempt(api, endpoint, &mut request).await;
+    if waits && request.caller.is_outdated() {
+        request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);
+        answer = attempt(api, endpoint, &mut request).await;
+    }
+    let caller = &request.caller;
+    judge::adopt_filtered(caller, &mut answer);
+    if endpoint.need != Need::Nothing {
+        record(&request, &answer);
+    }
+    // A handler may also pass on another agent's 403.
+    if caller.is_rejected() || caller.was_refused() || request.path.starts_with(ACL) {
+        answer = answer.refused_by(api.name());
+    }
+    // Others could find out with it what exists.
+    if caller.is_enforced() && caller.is_authenticated() {
+        answer = judge::mark_filtered(caller, answer);
+    }
+    match caller.warning() {
+        Some(warning) => answer.with("x-tidings-warning", warning),
+        None => answer,
+    }
 }
 
 /// Runs the handler for a client that has the endpoint's right.
-pub(super) async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Answer {
+async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Answer {
     let Some(watched) = endpoint.watched else {
         return (endpoint.handler)(api, request).await;
     };
@@ -212,4 +274,30 @@ fn refuse_method(request: &Request, method: &Method) -> Option<Answer> {
 fn refuse_params(params: &Params) -> Option<Answer> {
     let message = "Bad request: Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature";
     params.non_empty("ns").map(|_| Answer::bad(message))
+}
+
+async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Answer {
+    request.caller = api.control.gate().identify(request.credentials);
+    if let Err(denied) = request.caller.check(endpoint.need, &request.argument) {
+        return denied.into();
+    }
+    // The order of a list would show that the node exists, and where.
+    let near = request.params.non_empty("near").filter(|near| *near != "_agent");
+    if near.is_some_and(|near| !request.caller.sees(Resource::Node, near)) {
+        request.params = std::mem::take(&mut request.params).without(&["near"]);
+    }
+    serve(api, endpoint, request).await
+}
+
+fn record(request: &Request, answer: &Answer) {
+    let Request { method, path, forwarded_by, .. } = request;
+    let hidden = path.strip_prefix(ACL).and_then(|rest| rest.find('/')).map(|end| ACL.len() + end);
+    let (at, node) = forwarded_by.as_deref().map_or(("", ""), |node| (" at node ", node));
+    request.caller.record(
+        format_args!("{method} {}", &path[..hidden.unwrap_or(path.len())]),
+        format_args!("{at}{node}"),
+        !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
+            && !HEARTBEATS.iter().any(|prefix| path.starts_with(prefix)),
+        &answer.status.as_u16(),
+    );
 }

@@ -3,7 +3,7 @@
 use tidings_core::serf::filter::compile;
 use tokio::time::Instant;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::event_log::{Fired, PREFIX};
 use crate::web::answer::Answer;
 use crate::web::request::Request;

@@ -8,7 +8,8 @@ use tidings_tokio::{MemberReply, MemberRequest};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::JoinSet;
 
-use super::{ConsulApi, dispatch, query_sync, routes};
+use super::api::ConsulApi;
+use super::{dispatch, query_sync, routes};
 use crate::log::ConditionLog;
 use crate::operations::{datacenters, examine};
 use crate::store::StoreError;

@@ -9,9 +9,10 @@ use tidings_tokio::MemberRequest;
 use tokio::time::{sleep, timeout};
 
 use super::across::stays_at_home;
+use super::api::ConsulApi;
 use super::forwarded::WaitLimits;
 use super::routes::{self, Crossing};
-use super::{ConsulApi, dispatch, history};
+use super::{dispatch, history};
 use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::store::forward::{read_request, write_answer};

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use nix::sys::statvfs::statvfs;
 use serde_json::{Map, Value, json};
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::hostname::hostname;
 use crate::web::answer::Answer;
 use crate::web::request::Request;

@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer};
 use tidings_client::consul::KvEntry;
 use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, SessionId};
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::catalog_read;
 use super::judge::mark_hidden;
 use super::judge::store::{self as judge, Visible};

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use tidings_core::Status;
 use tidings_core::registry::check::Health;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::catalog::is_shown;
-use crate::counters;
 use crate::counters::table::{self, Kind};
+use crate::counters::{self};
 use crate::store::tracker::StoreState;
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;

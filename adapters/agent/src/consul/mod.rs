@@ -23,6 +23,7 @@ mod acl;
 mod across;
 mod agent;
 mod agent_service;
+mod api;
 mod cache;
 mod catalog;
 mod catalog_read;
@@ -40,6 +41,7 @@ mod history;
 mod host;
 mod judge;
 mod kv;
+mod latest_overview;
 mod metrics;
 mod overview;
 mod overview_feed;
@@ -51,6 +53,7 @@ mod routes;
 mod server;
 mod session;
 mod snapshot;
+mod snapshot_slots;
 mod status;
 mod store_host;
 mod txn;
@@ -58,82 +61,8 @@ mod txn_registry;
 mod ui;
 mod unsupported;
 
-use std::sync::Arc;
-
 pub(crate) use self::acl::{Permission, TokenInfo};
-use self::cache::Cache;
-use self::entry_cache::EntryCache;
-use self::event_log::EventLog;
-use self::history::History;
 pub(crate) use self::overview::LockInfo;
-use self::overview_feed::LatestResponse;
 pub(crate) use self::server::{Bound, MemberRequests, load_certificates};
 pub use self::server::{Server, Setup};
-use self::snapshot::Snapshots;
-use crate::catalog::LiveCatalog;
-use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
-use crate::control::Control;
-use crate::dns::Counts;
-use crate::federation::Federation;
-use crate::lookup::Lookups;
 pub use crate::operations::ReloadRequest;
-use crate::operations::{Operator, Process};
-use crate::store::StoreBackend;
-use crate::store::forward::Forwarder;
-use crate::web::Answer;
-
-/// The state that all handlers share.
-pub(crate) struct ConsulApi {
-    config: HttpConfig,
-    registry: RegistryConfig,
-    catalog: LiveCatalog,
-    control: Control,
-    dns_port: Option<u16>,
-    dns_counts: Arc<Counts>,
-    events: EventLog,
-    history: History,
-    latest_overview: LatestResponse,
-    cache: Cache,
-    entry_cache: EntryCache,
-    lookups: Arc<Lookups>,
-    /// The store, if this agent has one.
-    store_backend: Option<Arc<StoreBackend>>,
-    /// Forwards requests to the agent that hosts the store.
-    forwarder: Forwarder,
-    federation: Federation,
-    snapshots: Snapshots,
-    process: Process,
-    /// `None`: the server runs on a bare node, without an agent.
-    operator: Option<Operator>,
-}
-
-impl ConsulApi {
-    fn name(&self) -> &str {
-        &self.catalog.node().config().name
-    }
-
-    /// Whether this agent hosts the cluster's store.
-    fn announces(&self) -> bool {
-        self.store_backend.is_some() && self.registry.store == Some(StoreConfig::Disk)
-    }
-
-    /// This agent's store.
-    ///
-    /// # Errors
-    /// The response to send if it has none.
-    fn store_backend(&self) -> Result<&StoreBackend, Answer> {
-        self.store_backend.as_deref().ok_or_else(unsupported::store)
-    }
-
-    /// Refuses a write whose body names another datacentre. An empty name means the local one.
-    fn check_datacenter(&self, datacenter: &str) -> Result<(), Answer> {
-        let name = datacenter.to_lowercase();
-        if name.is_empty() || name == self.registry.datacenter {
-            Ok(())
-        } else if self.federation.knows(&name) {
-            Err(across::stays_at_home("A change of the catalog", &name, None))
-        } else {
-            Err(across::no_path(self, &name))
-        }
-    }
-}

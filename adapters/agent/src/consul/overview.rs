@@ -10,8 +10,9 @@ use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::check::Health;
 use tidings_core::store::{Entry, SessionId};
 
+use super::api::ConsulApi;
 use super::catalog::is_shown;
-use super::{ConsulApi, judge, kv};
+use super::{judge, kv};
 use crate::access::Resource;
 use crate::store::ReadTarget;
 use crate::store::holders::{Holder, Since};

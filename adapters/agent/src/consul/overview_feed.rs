@@ -2,7 +2,7 @@
 //! (`adapters/agent/docs/http.md#overview`). The web UI follows the cluster with it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
@@ -14,10 +14,11 @@ use tidings_core::registry::record::Kind;
 use tidings_core::registry::service::Meta;
 use tidings_core::{Member, View};
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::catalog::is_shown;
 use super::history::{self, Change, DatedEntry, check_state, member_state, prefix};
 use super::judge::mark_hidden;
+use super::latest_overview::Response;
 use crate::access::{Caller, Resource};
 use crate::config::StoreConfig;
 use crate::mutex::lock;
@@ -32,18 +33,6 @@ use crate::web::request::Request;
 const INTERVAL_MS: u64 = 500;
 /// Bytes of a check's output, and of its notes.
 const OUTPUT_MAX: usize = 512;
-
-#[derive(Default)]
-pub(super) struct LatestResponse(Mutex<Option<Response>>);
-
-/// A response, for clients with this index and these rights.
-struct Response {
-    known: u64,
-    rights: (u64, usize),
-    index: u64,
-    body: Arc<EncodedJson>,
-    is_filtered: bool,
-}
 
 pub(super) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let waiting = request.params.waiting().map_err(Answer::bad)?;

@@ -1,9 +1,10 @@
 //! `/v1/agent/problems`: the findings of `doctor` that need no probes between members, so that the web UI and monitoring
 //! systems can poll for them (`adapters/agent/docs/doctor.md#polling-for-problems`).
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::access::{Caller, Level, Resource};
-use crate::operations::examine::{Finding, access, join};
+use crate::operations::examine::finding::Finding;
+use crate::operations::examine::{access, join};
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
 

@@ -3,8 +3,9 @@
 use http::{Method, StatusCode};
 use tidings_client::consul::HealthEntry;
 
+use super::across;
+use super::api::ConsulApi;
 use super::catalog_read::{ReadMetadata, with_headers};
-use super::{ConsulApi, across};
 use crate::lookup::LookupError;
 use crate::lookup::execute::{Execution, Options};
 use crate::lookup::remote::{TRANSLATE, UNSHUFFLED};

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tidings_core::store::{Condition, Failed, Failure, Operation};
 use tokio::time::{Instant, sleep};
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::lookup::queries::{QuerySet, by_id, put};
 use crate::lookup::query::PreparedQuery;
 use crate::store::backup::QUERIES_VERSION;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use http::Method;
 
+use super::api::ConsulApi;
 use super::{
-    ConsulApi, acl, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv,
-    metrics, overview, overview_feed, problems, query, query_execute, session, snapshot, status, txn,
-    unsupported,
+    acl, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv, metrics,
+    overview, overview_feed, problems, query, query_execute, session, snapshot, status, txn, unsupported,
 };
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};

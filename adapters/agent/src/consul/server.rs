@@ -10,14 +10,15 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::api::ConsulApi;
 use super::cache::Cache;
 use super::entry_cache::EntryCache;
 use super::event_log::EventLog;
 use super::forwarded::{self, WaitLimits, serve_all};
 use super::history::{self, History};
-use super::overview_feed::LatestResponse;
-use super::snapshot::Snapshots;
-use super::{ConsulApi, from_across, query_sync};
+use super::latest_overview::LatestResponse;
+use super::snapshot_slots::Snapshots;
+use super::{from_across, query_sync};
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;

@@ -9,7 +9,7 @@ use tidings_core::registry::check::Health;
 use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use super::judge::mark_hidden;
 use super::judge::store::{change_session, node_of};
 use super::kv::{NO_UUID, read_store, with_index};
@@ -17,14 +17,13 @@ use crate::access::{Level, Resource};
 use crate::catalog::SERF_HEALTH;
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::RegistrationError;
-use crate::duration;
 use crate::lookup::node_named;
 use crate::store::ReadTarget;
 use crate::store::session_invalidation::health;
-use crate::uuid;
 use crate::web::answer::Answer;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::{duration, uuid};
 
 const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);

@@ -5,48 +5,16 @@ use std::sync::Arc;
 use chrono::Utc;
 use http::{Method, StatusCode};
 use serde_json::json;
-use tokio::sync::{Mutex, Semaphore};
 
-use super::{ConsulApi, catalog_read, unsupported};
+use super::api::ConsulApi;
+use super::{catalog_read, unsupported};
 use crate::log::Log;
 use crate::store::backup::archive::{self, ArchiveError};
-use crate::store::backup::{FILE_BYTES_MAX, RestoreReport, offload};
-use crate::store::forward::upload::{SNAPSHOT, UploadSlot, busy};
+use crate::store::backup::{RestoreReport, offload};
 use crate::store::{StoreBackend, StoreError};
 use crate::web::answer::{Answer, Body, GZIP};
 use crate::web::paths::not_allowed;
-use crate::web::request::{Head, LargeBody, Request};
-
-/// Bounds the memory of backups and restores, each of which holds the complete store.
-pub(super) struct Snapshots {
-    /// One client at a time may send a file.
-    receiving: Arc<Semaphore>,
-    /// A file that another agent forwards.
-    upload: UploadSlot,
-    /// Held during a backup or a restore. Their work continues if the client hangs up, and holds it too.
-    working: Arc<Mutex<()>>,
-}
-
-impl Default for Snapshots {
-    fn default() -> Self {
-        let receiving = Arc::new(Semaphore::new(1));
-        Snapshots { receiving, upload: UploadSlot::default(), working: Arc::default() }
-    }
-}
-
-impl Snapshots {
-    /// Permits a restore its large body.
-    ///
-    /// # Errors
-    /// Another client is sending one.
-    pub(super) fn admit(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
-        if head.path != SNAPSHOT || head.method != Method::PUT {
-            return Ok(None);
-        }
-        let permit = Arc::clone(&self.receiving).try_acquire_owned().map_err(|_| busy())?;
-        Ok(Some(LargeBody { bytes_max: FILE_BYTES_MAX, _permit: permit }))
-    }
-}
+use crate::web::request::Request;
 
 pub(super) async fn snapshot(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     match request.method {

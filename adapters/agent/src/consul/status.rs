@@ -6,7 +6,7 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use tidings_core::Status;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::control::join_state::Readiness;
 use crate::web::answer::Answer;
 use crate::web::paths::not_allowed;

@@ -6,7 +6,7 @@
 
 use http::StatusCode;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::access::announces_rules;
 use crate::store::forward::ForwardResult;
 use crate::store::tracker::StoreState;

@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidings_core::store::{Condition, Operation, RESERVED};
 
+use super::api::ConsulApi;
 use super::catalog_read::ReadMetadata;
 use super::kv::{NO_UUID, entry_json, number};
 use super::txn_registry::{self, Step};
-use super::{ConsulApi, judge, unsupported};
+use super::{judge, unsupported};
 use crate::access::{Caller, Resource};
 use crate::catalog::decode::{self, DecodeError, Fields, Names};
 use crate::quote::Quoted;

@@ -7,14 +7,13 @@ use serde_json::{Map, Value, json};
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
-use super::ConsulApi;
 use super::agent_service::{refusal, run_command};
+use super::api::ConsulApi;
 use super::catalog_write::{read_erase, read_write};
 use super::judge::registry::RegistryJudge;
 use crate::access::{Caller, Level, Resource};
-use crate::catalog::RegistrationError;
 use crate::catalog::decode::{DecodeError, Fields};
-use crate::catalog::json as shown;
+use crate::catalog::{RegistrationError, json as shown};
 use crate::quote::Quoted;
 use crate::web::answer::{Answer, Body};
 

@@ -3,7 +3,7 @@
 use http::StatusCode;
 use serde_json::json;
 
-use super::ConsulApi;
+use super::api::ConsulApi;
 use crate::web::answer::Answer;
 use crate::web::request::Request;
 

@@ -6,8 +6,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tidings_core::registry::check::Health;
 
-use super::Set;
 use super::host::{Host, Usable};
+use super::maps::Set;
 use super::name::Name;
 use super::question::{QueryTarget, query_target};
 use super::reach::{FOLLOWED_MAX, Reached, Target};

@@ -5,8 +5,8 @@
 
 use std::net::IpAddr;
 
-use super::Map;
 use super::decode::HEAD;
+use super::maps::Map;
 use super::name::Name;
 use super::record::{Data, Edns, IN, Rcode, Record, Reply, SUBNET, kind};
 use super::request::{Request, bit};

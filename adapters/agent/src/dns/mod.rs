@@ -32,6 +32,7 @@ pub(crate) mod fuzz;
 mod host;
 mod judge;
 mod listed;
+mod maps;
 pub(crate) mod multicast;
 mod name;
 mod question;
@@ -50,7 +51,3 @@ pub use self::server::{Limits, NamesTooLong, Server, Setup, Sockets};
 /// Its former path.
 #[doc(hidden)]
 pub use crate::config::Truncation;
-
-/// A fast hash with a random seed, because names come from the network.
-type Map<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
-type Set<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;

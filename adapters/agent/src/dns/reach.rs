@@ -5,9 +5,9 @@
 
 use std::net::IpAddr;
 
-use super::Set;
 use super::answer::Lookup;
 use super::host::{Host, Usable};
+use super::maps::Set;
 use super::name::Name;
 use super::question::{QueryTarget, query_target};
 use super::record::{Data, Record, kind};

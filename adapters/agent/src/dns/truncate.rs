@@ -1,8 +1,8 @@
 //! Truncates an answer to its size limit (`adapters/agent/docs/dns.md#size`): which records are dropped first, and when
 //! `TC` is set.
 
-use super::Set;
 use super::encode::{Part, Style, encode, mark_truncated};
+use super::maps::Set;
 use super::name::Name;
 use super::record::{Data, Record, Reply};
 use super::request::Request;

@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 
 use chrono::{DateTime, Local};
 
-use super::{LINE_BYTES_MAX, Level};
+use super::logger::{LINE_BYTES_MAX, Level};
 
 /// Writes the start of lines; formats each second once.
 #[derive(Default)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Log;
+use super::logger::Log;
 use crate::mutex::lock;
 
 /// A condition that was not met for this long has ended.
@@ -86,7 +86,7 @@ impl ConditionLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::Level;
+    use crate::log::logger::Level;
 
     #[tokio::test]
     async fn a_condition_is_logged_when_it_begins_and_when_it_has_ended() {

@@ -4,7 +4,7 @@ use std::fmt::Arguments;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{Level, Log};
+use super::logger::{Level, Log};
 use crate::mutex::lock;
 
 /// Lines per window; further ones are only counted.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tidings_core::{Decision, Event, Member, MemberEvent, MemberEventKind, ProbeResult, State, Trace};
 
-use super::{Level, Log};
+use super::logger::{Level, Log};
 use crate::quote::EscapedText;
 
 /// Lines about refused input within one [`WINDOW`]; more are only counted.
@@ -252,8 +252,8 @@ mod tests {
     use bytes::Bytes;
     use tidings_core::{LamportTime, Refusal, Refused, UserEvent};
 
-    use super::super::Level;
     use super::*;
+    use crate::log::logger::Level;
 
     #[test]
     fn a_name_makes_no_line_of_its_own() {

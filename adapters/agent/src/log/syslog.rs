@@ -8,7 +8,7 @@ use std::time::Duration;
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::time::timeout;
 
-use super::{Level, Line, Log, Subscription};
+use super::logger::{Level, Line, Log, Subscription};
 use crate::errors::reason;
 
 /// The usual paths of the syslog socket.

@@ -5,7 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidings_core::{Command, EventReceipts, Reply};
 
-use super::{OperationError, Operator, judge};
+use super::judge;
+use super::operator::{OperationError, Operator};
 use crate::duration;
 
 #[derive(Debug, Default, Serialize, Deserialize)]

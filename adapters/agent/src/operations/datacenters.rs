@@ -13,9 +13,9 @@ use tidings_core::{Command, Reply};
 use tidings_tokio::Handle;
 use tokio::task::JoinSet;
 
-use super::examine::Finding;
+use super::examine::finding::Finding;
+use super::operator::{OperationError, Operator};
 use super::serf::Nothing;
-use super::{OperationError, Operator};
 use crate::access::Resource;
 use crate::federation::Federation;
 use crate::store::forward::{read_answer, write_request};

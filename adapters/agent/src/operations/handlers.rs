@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::{OperationError, Operator};
+use super::operator::{OperationError, Operator};
 use crate::handlers::{HandlerSpec, Report};
 
 #[derive(Debug, Default, Serialize, Deserialize)]

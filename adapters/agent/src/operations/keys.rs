@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{CommandError, KeyCommand, KeyReport};
 use tidings_tokio::Error;
 
+use super::operator::{OperationError, Operator};
 use super::serf::Nothing;
-use super::{OperationError, Operator};
 use crate::config::decode_key;
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -11,6 +11,7 @@ pub(crate) mod handlers;
 pub(crate) mod judge;
 mod keys;
 pub(crate) mod members;
+mod operator;
 mod payload;
 mod process;
 pub(crate) mod remove;
@@ -21,65 +22,19 @@ pub(crate) mod traffic;
 pub(crate) mod versions;
 
 use std::pin::Pin;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use thiserror::Error;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 pub(crate) use self::keys::Report as KeyReport;
+pub(crate) use self::operator::{Lines, OperationError, Operator};
 pub(crate) use self::process::Process;
 pub use self::process::ReloadRequest;
 pub(crate) use self::serf::MemberList;
-use crate::access::Need::{InHandler, Read, Sees, Write};
-use crate::access::Resource::{Agent, Keyring, Node};
-use crate::access::{Caller, Denied, Need, Resource};
-use crate::control::Control;
-use crate::event_hub::Hub;
-use crate::federation::Federation;
-use crate::handlers::{EventScript, Handlers};
-
-/// Shared handles to the parts that operations use.
-#[derive(Clone)]
-pub(crate) struct Operator {
-    pub(crate) control: Control,
-    pub(crate) handlers: Arc<Handlers>,
-    /// The handlers at start-up, which `stats` shows.
-    pub(crate) scripts: Arc<[EventScript]>,
-    pub(crate) hub: Hub,
-    pub(crate) process: Process,
-    pub(crate) federation: Federation,
-    pub(crate) store_finding: examine::store::RecentFinding,
-    /// The client for which an operation runs. The servers set it for each request.
-    pub(crate) caller: Caller,
-}
-
-#[derive(Debug, Error)]
-pub(crate) enum OperationError {
-    /// There is no such operation.
-    #[error("unknown operation \"{0}\"")]
-    Unknown(String),
-    /// The operation streams its response, which `call` does not support.
-    #[error("\"{0}\" streams its response: use its own RPC command, or HTTP")]
-    Streaming(&'static str),
-    /// The client lacks a permission.
-    #[error(transparent)]
-    Denied(#[from] Denied),
-    /// The request is malformed.
-    #[error("{0}")]
-    Request(serde_json::Error),
-    /// A field of the request has a value that cannot be used.
-    #[error("{0}")]
-    Invalid(String),
-    /// The node rejected the command, or has stopped.
-    #[error(transparent)]
-    Node(#[from] tidings_tokio::Error),
-    /// The operation could not be completed.
-    #[error("{0}")]
-    Failed(String),
-}
+use crate::access::Need::{self, InHandler, Read, Sees, Write};
+use crate::access::Resource::{self, Agent, Keyring, Node};
 
 /// A complete response.
 pub(crate) struct Done {
@@ -88,9 +43,6 @@ pub(crate) struct Done {
     /// Set after a leave. Drop it after answering the client: the agent then exits.
     pub(crate) last: Option<oneshot::Sender<()>>,
 }
-
-/// A stream of JSON lines.
-pub(crate) type Lines = mpsc::Receiver<Bytes>;
 
 pub(crate) enum Outcome {
     Done(Done),

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::OperationError;
+use super::operator::OperationError;
 
 /// The bytes of a request that has `payload` or `payload_base64`.
 ///

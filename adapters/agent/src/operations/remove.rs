@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{CommandError, RemovalReport, Status};
 use tidings_tokio::Error;
 
-use super::{OperationError, Operator};
+use super::operator::{OperationError, Operator};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -8,7 +8,8 @@ use tidings_client::protocol::{self, MembersFiltered, StatsResponse};
 use tidings_core::{LamportTime, QueryId};
 
 use super::members::{Filter, to_protocol};
-use super::{OperationError, Operator, judge, payload};
+use super::operator::{OperationError, Operator};
+use super::{judge, payload};
 use crate::access::{Level, Resource};
 use crate::text;
 

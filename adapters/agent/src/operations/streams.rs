@@ -12,8 +12,9 @@ use tidings_tokio::QueryItem;
 use tokio::sync::mpsc;
 
 use super::members::to_protocol;
+use super::operator::{Lines, OperationError, Operator};
 use super::serf::query_id;
-use super::{Lines, OperationError, Operator, judge, payload};
+use super::{judge, payload};
 use crate::access::{Need, Resource};
 use crate::duration;
 use crate::handlers::EventFilter;

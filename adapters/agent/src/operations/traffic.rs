@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{OperationError, Operator};
+use super::operator::{OperationError, Operator};
 use crate::counters;
 
 #[derive(Debug, Default, Serialize, Deserialize)]

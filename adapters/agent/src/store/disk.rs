@@ -93,7 +93,7 @@ impl Disk {
             None => None,
         };
         if store.index() == 0 {
-            store = super::empty();
+            store = super::types::empty();
         }
         if good_len == 0 {
             let mut header = Vec::new();

@@ -9,8 +9,6 @@ use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use tidings_core::store::SessionId;
 
-use super::{StoreBackend, StoreError};
-
 /// What is known about a session's hold on a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holder {
@@ -32,24 +30,3 @@ pub(crate) enum Since {
 
 /// By session and key.
 pub(crate) type Holders = HashMap<(SessionId, Bytes), Holder>;
-
-impl StoreBackend {
-    /// The holders of all locks.
-    ///
-    /// # Errors
-    /// The store is unavailable.
-    pub(crate) async fn holders(&self) -> Result<Holders, StoreError> {
-        match self {
-            StoreBackend::Local(it) => Ok(it.holders()),
-            StoreBackend::Etcd(it) => it.holders().await,
-        }
-    }
-
-    /// Records that a session was created or renewed through this agent. With etcd, the agent that acquires a lock
-    /// records its own name instead.
-    pub(crate) fn record_agent(&self, session: SessionId, agent: &str) {
-        if let StoreBackend::Local(it) = self {
-            it.record_agent(session, agent);
-        }
-    }
-}

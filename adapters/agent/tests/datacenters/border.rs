@@ -180,10 +180,7 @@ async fn wan_addresses_are_shown_to_those_who_translate() {
         );
     }
     let query = r#"{"Name": "near-web", "Service": {"Service": "web"}}"#;
-    assert_eq!(
-        crate::support::web::send(http(&two.agents[0]), "POST", "/v1/query", &[], query).await.status,
-        200
-    );
+    assert_eq!(send(http(&two.agents[0]), "POST", "/v1/query", &[], query).await.status, 200);
     for (path, node, service, port) in [
         ("catalog/service/web", "/0/Address", "/0/ServiceAddress", "/0/ServicePort"),
         ("catalog/node/a2", "/Node/Address", "/Services/web-1/Address", "/Services/web-1/Port"),

@@ -5,74 +5,14 @@ pub(super) mod query;
 pub(super) mod registry;
 pub(super) mod store;
 
-use http::{HeaderValue, Method};
+use http::HeaderValue;
 use tokio::sync::mpsc;
 
-use super::routes::Endpoint;
-use super::{ConsulApi, dispatch};
 use crate::access::{Caller, Level, Need, Resource};
 use crate::catalog::Watch;
 use crate::web::answer::Answer;
-use crate::web::request::Request;
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
-/// Paths below it may have a secret in them, as in Consul's first API for tokens.
-const ACL: &str = "/v1/acl/";
-/// Logged like reads: they come every few seconds, and would bury the changes.
-const HEARTBEATS: [&str; 3] = ["/v1/session/renew/", "/v1/agent/check/pass/", "/v1/agent/check/update/"];
-
-/// Answers a request with the rights of its credentials, and logs it.
-pub(super) async fn answer(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Answer {
-    let waits = request.method == Method::GET && matches!(request.params.waiting(), Ok(Some(_)));
-    let mut answer = attempt(api, endpoint, &mut request).await;
-    if waits && request.caller.is_outdated() {
-        request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);
-        answer = attempt(api, endpoint, &mut request).await;
-    }
-    let caller = &request.caller;
-    adopt_filtered(caller, &mut answer);
-    if endpoint.need != Need::Nothing {
-        record(&request, &answer);
-    }
-    // A handler may also pass on another agent's 403.
-    if caller.is_rejected() || caller.was_refused() || request.path.starts_with(ACL) {
-        answer = answer.refused_by(api.name());
-    }
-    // Others could find out with it what exists.
-    if caller.is_enforced() && caller.is_authenticated() {
-        answer = mark_filtered(caller, answer);
-    }
-    match caller.warning() {
-        Some(warning) => answer.with("x-tidings-warning", warning),
-        None => answer,
-    }
-}
-
-async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Answer {
-    request.caller = api.control.gate().identify(request.credentials);
-    if let Err(denied) = request.caller.check(endpoint.need, &request.argument) {
-        return denied.into();
-    }
-    // The order of a list would show that the node exists, and where.
-    let near = request.params.non_empty("near").filter(|near| *near != "_agent");
-    if near.is_some_and(|near| !request.caller.sees(Resource::Node, near)) {
-        request.params = std::mem::take(&mut request.params).without(&["near"]);
-    }
-    dispatch::serve(api, endpoint, request).await
-}
-
-fn record(request: &Request, answer: &Answer) {
-    let Request { method, path, forwarded_by, .. } = request;
-    let hidden = path.strip_prefix(ACL).and_then(|rest| rest.find('/')).map(|end| ACL.len() + end);
-    let (at, node) = forwarded_by.as_deref().map_or(("", ""), |node| (" at node ", node));
-    request.caller.record(
-        format_args!("{method} {}", &path[..hidden.unwrap_or(path.len())]),
-        format_args!("{at}{node}"),
-        !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
-            && !HEARTBEATS.iter().any(|prefix| path.starts_with(prefix)),
-        &answer.status.as_u16(),
-    );
-}
 
 /// Moves the note that something was left out from the caller to the response, with which it can be cached.
 pub(super) fn mark_filtered(caller: &Caller, answer: Answer) -> Answer {

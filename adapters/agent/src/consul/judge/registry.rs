@@ -11,7 +11,7 @@ use tidings_core::registry::service::{Service, Text};
 
 use crate::access::{Caller, Denied, Level, Need, Resource};
 use crate::catalog::SERF_HEALTH;
-use crate::consul::ConsulApi;
+use crate::consul::api::ConsulApi;
 use crate::lookup::node_named;
 
 /// Judges a command against the current catalog.

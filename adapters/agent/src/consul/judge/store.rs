@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tidings_core::store::{Entry, Operation, Session, SessionId};
 
 use crate::access::{Caller, Denied, Level, Resource};
-use crate::consul::ConsulApi;
+use crate::consul::api::ConsulApi;
 use crate::store::ReadTarget;
 use crate::web::answer::Answer;
 use crate::web::request::Request;

@@ -1,6 +1,6 @@
 //! The finding for agents whose ACLs differ. The same token then gets different decisions, depending on the agent.
 
-use super::{Finding, abridged};
+use super::finding::{Finding, abridged};
 use crate::access::{Mode, RuleGroup, hosts_by_rules};
 use crate::control::Control;
 use crate::store::tracker::StoreState;

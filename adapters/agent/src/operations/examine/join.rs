@@ -2,7 +2,7 @@
 
 use tidings_core::JoinFailure;
 
-use super::{Finding, abridged};
+use super::finding::{Finding, abridged};
 use crate::control::Control;
 use crate::control::join_state::{Attempt, JoinMethod};
 

@@ -9,7 +9,7 @@ use tidings_tokio::Error;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::Finding;
+use super::finding::Finding;
 use crate::control::Control;
 use crate::store::StoreBackend;
 use crate::store::etcd::EtcdHealth;

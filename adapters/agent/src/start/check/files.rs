@@ -13,7 +13,7 @@ use tidings_core::registry::log::{self, Defect};
 use tidings_core::{Restored, Time, store};
 use tidings_net::tls;
 
-use super::Findings;
+use super::findings::Findings;
 use crate::config::{AgentConfig, StoreConfig};
 use crate::consul;
 use crate::errors::{FileError, ListenError};

@@ -1,15 +1,15 @@
 //! `-check-config`: reports every configuration problem that can be found without listening, connecting or writing.
 
 mod files;
+mod findings;
 mod network;
 mod user;
 
-use std::fmt::Display;
-
+use self::findings::Findings;
 use self::user::ServiceUser;
 use super::report;
 use crate::catalog;
-use crate::config::{AgentConfig, ConfigError, Flags, Settings, StoreConfig, resolve};
+use crate::config::{AgentConfig, Flags, Settings, StoreConfig, resolve};
 use crate::daemon::config_services;
 use crate::daemon::main_loop::Outputs;
 use crate::log::Syslog;
@@ -35,38 +35,6 @@ pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
         count => out.headline(&format!("{count} problems were found")),
     }
     u8::from(!problems.is_empty())
-}
-
-/// Warnings and problems, without duplicates.
-#[derive(Debug, Default)]
-struct Findings {
-    /// These do not prevent a start.
-    warnings: Vec<String>,
-    /// Errors that would prevent a start or lose data, each with its hint.
-    problems: Vec<(String, Option<String>)>,
-}
-
-impl Findings {
-    fn warn(&mut self, warning: &str) {
-        if !self.warnings.iter().any(|it| it == warning) {
-            self.warnings.push(warning.to_owned());
-        }
-    }
-
-    fn add(&mut self, problem: &dyn Display, hint: Option<String>) {
-        let problem = problem.to_string();
-        if !self.problems.iter().any(|(it, _)| *it == problem) {
-            self.problems.push((problem, hint));
-        }
-    }
-
-    fn add_if_failed<T>(&mut self, result: Result<T, impl Display>) -> Option<T> {
-        result.map_err(|error| self.add(&error, None)).ok()
-    }
-
-    fn add_setting(&mut self, error: &ConfigError) {
-        self.add(error, error.hint());
-    }
 }
 
 fn examine(flags: &Flags) -> Findings {

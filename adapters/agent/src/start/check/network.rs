@@ -9,7 +9,7 @@ use socket2::{Domain, Socket, Type};
 use tidings_client::socket_path;
 use tidings_core::registry::check::{Action, Probe};
 
-use super::Findings;
+use super::findings::Findings;
 use crate::checks::http;
 use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::errors::reason;

@@ -20,7 +20,7 @@ use tidings_core::store::{Change, Commit, Entry, log};
 
 use super::{Backup, STATE_BYTES_MAX, too_large};
 use crate::quote::Quoted;
-use crate::store::{INDEX_MAX, StoreError};
+use crate::store::types::{INDEX_MAX, StoreError};
 use crate::version;
 
 /// The number of the format that is written. All numbers up to it can be read.

@@ -14,7 +14,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tidings_core::store::{Behavior, Change, Commit, Entry, RESERVED, SessionId, Store};
 
-use super::{StoreBackend, StoreError};
+use super::StoreBackend;
+use super::types::StoreError;
 use crate::log::Log;
 use crate::uuid;
 

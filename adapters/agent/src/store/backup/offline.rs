@@ -6,7 +6,7 @@ use tidings_core::store::{Commit, Store, log};
 
 use super::{Backup, RestoreReport};
 use crate::store::disk::PIECE;
-use crate::store::{empty, first_index};
+use crate::store::types::{empty, first_index};
 
 /// The complete log of `store` after the restore, by the same rules as in a running store. `version` becomes the version of
 /// the prepared queries.

@@ -2,7 +2,7 @@
 
 use tidings_net::etcd::EtcdError;
 
-use crate::store::StoreError;
+use crate::store::types::StoreError;
 
 impl From<EtcdError> for StoreError {
     fn from(error: EtcdError) -> Self {

@@ -5,8 +5,8 @@ use tidings_net::etcd::calls::prefix;
 
 use super::Etcd;
 use super::records::read_holder;
-use crate::store::StoreError;
 use crate::store::holders::Holders;
+use crate::store::types::StoreError;
 
 impl Etcd {
     pub(in crate::store) async fn holders(&self) -> Result<Holders, StoreError> {

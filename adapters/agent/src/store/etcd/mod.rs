@@ -48,7 +48,7 @@ use self::key_locks::KeyLocks;
 use self::leases::Leases;
 use self::records::KeyLayout;
 use self::session_cache::SessionCache;
-use super::{ReadResult, ReadTarget, StoreError, WaitOptions};
+use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
 use crate::log::Log;
 use crate::rng::SharedRng;
 

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Backend;
 use super::records::{read_entry, read_name, read_session};
-use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, WaitOptions, page_size};
+use crate::store::types::{PAGE_BYTES, ReadResult, ReadTarget, WaitOptions, page_size};
 
 /// Maximum pause before a broken watch is reopened.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Local;
-use crate::store::StoreError;
 use crate::store::backup::{Backup, RestoreReport, offload};
+use crate::store::types::StoreError;
 
 impl Local {
     /// Shares keys and values with the store.

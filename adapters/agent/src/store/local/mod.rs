@@ -28,7 +28,9 @@ use self::pending::{CommitWait, NextWrite};
 use self::watchers::Watchers;
 use super::disk::{Disk, LogError, OpenedLog};
 use super::nodes::Nodes;
-use super::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index, page_size};
+use super::types::{
+    PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index, page_size,
+};
 use crate::log::Log;
 
 /// Pause between attempts to expire sessions while writes fail.

@@ -3,7 +3,7 @@
 use tidings_core::store::{Commit, log};
 use tokio::sync::oneshot;
 
-use crate::store::StoreError;
+use crate::store::types::StoreError;
 
 type CommitResult = Result<(), StoreError>;
 

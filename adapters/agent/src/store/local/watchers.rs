@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tidings_core::store::{Change, Commit, SessionId};
 use tokio::sync::Notify;
 
-use crate::store::ReadTarget;
+use crate::store::types::ReadTarget;
 
 /// One notifier per watched target, so that a write finds its watchers without a scan.
 #[derive(Default)]

@@ -9,8 +9,8 @@ use super::Shared;
 use super::pending::Batch;
 use crate::errors::FileError;
 use crate::log::Log;
-use crate::store::StoreError;
 use crate::store::disk::{Compaction, Disk, LOG, WriteError};
+use crate::store::types::StoreError;
 
 /// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;

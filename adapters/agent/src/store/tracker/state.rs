@@ -5,7 +5,7 @@ use std::fmt;
 use chrono::{DateTime, SecondsFormat, Utc};
 
 use crate::quote::{EscapedText, Quoted};
-use crate::store::StoreError;
+use crate::store::types::StoreError;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StoreState {

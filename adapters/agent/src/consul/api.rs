@@ -1,0 +1,65 @@
+//! The state that all handlers share.
+
+use std::sync::Arc;
+
+use super::cache::Cache;
+use super::entry_cache::EntryCache;
+use super::event_log::EventLog;
+use super::history::History;
+use super::latest_overview::LatestResponse;
+use super::snapshot_slots::Snapshots;
+use super::unsupported;
+use crate::catalog::LiveCatalog;
+use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
+use crate::control::Control;
+use crate::dns::Counts;
+use crate::federation::Federation;
+use crate::lookup::Lookups;
+use crate::operations::{Operator, Process};
+use crate::store::StoreBackend;
+use crate::store::forward::Forwarder;
+use crate::web::Answer;
+
+/// The state that all handlers share.
+pub(crate) struct ConsulApi {
+    pub(super) config: HttpConfig,
+    pub(super) registry: RegistryConfig,
+    pub(super) catalog: LiveCatalog,
+    pub(super) control: Control,
+    pub(super) dns_port: Option<u16>,
+    pub(super) dns_counts: Arc<Counts>,
+    pub(super) events: EventLog,
+    pub(super) history: History,
+    pub(super) latest_overview: LatestResponse,
+    pub(super) cache: Cache,
+    pub(super) entry_cache: EntryCache,
+    pub(super) lookups: Arc<Lookups>,
+    /// The store, if this agent has one.
+    pub(super) store_backend: Option<Arc<StoreBackend>>,
+    /// Forwards requests to the agent that hosts the store.
+    pub(super) forwarder: Forwarder,
+    pub(super) federation: Federation,
+    pub(super) snapshots: Snapshots,
+    pub(super) process: Process,
+    /// `None`: the server runs on a bare node, without an agent.
+    pub(super) operator: Option<Operator>,
+}
+
+impl ConsulApi {
+    pub(super) fn name(&self) -> &str {
+        &self.catalog.node().config().name
+    }
+
+    /// Whether this agent hosts the cluster's store.
+    pub(super) fn announces(&self) -> bool {
+        self.store_backend.is_some() && self.registry.store == Some(StoreConfig::Disk)
+    }
+
+    /// This agent's store.
+    ///
+    /// # Errors
+    /// The response to send if it has none.
+    pub(super) fn store_backend(&self) -> Result<&StoreBackend, Answer> {
+        self.store_backend.as_deref().ok_or_else(unsupported::store)
+    }
+}

@@ -1,0 +1,58 @@
+//! What every operation receives, and how it fails.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use thiserror::Error;
+use tokio::sync::mpsc;
+
+use super::examine::store::RecentFinding;
+use super::process::Process;
+use crate::access::{Caller, Denied};
+use crate::control::Control;
+use crate::event_hub::Hub;
+use crate::federation::Federation;
+use crate::handlers::{EventScript, Handlers};
+
+/// Shared handles to the parts that operations use.
+#[derive(Clone)]
+pub(crate) struct Operator {
+    pub(crate) control: Control,
+    pub(crate) handlers: Arc<Handlers>,
+    /// The handlers at start-up, which `stats` shows.
+    pub(crate) scripts: Arc<[EventScript]>,
+    pub(crate) hub: Hub,
+    pub(crate) process: Process,
+    pub(crate) federation: Federation,
+    pub(crate) store_finding: RecentFinding,
+    /// The client for which an operation runs. The servers set it for each request.
+    pub(crate) caller: Caller,
+}
+
+#[derive(Debug, Error)]
+pub(crate) enum OperationError {
+    /// There is no such operation.
+    #[error("unknown operation \"{0}\"")]
+    Unknown(String),
+    /// The operation streams its response, which `call` does not support.
+    #[error("\"{0}\" streams its response: use its own RPC command, or HTTP")]
+    Streaming(&'static str),
+    /// The client lacks a permission.
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// The request is malformed.
+    #[error("{0}")]
+    Request(serde_json::Error),
+    /// A field of the request has a value that cannot be used.
+    #[error("{0}")]
+    Invalid(String),
+    /// The node rejected the command, or has stopped.
+    #[error(transparent)]
+    Node(#[from] tidings_tokio::Error),
+    /// The operation could not be completed.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// A stream of JSON lines.
+pub(crate) type Lines = mpsc::Receiver<Bytes>;

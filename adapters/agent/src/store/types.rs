@@ -1,0 +1,111 @@
+//! The reads, limits and errors that all store backends have in common.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use thiserror::Error;
+use tidings_core::Time;
+use tidings_core::store::{Change, Commit, Entry, Failure, Session, SessionId, Store};
+use tokio::time::Instant;
+
+/// The largest index that a store can be raised to. It leaves as many indexes again that clients with floating-point
+/// numbers read exactly.
+pub(crate) const INDEX_MAX: u64 = 1 << 52;
+
+/// Size at which a page of entries is full, as [`page_size`] counts. It holds several of the largest entries.
+pub(crate) const PAGE_BYTES: usize = 16 << 20;
+
+/// Bytes that an entry counts in a page: its key, its value, and about what its other fields take in JSON.
+pub(crate) fn page_size(entry: &Entry) -> usize {
+    entry.key.len() + entry.value.len() + 128
+}
+
+/// A store's first index: the Unix time in milliseconds, as in the catalog. Indexes are fencing tokens, and must never
+/// decrease. This one exceeds those of a lost or restored predecessor, unless that averaged over 1000 changes a second.
+pub(crate) fn first_index() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(INDEX_MAX).clamp(1, INDEX_MAX)
+}
+
+/// An empty store. A client that finds nothing blocks on the first index.
+pub(super) fn empty() -> Store {
+    let (mut store, index) = (Store::new(), first_index());
+    let changes = vec![Change::Indexes { keys: index, sessions: index, forgotten: 0 }];
+    store.apply(Time::ZERO, Commit { index, changes });
+    store
+}
+
+/// The subject of a read or a blocking query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ReadTarget {
+    /// The entry of this key.
+    Key(Bytes),
+    /// All entries with this prefix.
+    Prefix(Bytes),
+    /// Only the keys with this prefix.
+    Names(Bytes),
+    /// The entries below a prefix from a key on, until they have [`PAGE_BYTES`] or more.
+    Page {
+        prefix: Bytes,
+        from: Bytes,
+    },
+    Session(SessionId),
+    Sessions,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ReadResult {
+    /// The index for the next blocking query.
+    pub(crate) index: u64,
+    /// Sorted by key; empty for a read of sessions.
+    pub(crate) entries: Vec<Entry>,
+    /// Empty for a read of keys.
+    pub(crate) sessions: Vec<Session>,
+}
+
+/// The parameters of a blocking query.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WaitOptions {
+    /// The index that the client has seen.
+    pub(crate) index: u64,
+    /// The deadline, at which the query returns even without a change.
+    pub(crate) end: Instant,
+}
+
+/// A failed request. Clients get the message with status 500.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub(crate) enum StoreError {
+    /// The store is unavailable. Consul's clients recognise this message, and retry.
+    #[error("No cluster leader")]
+    NoLeader,
+    /// The session is too large, or its ID exists. Nothing has changed.
+    #[error(transparent)]
+    Refused(Failure),
+    /// Several agents host a store, and none is authoritative.
+    #[error(
+        "several agents have a store: {0}. Run `tidings leave` on those whose keys are not needed, or `tidings \
+         force-leave` if they have failed"
+    )]
+    MultipleStores(String),
+    /// The store host is unavailable, or has rejected the request. Nothing has changed.
+    #[error("No cluster leader: {0}")]
+    NotTaken(String),
+    /// The request cannot be forwarded without passing by the rules, or exposing a token. Nothing has changed.
+    #[error("{0}")]
+    Unprotected(String),
+    /// The disk write failed. Nothing has changed.
+    #[error("the store cannot be written, and nothing has changed: {0}")]
+    Disk(String),
+    /// The request exceeds the size limit (status 413). Nothing has changed.
+    #[error("{0}")]
+    TooLarge(String),
+    /// There are too many blocking queries (status 429).
+    #[error("{0}")]
+    Busy(String),
+    /// etcd refused the request, or contention was too high. Nothing has changed.
+    #[error("{0}")]
+    Etcd(String),
+    /// The write may or may not have been committed.
+    #[error("it is not known whether this was stored; read it again: {0}")]
+    Unknown(String),
+}
