@@ -6,11 +6,11 @@ use std::fmt::{self, Write as _};
 use tidings_core::actor::{Actor, ActorOutput, ActorRunner, CallId};
 use tidings_core::{Node, Time, Token};
 
-use crate::cluster::Cluster;
 use crate::digest::Digest;
-use crate::host::HostInput;
+use crate::harness::cluster::Cluster;
+use crate::harness::plan::Plan;
+use crate::machine::host::HostInput;
 use crate::net::HostId;
-use crate::plan::Plan;
 use crate::rider::{Rider, RiderInput, RiderOutput};
 
 /// The rider that drives an [`Actor`]; [`Plan::actors`] makes it.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tidings_core::{Status, Time};
 
 use crate::check::Checks;
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::speed::{Speed, growth, processor_time, resident_bytes};
 

@@ -260,48 +260,35 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
-mod action_log;
 mod actor;
 #[doc(hidden)]
 pub mod bench;
 pub mod build;
-mod capture;
 pub mod check;
 pub mod cli;
-mod clock;
-mod cluster;
 pub mod compare;
 mod decode;
-mod defaults;
-mod detection;
 mod digest;
-mod disk;
-mod evidence;
+mod events;
 pub mod explain;
-mod failure;
 pub mod faults;
 pub mod federation;
-mod files;
-mod hash;
-mod host;
+mod harness;
+mod machine;
 #[cfg(feature = "testing")]
 mod marks;
+mod measure;
 #[doc(hidden)]
 pub mod net;
 #[doc(hidden)]
 pub mod paper;
-mod plan;
-mod queue;
-mod recorded;
 pub mod registry;
 mod replies;
 pub mod report;
 mod rider;
 mod rng;
 pub mod run;
-mod schedule;
 pub mod script;
-mod seeds;
 mod selector;
 pub mod shrink;
 pub mod span;
@@ -309,34 +296,24 @@ pub mod span;
 pub mod speed;
 pub mod spread;
 pub mod statistics;
-mod storm;
 mod streams;
-mod ties;
 mod trace;
 mod traffic;
-mod wake;
+mod util;
 mod watch;
 mod workload;
 mod world;
-mod xml;
 
 pub use crate::actor::ActorRider;
-pub use crate::capture::Packet;
 pub use crate::check::Checks;
-pub use crate::clock::Clock;
-pub use crate::cluster::Cluster;
 pub use crate::digest::Digest;
-pub use crate::disk::Disk;
 pub use crate::faults::{
     Core, CrashPoint, Fate, Fault, FaultKind, ForgedMessage, Group, LinkPick, Pick, RestartMode, Shape,
 };
 #[doc(hidden)]
 pub use crate::faults::{Lie, Moment, Return, Trouble};
-pub use crate::host::{Host, Machine};
 #[doc(inline)]
 pub use crate::net::{HostId, Latency, Net, address};
-pub use crate::plan::Plan;
-pub use crate::queue::Queue;
 pub use crate::registry::{Registration, RegistrySettings, RegistryTask};
 pub use crate::replies::Answers;
 pub use crate::report::{Recorder, Report};
@@ -346,10 +323,17 @@ pub use crate::rider::{Rider, RiderInput, RiderOutput, RiderStream};
 pub use crate::rng::Draw;
 pub use crate::rng::{Purpose, SeededRng};
 pub use crate::script::Script;
-pub use crate::seeds::{each_seed, each_seed_parallel};
 pub use crate::watch::{Observation, Violation};
 pub use crate::workload::{Task, Work};
 pub use crate::world::{Disagreement, Start, Tally, Watch, World};
+pub use events::queue::Queue;
+pub use harness::capture::Packet;
+pub use harness::cluster::Cluster;
+pub use harness::plan::Plan;
+pub use harness::seeds::{each_seed, each_seed_parallel};
+pub use machine::clock::Clock;
+pub use machine::disk::Disk;
+pub use machine::host::{Host, Machine};
 
 #[doc(hidden)]
 #[deprecated(note = "it is called `Observation`")]

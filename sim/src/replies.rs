@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{AnswerKind, Command, CommandError, Event, QueryId, Reply, Token};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;

@@ -10,13 +10,13 @@ use tidings_core::{Config, State, Time};
 #[cfg(feature = "testing")]
 use crate::check::Checks;
 use crate::check::quiescence::{self, POLL_INTERVAL, SETTLE};
-use crate::cluster::Cluster;
 use crate::digest::Digest;
-use crate::evidence::Log;
-use crate::failure::panic_text;
 use crate::faults::{Fate, Fault, FaultKind};
+use crate::harness::cluster::Cluster;
+use crate::harness::evidence::Log;
+use crate::harness::failure::panic_text;
+use crate::harness::plan::Plan;
 use crate::net::HostId;
-use crate::plan::Plan;
 use crate::rider::Rider;
 use crate::script::Script;
 use crate::speed::{Speed, growth, resident_bytes};

@@ -3,7 +3,7 @@
 use tidings_core::{Command, Time};
 
 use crate::faults::Pick;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::{HostId, Net};
 use crate::rng::SeededRng;
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::run::run_once;
 use crate::script::{NetSettings, Script, Settings};
 use crate::watch::Violation;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tidings_core::{Event, Input, MemberEventKind, Node, Output, Time};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::net::{HEADER_BYTES, HostId, Latency};
 use crate::watch::Observation;
 use crate::world::World;

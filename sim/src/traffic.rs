@@ -7,15 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{StreamAction, StreamId, Time};
 
-use crate::host::{Host, HostInput, StreamInput};
+use crate::events::schedule::{Schedule, SimEvent};
+use crate::events::ties::Cause;
+use crate::machine::host::{Host, HostInput, StreamInput};
 use crate::net::stream::{Connection, Connections, Part, RETRY_FIRST, RETRY_LONGEST, StreamName};
 use crate::net::{
     APPLICATION, Arrival, ConditionId, Contents, Damage, HostId, LostTo, Net, Parcel, Transport,
     is_application,
 };
 use crate::rider::RiderStream;
-use crate::schedule::{Schedule, SimEvent};
-use crate::ties::Cause;
 
 /// Dialled streams come from ports above this.
 const PORTS_FROM: u16 = 40_000;

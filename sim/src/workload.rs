@@ -7,13 +7,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tidings_core::{Command, QueryParams};
 
-use crate::defaults::is_default;
 use crate::faults::Pick;
 use crate::net::HostId;
 use crate::registry::RegistryTask;
 use crate::rng::{Purpose, SeededRng};
 use crate::selector::Selector;
 use crate::streams;
+use crate::util::defaults::is_default;
 
 /// A task that applications perform once or repeatedly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

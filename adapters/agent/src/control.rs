@@ -13,10 +13,10 @@ use tidings_tokio::{Error, Handle, Joined, QueryStream};
 use self::join_state::{JoinMethod, JoinState};
 use crate::access::Gate;
 use crate::config::{SeedList, render_tags};
-use crate::files;
 use crate::log::Log;
-use crate::mutex::lock;
 use crate::store::tracker::StoreTracker;
+use crate::util::files;
+use crate::util::mutex::lock;
 
 /// A shared handle that sends commands to the agent's node, and logs them.
 #[derive(Clone)]

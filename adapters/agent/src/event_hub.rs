@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use crate::handlers::EventFilter;
 use crate::log::Log;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Events that wait for a slow stream; further ones are dropped.
 const STREAM_EVENTS: usize = 512;

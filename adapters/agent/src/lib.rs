@@ -28,21 +28,23 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `cli` | the command line, one file per command |
+//! | `cli` | the command line, one file per command, grouped by feature |
 //! | `start` | `tidings agent`, from its flags to a running agent; `-check-config` |
 //! | `daemon` | the running agent: builds, reloads and closes the parts below; signals, event dispatch, telemetry |
 //! | `rpc`, `consul`, `blued`, `joining`, `dns` | Serf's RPC, Consul's HTTP API, Blued's REST API; background joins; DNS |
+//! | `ui` | the web UI's static files |
+//! | `lookup` | services, nodes and prepared queries, for both HTTP and DNS |
 //! | `operations` | commands that RPC and HTTP share, including leave and reload |
 //! | `event_hub`, `handlers`, `checks` | event streams, event handlers, health probes |
 //! | `control` | commands to the node, with their log lines |
-//! | `federation` | the border to other datacentres |
+//! | `federation` | routes to remote datacenters, and the cache of their responses |
 //! | `persist` | the data directory, the snapshot and the keyring file |
 //! | `config` | turns files and flags into a validated configuration |
 //! | `store` | keys, sessions and locks, on this host or in etcd |
-//! | `access` | rules, tokens, and the judgement of requests |
+//! | `access` | ACL rules, tokens and authorization |
 //! | `catalog` | the live catalog of services and checks; decoding of registrations |
 //! | `web`, `tls`, `filter`, `log` | generic HTTP, certificates, filter expressions, logging |
-//! | `files`, `append_file`, `listen`, `socket`, `clients`, `child_process`, `text` and others | utilities |
+//! | `util` | small utilities: files, sockets, text, durations |
 //!
 //! # Where to look
 //!
@@ -50,27 +52,24 @@
 //! |---|---|
 //! | follow a health check | the core schedules it; `checks/mod.rs` runs the probe, with one file per kind |
 //! | follow a user event or a query to its handler | `daemon/event_dispatch.rs`, then `handlers/` |
-//! | add a setting | a row in `config/settings.rs` |
+//! | add a setting | a row in `config/settings/mod.rs` |
 //! | add an HTTP endpoint | a row in `consul/routes.rs`, and its handler |
 //! | add a command for both RPC and HTTP | a row in `operations/mod.rs` |
-//! | add a metric | its value in `consul/metrics.rs` or `counters/mod.rs`, and a row in `counters/table.rs` |
+//! | add a metric | its value in `consul/agent/metrics.rs` or `counters/mod.rs`, and a row in `counters/table.rs` |
 //! | add a command to the command line | a row in `cli/mod.rs` |
 //! | add a store backend | a variant of `StoreBackend` in `store/mod.rs`, selected in `daemon/parts.rs` |
 //! | add a server | a `Bound` with `build` and `serve` as in `dns/server.rs`, called in `daemon/parts.rs` |
 #![forbid(unsafe_code)]
 
 mod access;
-mod append_file;
 #[doc(hidden)]
 pub mod blued;
 #[doc(hidden)]
 pub mod catalog;
 #[doc(hidden)]
 pub mod checks;
-mod child_process;
 #[doc(hidden)]
 pub mod cli;
-mod clients;
 pub mod config;
 #[doc(hidden)]
 pub mod consul;
@@ -79,50 +78,36 @@ mod counters;
 mod daemon;
 #[doc(hidden)]
 pub mod dns;
-#[doc(hidden)]
-pub mod duration;
-#[doc(hidden)]
-pub mod errors;
 mod event_hub;
 mod federation;
-mod files;
 #[doc(hidden)]
 pub mod filter;
 #[doc(hidden)]
 pub mod fuzz;
-mod go;
 #[doc(hidden)]
 pub mod handlers;
-mod hostname;
 mod joining;
-mod listen;
 pub mod log;
 mod lookup;
-mod mutex;
 mod operations;
-mod output;
 mod persist;
-#[doc(hidden)]
-pub mod quote;
 mod released;
-mod rng;
 #[doc(hidden)]
 pub mod rpc;
-mod socket;
-mod spelling;
 pub mod start;
 #[doc(hidden)]
 pub mod store;
-mod text;
 #[doc(hidden)]
 pub mod tls;
-mod uuid;
-mod version;
+mod ui;
+mod util;
 #[doc(hidden)]
 pub mod web;
 
 #[expect(deprecated)]
 pub use released::{agent, http, server};
+#[doc(hidden)]
+pub use util::{duration, errors, quote};
 
 /// Runs the README's examples as doctests.
 #[cfg(doctest)]

@@ -19,7 +19,7 @@ pub mod server {
     /// # Errors
     /// The port cannot be bound.
     pub fn bind(address: &str) -> Result<std::net::TcpListener, String> {
-        crate::listen::tcp(address).map_err(|error| error.to_string())
+        crate::util::listen::tcp(address).map_err(|error| error.to_string())
     }
 }
 

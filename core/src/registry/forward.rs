@@ -7,16 +7,16 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 
+use super::anti_entropy::frames::{Frame, read_updates};
+use super::anti_entropy::sync::send;
 use super::command::{RegistryCommand, RegistryError};
 use super::encoding::RECORD_MAX;
-use super::frames::{Frame, read_updates};
 use super::journal::Waiter;
 use super::limits::at_most;
 use super::record::{Kind, LentKey};
 use super::remote_write::{self, SentWrite, subject};
 use super::service::Text;
 use super::state::Registry;
-use super::sync::send;
 use crate::command::{CommandError, Reply, Token};
 use crate::context::{Context, reply};
 use crate::error::Refusal;

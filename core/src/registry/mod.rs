@@ -21,12 +21,12 @@
 //! | `limits`, `reserved` | what may be registered |
 //! | `check_state`, `own` | a check's state machine; what this agent registers |
 //! | `journal` | registrations on disk, in a log |
-//! | `messages`, `held_back`, `fetches` | gossip about records; what has to wait, and what is too large for it |
-//! | `sketch`, `baseline`, `frames`, `sync_session` | comparing all records on a stream |
+//! | `gossip` | spreads and merges updates, holds back early ones, and fetches those too large for a packet |
+//! | `anti_entropy`, `sync_session`, `sketch` | compares all records with another member over a stream |
 //! | `remote_write` | catalog writes on their way between agents |
 //! | `state` | the registry of a node, and the execution of commands |
 //! | `properties` | values of members, replicated as records |
-//! | `merge`, `spread`, `sync`, `forward` | merging, gossip, anti-entropy, write forwarding |
+//! | `forward` | forwards catalog writes to their owner |
 //! | `view`, [`catalog`] | what readers get, and what they look things up in |
 
 pub mod catalog;
@@ -39,25 +39,19 @@ pub mod service;
 #[doc(hidden)]
 pub mod sketch;
 
-mod baseline;
+pub(crate) mod anti_entropy;
 mod check_state;
-mod fetches;
 mod forward;
-mod frames;
-mod held_back;
+pub(crate) mod gossip;
 mod interner;
 mod journal;
 mod limits;
-mod merge;
-mod messages;
 mod own;
 mod precedence;
 mod properties;
 mod remote_write;
 mod reserved;
-mod spread;
 mod state;
-mod sync;
 pub(crate) mod sync_session;
 pub(crate) mod table;
 mod view;

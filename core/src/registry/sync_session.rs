@@ -21,8 +21,8 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::baseline::Baseline;
-use super::frames::{FRAME_FILL, Frame, NEED_PER_FRAME, read_updates};
+use super::anti_entropy::baseline::Baseline;
+use super::anti_entropy::frames::{FRAME_FILL, Frame, NEED_PER_FRAME, read_updates};
 use super::interner::Interner;
 use super::record::{Record, Update};
 use super::sketch::{Decoder, Difference, Sketch, SketchError};

@@ -6,7 +6,7 @@ use regex::Regex;
 use tidings_core::{Command, CommandError, Query, QueryId, Reply, Token};
 
 use super::context::CheckContext;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::watch::Violation;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::{Node, Time};
 
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::watch::Violation;
 

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use tidings_core::wire::frame::{Side, StreamMessage};
 use tidings_core::{State, StreamEvent, StreamId};
 
-use super::claim::{Claim, Update};
 use super::context::CheckContext;
-use super::names::Names;
+use super::support::claim::{Claim, Update};
+use super::support::names::Names;
 use crate::decode::StreamDecoder;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;

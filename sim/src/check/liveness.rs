@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tidings_core::{Command, Config, Decision, Input, Output, Reply, State, Status, Time, Token, View};
 
 use super::bounds;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};

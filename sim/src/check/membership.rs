@@ -6,13 +6,13 @@ use tidings_core::{
     Cause, Decision, Event, Incarnation, Member, MemberEventKind, State, Status, Trace, View,
 };
 
-use super::claim::Claim;
 use super::context::CheckContext;
-use super::names::{ByName, NameId, Names};
 use super::scene::Scene;
+use super::support::claim::Claim;
+use super::support::names::{ByName, NameId, Names};
 use super::suspicion::Suspicion;
 use super::transition::{Transitions, is_live};
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::rider::Rider;
 use crate::watch::Violation;
 use crate::world::describe_tags;

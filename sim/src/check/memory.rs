@@ -3,7 +3,7 @@
 use tidings_core::{Input, ResourceUsage};
 
 use super::context::CheckContext;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::watch::Violation;
 
 /// Checks before each input except datagrams, if a queue may have `filled` since the last check. Queues that

@@ -71,16 +71,13 @@
 mod accidents;
 mod audience;
 mod bounds;
-mod claim;
 mod conflict;
 mod context;
 mod exchanges;
-mod expiring_map;
 mod liveness;
 mod membership;
 mod memory;
 mod nacks;
-mod names;
 mod packets;
 mod probes;
 pub(crate) mod quiescence;
@@ -90,7 +87,7 @@ mod rings;
 mod routine;
 mod scene;
 mod serf;
-mod sliding_max;
+mod support;
 mod suspicion;
 mod tainted;
 mod transition;
@@ -101,7 +98,8 @@ use tidings_core::{Command, Decision, Event, Input, Output, State, StreamAction,
 
 use self::context::CheckContext;
 use self::scene::Scene;
-use crate::host::Host;
+use self::support::names;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};

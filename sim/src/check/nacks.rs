@@ -9,9 +9,9 @@ use tidings_core::Time;
 use tidings_core::wire::message::Message;
 
 use super::context::CheckContext;
-use super::expiring_map::ExpiringMap;
+use super::support::expiring_map::ExpiringMap;
 use crate::decode::Decoder;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::watch::Violation;
 

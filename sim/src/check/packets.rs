@@ -9,19 +9,19 @@ use tidings_core::wire::message::{Message, MessageType, Ping};
 use tidings_core::{Config, State, View};
 
 use super::PerHost;
-use super::claim::{Claim, Update};
 use super::context::CheckContext;
 use super::membership::Membership;
 use super::nacks::{Nacks, PendingNacks};
-use super::names::Names;
 use super::received::{Content, SentPackets};
 use super::rings::Rings;
 use super::scene::Scene;
+use super::support::claim::{Claim, Update};
+use super::support::names::Names;
 use super::updates::Updates;
 use crate::decode::{AgedUpdate, Decoder, RingContent};
-use crate::hash::FastHasher;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::rider::Rider;
+use crate::util::hash::FastHasher;
 use crate::watch::Violation;
 
 /// Bytes that a direct Serf message may take beside its own limit.

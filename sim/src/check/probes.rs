@@ -7,11 +7,11 @@ use tidings_core::{Decision, Node, ProbeResult, State, Time, Trace};
 
 use super::context::CheckContext;
 use super::membership;
-use super::names::{NameId, Names};
-use super::sliding_max::SlidingMax;
+use super::support::names::{NameId, Names};
+use super::support::sliding_max::SlidingMax;
 use super::transition::is_live;
-use crate::hash::{FastHasher, FastMap};
-use crate::host::Host;
+use crate::machine::host::Host;
+use crate::util::hash::{FastHasher, FastMap};
 use crate::watch::Violation;
 
 #[derive(Clone, Debug, Default)]

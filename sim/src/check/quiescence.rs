@@ -5,7 +5,7 @@ use std::time::Duration;
 use regex::Regex;
 use tidings_core::{Event, MemberEventKind, Node, QueryParams, Refusal, Stats, Time};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::Violation;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use tidings_core::config::Security;
 use tidings_core::{Incarnation, Member, State, Time, View};
 
-use super::claim::{Claim, Update};
 use super::context::CheckContext;
-use super::expiring_map::ExpiringMap;
-use super::names::Names;
+use super::support::claim::{Claim, Update};
+use super::support::expiring_map::ExpiringMap;
+use super::support::names::Names;
 use super::transition::Transitions;
 use crate::decode::Decoder;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::watch::Violation;
 
 /// A node does not accept a higher incarnation unchanged, since its owner could not exceed it.

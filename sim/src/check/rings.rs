@@ -8,14 +8,14 @@ use smallvec::SmallVec;
 use tidings_core::{Member, State, Time, View};
 
 use super::context::CheckContext;
-use super::expiring_map::ExpiringMap;
 use super::liveness::is_fault_free;
 use super::received::SentPacket;
 use super::scene::Scene;
+use super::support::expiring_map::ExpiringMap;
 use crate::decode::{AgedUpdate, RingContent};
-use crate::hash::FastHasher;
 use crate::net::HostId;
 use crate::rider::Rider;
+use crate::util::hash::FastHasher;
 use crate::watch::Violation;
 use crate::world::World;
 

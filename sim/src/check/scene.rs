@@ -1,7 +1,7 @@
 //! The arguments of checkers that need more than their own state.
 
 use super::context::CheckContext;
-use super::names::Names;
+use super::support::names::Names;
 use super::tainted::TaintedMembers;
 use crate::rider::Rider;
 use crate::world::World;

@@ -9,7 +9,7 @@ use tidings_core::{AnswerKind, Command, CommandError, Event, Input, QueryId, Rep
 use super::context::CheckContext;
 use super::tainted::TaintedMembers;
 use crate::digest::Digest;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::watch::Violation;
 
 /// The events and queries issued in the cluster.

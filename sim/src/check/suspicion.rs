@@ -5,8 +5,8 @@ use std::time::Duration;
 use tidings_core::{Config, Time};
 
 use super::context::CheckContext;
-use super::names::NameId;
-use crate::host::Host;
+use super::support::names::NameId;
+use crate::machine::host::Host;
 use crate::watch::Violation;
 
 const NAME: &str = "M7 suspicion window";

@@ -9,8 +9,8 @@ use tidings_core::Config;
 use tidings_core::wire::message::Message;
 
 use super::context::CheckContext;
-use super::expiring_map::ExpiringMap;
-use super::names::{ByName, NameId, Names};
+use super::support::expiring_map::ExpiringMap;
+use super::support::names::{ByName, NameId, Names};
 use crate::decode::Decoder;
 use crate::faults::FaultKind;
 use crate::rider::Rider;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tidings_core::{Decision, Member, State, Status, Time};
 
 use super::context::CheckContext;
-use super::names::{ByName, NameId, Names};
-use crate::host::Host;
+use super::support::names::{ByName, NameId, Names};
+use crate::machine::host::Host;
 use crate::watch::Violation;
 use crate::world::describe_tags;
 

@@ -2,9 +2,9 @@
 
 use tidings_core::{Decision, Incarnation, State, Trace};
 
-use super::claim::{Claim, Update};
 use super::context::CheckContext;
-use super::names::{ByName, Names};
+use super::support::claim::{Claim, Update};
+use super::support::names::{ByName, Names};
 use crate::watch::Violation;
 
 /// The newest update that a host has sent about a member.

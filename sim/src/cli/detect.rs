@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use super::print_line;
-use crate::detection::Setup;
+use crate::measure::detection::Setup;
 
 /// How long members are blocked, and how long they run in between, in milliseconds.
 const BLOCKED: [u64; 5] = [512, 2048, 8192, 16_384, 32_768];

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use super::{DIFFERENT, Failure, Files, Printer, compare_digests, quoted, write};
 use crate::federation::{self, FederationScript, Figures};
-use crate::files::unreadable;
 use crate::run::Outcome;
 use crate::script::{Script, text_of};
+use crate::util::files::unreadable;
 
 /// A script of either kind.
 pub(super) enum AnyScript {

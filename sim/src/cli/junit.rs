@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::run::Outcome;
-use crate::xml::escape;
+use crate::util::xml::escape;
 
 /// The outcomes as a test suite named after the script.
 pub(super) fn write(suite: &str, outcomes: &[Outcome]) -> String {

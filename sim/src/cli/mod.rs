@@ -26,11 +26,11 @@ use clap::{Parser, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use self::federation::AnyScript;
-use crate::files::unwritable;
 use crate::report::Report;
 use crate::run::{Outcome, run};
 use crate::script::Script;
 use crate::shrink::shrink_watched;
+use crate::util::files::unwritable;
 
 /// The simulator of Tidings clusters: thousands of real nodes, one seed.
 #[derive(Debug, Parser)]

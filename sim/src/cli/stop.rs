@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidings_core::Time;
 
 use super::{Failure, print_line, read};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::run::stop_at;
 
 /// Differences are listed up to this number, and only counted beyond.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use clap::Args;
 
 use super::{Failure, print_line, read};
-use crate::files::unreadable;
 use crate::trace::{Divergence, Filter, Line, Source, diff, trace};
+use crate::util::files::unreadable;
 
 /// Print the events of a run, including its quiet phase, or show where it diverges from another.
 ///

@@ -8,7 +8,7 @@ use tidings_core::wire::message::Message;
 use tidings_core::wire::serf_message::SerfType;
 
 use super::digest_in;
-use crate::hash::FastHasher;
+use crate::util::hash::FastHasher;
 
 /// An update that is preceded by its age.
 #[derive(Clone, Copy, Debug)]

@@ -25,8 +25,8 @@ use std::rc::Rc;
 
 use tidings_core::{State, Time};
 
+use crate::harness::plan::Plan;
 use crate::net::HostId;
-use crate::plan::Plan;
 use crate::rider::Rider;
 use crate::run::run_prepared;
 use crate::script::Script;

@@ -9,9 +9,9 @@ use tidings_core::{
 };
 
 use crate::decode::{Decoded, Decoder};
-use crate::hash::FastHasher;
 use crate::net::{HostId, LostTo};
 use crate::rider::Rider;
+use crate::util::hash::FastHasher;
 use crate::watch::Observation;
 use crate::world::World;
 

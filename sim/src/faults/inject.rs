@@ -13,7 +13,7 @@ use tidings_core::{StreamId, Time};
 use super::plan::{Faults, Planned, Undo};
 use super::sort::sort;
 use super::{FaultKind, LinkPick, Pick, Replacement};
-use crate::host::{Host, HostInput};
+use crate::machine::host::{Host, HostInput};
 use crate::net::condition::Change;
 use crate::net::stream::Part;
 use crate::net::{ConditionId, HostId, Latency, LinkFault, Links, Net};

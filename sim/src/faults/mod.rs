@@ -37,7 +37,7 @@ pub(crate) use self::plan::Faults;
 pub(crate) use self::replacement::{MISSING_SEED, Replacement, is_stranger, stranger_name};
 pub use self::shape::Shape;
 pub(crate) use self::sort::{SORTS, sort};
-use crate::defaults::{is_default, yes};
+use crate::util::defaults::{is_default, yes};
 
 /// A fault: when, how long, and what.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -6,9 +6,9 @@ use std::fmt;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::defaults::{is_default, is_yes};
 use crate::net::{HostId, Links, Net};
 use crate::rng::SeededRng;
+use crate::util::defaults::{is_default, is_yes};
 
 /// Some of the cluster's hosts.
 ///

@@ -6,7 +6,7 @@ use tidings_core::{Output, Time};
 
 use super::crash_point::{CrashPoint, Doomed};
 use super::{Fault, FaultKind, Replacement, RestartMode};
-use crate::action_log::ScriptClock;
+use crate::harness::action_log::ScriptClock;
 use crate::net::{ConditionId, HostId, Net};
 use crate::rng::{Purpose, SeededRng};
 use crate::streams;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Pick;
 use super::inject::{Effect, Injector};
 use super::plan::Undo;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 
 /// A host name that never resolves.

@@ -15,7 +15,7 @@ use super::layout::{ClusterId, Layout};
 use super::mailbox::{Mailbox, Notice, Notices};
 use super::outages::{self, Outage, Outages};
 use crate::faults::{FaultKind, LinkPick, Pick};
-use crate::host::HostInput;
+use crate::machine::host::HostInput;
 use crate::net::HostId;
 use crate::rider::RiderOutput;
 use crate::rng::{Purpose, SeededRng};

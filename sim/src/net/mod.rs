@@ -18,8 +18,8 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tidings_core::{Config, Time};
 
-use crate::hash::FastHasher;
 use crate::rng::{Purpose, SeededRng};
+use crate::util::hash::FastHasher;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use condition::Condition;

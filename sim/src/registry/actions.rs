@@ -6,8 +6,8 @@ use tidings_core::registry::command::RegistryCommand;
 
 use super::registration::{Registration, report};
 use super::task::RegistryTask;
-use crate::cluster::Cluster;
 use crate::faults::Pick;
+use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::workload::Task;

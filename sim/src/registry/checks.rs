@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::CheckId;
 use tidings_core::registry::check::{CheckSpec, Health, Probe};
 
-use crate::host::{Host, HostInput};
+use crate::machine::host::{Host, HostInput};
 use crate::net::HostId;
 use crate::rng::{Purpose, SeededRng};
 

@@ -11,7 +11,7 @@ use tidings_core::registry::record::{Key, Kind, Record};
 use tidings_core::trie::Trie;
 
 use super::registration::{Registration, check_id};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::speed::resident_bytes;
 

@@ -10,11 +10,11 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::Service;
 
 use super::registration::{Registration, report};
-use crate::defaults::yes;
 use crate::faults::{Pick, draw_members};
 use crate::net::HostId;
 use crate::rng::SeededRng;
 use crate::selector::Selector;
+use crate::util::defaults::yes;
 use crate::workload::one;
 
 /// Services that random work is about.

@@ -3,7 +3,7 @@
 use tidings_core::registry::RegistryView;
 
 use super::registration::Registration;
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::rider::Rider;
 

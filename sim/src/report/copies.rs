@@ -9,9 +9,9 @@ use tidings_core::wire::message::{Message, MessageType};
 
 use super::alarm::entry;
 use crate::decode::{AgedUpdate, Decoder, RingContent};
-use crate::hash::FastMap;
 use crate::net::HostId;
 use crate::rider::Rider;
+use crate::util::hash::FastMap;
 use crate::world::World;
 
 /// How long an update is tracked: no member stores it longer.

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write as _};
 
-use crate::xml::escape;
+use crate::util::xml::escape;
 
 /// The elements of a chart. Positions and sizes are in the units of its `viewBox`.
 #[derive(Debug, Default)]

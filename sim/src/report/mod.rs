@@ -60,12 +60,12 @@ pub use sample::Sample;
 pub use spread::{Curve, Item, News, SHARES};
 pub use strip::{Held, Row, Share, Truth};
 
-use crate::cluster::Cluster;
 use crate::digest::Digest;
-use crate::files::unwritable;
+use crate::harness::cluster::Cluster;
 use crate::rider::Rider;
 use crate::run::Outcome;
 use crate::script::Script;
+use crate::util::files::unwritable;
 use crate::watch::Violation;
 
 /// The report of a run.

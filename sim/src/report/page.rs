@@ -4,11 +4,10 @@ use std::fmt::Write as _;
 
 use tidings_core::Time;
 
-use super::Report;
 use super::charts::median;
-use super::strip_chart;
 use super::svg::{clock, number, seconds};
-use crate::xml::escape;
+use super::{Report, strip_chart};
+use crate::util::xml::escape;
 
 const STYLE: &str = include_str!("page.css");
 /// Faults listed in the page; the CSV has all.

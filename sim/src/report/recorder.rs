@@ -13,7 +13,7 @@ use super::names::Names;
 use super::sample::{Sample, Samples};
 use super::spread::{Curve, Item, News, Spread};
 use super::strip::{Row, Strip};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::run::{Outcome, run_watched};

@@ -7,7 +7,7 @@ use tidings_core::{Decision, Event, Member, State, Time};
 
 use super::alarm::apart;
 use crate::digest::Digest;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::markup::Svg;
-use crate::xml::escape;
+use crate::util::xml::escape;
 
 /// Size of a chart and the room around its plot.
 const WIDTH: f64 = 640.0;

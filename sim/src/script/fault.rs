@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::demand::{Checked, Pickable, awaited, demand, often, share};
-use crate::clock::DRIFT_MAX;
 use crate::faults::{FaultKind, SORTS, Shape, sort};
+use crate::machine::clock::DRIFT_MAX;
 use crate::streams::kind;
 
 /// Validates a fault's parameters, except its targets.

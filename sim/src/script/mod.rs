@@ -18,11 +18,11 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::read::text_of;
 pub use self::settings::Settings;
-use crate::defaults::{is_default, is_yes, yes};
 use crate::faults::{Core, Fault, Group, Pick};
 use crate::net::Latency;
 use crate::registry::RegistrySettings;
 use crate::streams;
+use crate::util::defaults::{is_default, is_yes, yes};
 use crate::workload::{Task, Work};
 
 /// A run of a cluster: its members, faults and workload.

@@ -4,9 +4,9 @@ use tidings_core::Time;
 
 use super::{Route, Script, Settings};
 use crate::check::Checks;
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
+use crate::harness::plan::Plan;
 use crate::net::Net;
-use crate::plan::Plan;
 use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
 

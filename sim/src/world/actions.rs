@@ -9,16 +9,16 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::{Command, Seeds, Time, Token};
 
 use super::{Start, World};
+use crate::events::schedule::SimEvent;
+use crate::events::ties::Cause;
 use crate::faults::{
     Core, Effect, Fault, FaultKind, Injector, MISSING_SEED, Replacement, is_stranger, stranger_name,
 };
-use crate::host::{HostInput, Machine};
+use crate::machine::host::{HostInput, Machine};
 use crate::net::{HostId, address};
 use crate::registry::CheckLuck;
 use crate::rider::Rider;
-use crate::schedule::SimEvent;
 use crate::selector::Selector;
-use crate::ties::Cause;
 use crate::watch::Observation;
 use crate::workload::{Action, LEAVE_TIME, Work};
 

@@ -9,7 +9,7 @@ use tidings_core::{
 };
 
 use super::World;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
 

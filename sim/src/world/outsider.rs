@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tidings_core::{StreamEvent, StreamId};
 
 use super::World;
-use crate::host::{Host, HostInput, StreamInput};
+use crate::machine::host::{Host, HostInput, StreamInput};
 use crate::net::HostId;
 use crate::net::stream::StreamName;
 use crate::rider::Rider;

@@ -10,15 +10,15 @@ use tidings_core::{Command, Config, Event, Input, Node, Output, Persist, Restore
 
 use super::World;
 use super::riders::RIDER_TOKEN;
-use crate::host::HostInput;
+use crate::events::schedule::SimEvent;
+use crate::events::ties::Cause;
+use crate::machine::host::HostInput;
+use crate::machine::wake::Wake;
 use crate::net::stream::StreamName;
 use crate::net::{HostId, LostTo};
 use crate::registry::checks;
 use crate::rider::{Rider, RiderInput};
-use crate::schedule::SimEvent;
-use crate::ties::Cause;
 use crate::traffic::Loss;
-use crate::wake::Wake;
 use crate::watch::Observation;
 
 /// How long a name takes to be looked up, and a record to be written.

@@ -6,13 +6,13 @@ use tidings_core::{Command, PersistId, Time, Token};
 
 use super::World;
 use super::process::LOCAL_WORK;
-use crate::host::HostInput;
+use crate::events::schedule::SimEvent;
+use crate::events::ties::Cause;
+use crate::machine::host::HostInput;
+use crate::machine::wake::Wake;
 use crate::net::HostId;
 use crate::net::stream::StreamName;
 use crate::rider::{Rider, RiderInput, RiderOutput};
-use crate::schedule::SimEvent;
-use crate::ties::Cause;
-use crate::wake::Wake;
 
 /// Tokens of riders have this bit; those of tests do not.
 pub(super) const RIDER_TOKEN: u64 = 1 << 63;

@@ -14,7 +14,7 @@ use super::rights::Rights;
 use super::rules::{Level, Resource};
 use super::secret::{Credentials, Identity};
 use super::tokens::{ANONYMOUS, Token, Tokens};
-use crate::quote::EscapedText;
+use crate::util::quote::EscapedText;
 
 /// Characters of a client's text in a refusal or a line of the log.
 const SHOWN_MAX: usize = 256;

@@ -13,7 +13,7 @@ use super::caller::Caller;
 use super::secret::{Credentials, Identity};
 use super::tokens::Tokens;
 use crate::log::{Level, Log, RateLimitedLog};
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Unknown secrets from one address in [`GUESS_WINDOW`].
 const GUESSES_MAX: u32 = 10;

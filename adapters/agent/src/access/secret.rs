@@ -10,8 +10,8 @@ use std::sync::Mutex;
 
 use ring::digest::{Context, SHA256};
 
-use crate::mutex::lock;
-use crate::text::constant_time_eq;
+use crate::util::mutex::lock;
+use crate::util::text::constant_time_eq;
 
 /// Bytes of a secret.
 pub(crate) const SECRET_MAX: usize = 255;

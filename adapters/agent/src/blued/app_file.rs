@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::app::App;
 use super::apps::Apps;
-use crate::errors::FileError;
-use crate::files;
+use crate::util::errors::FileError;
+use crate::util::files;
 
 #[derive(Debug, Default)]
 pub(super) struct AppFile {

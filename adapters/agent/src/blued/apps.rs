@@ -7,7 +7,7 @@ use tidings_core::LamportTime;
 use tokio::time::Instant;
 
 use super::app::App;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Apps at one agent; further ones are refused.
 pub(super) const APPS_MAX: usize = 16_384;

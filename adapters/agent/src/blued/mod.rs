@@ -52,10 +52,10 @@ use self::routers::{Checksum, Routers};
 use crate::catalog::LiveCatalog;
 use crate::config::{RegistryConfig, RestConfig};
 use crate::control::Control;
-use crate::errors::ListenError;
-use crate::listen;
 use crate::persist::data_dir::APPS;
-use crate::socket::Listener;
+use crate::util::errors::ListenError;
+use crate::util::listen;
+use crate::util::socket::Listener;
 use crate::web::{Limits, Style, serve};
 
 /// Number of locks that app addresses are hashed to.

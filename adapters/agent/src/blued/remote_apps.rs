@@ -10,7 +10,7 @@ use tidings_core::registry::service::Text;
 
 use super::address::ADDR_MAX;
 use super::app::NAME_MAX;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Maximum pairs of address and service; further ones are dropped.
 const PAIRS_MAX: usize = 16_384;

@@ -15,7 +15,7 @@ use tidings_core::registry::check::Health;
 use super::address;
 use super::remote_apps::RemoteApps;
 use crate::catalog::LiveCatalog;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// The cache of checksums is cleared at this size.
 const CHECKSUMS_MAX: usize = 4096;

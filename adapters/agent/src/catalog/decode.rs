@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use crate::{duration, text};
+use crate::util::{duration, text};
 
 /// The case-insensitive names of a field: the API's first, that of configuration files last.
 pub(crate) type Names = &'static [&'static str];

@@ -12,7 +12,7 @@ use tidings_tokio::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// A part of the catalog whose changes a request can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -9,7 +9,7 @@ use tidings_core::registry::check::{Action, CheckSpec, Health, OUTPUT_MAX, Probe
 use tidings_core::registry::service::{Address, Meta, Service, Text, Weights};
 
 use super::decode::{DecodeError, Fields, Names, positive};
-use crate::quote::Quoted;
+use crate::util::quote::Quoted;
 
 /// Fields of newer API versions, which are ignored.
 const NEWER_SERVICE: &[&str] = &[

@@ -74,7 +74,7 @@ async fn read(
         };
         if !matches!(len, Ok(1..)) {
             return Err(match (received.is_empty(), len) {
-                (true, Err(error)) => crate::errors::reason(&error),
+                (true, Err(error)) => crate::util::errors::reason(&error),
                 (true, _) => "EOF".to_owned(),
                 _ => malformed(&received),
             });

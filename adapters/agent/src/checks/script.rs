@@ -12,9 +12,9 @@ use tokio::net::unix::pipe;
 use tokio::process::Command;
 
 use super::outcome::Outcome;
-use crate::child_process;
-use crate::errors::{not_started, reason};
-use crate::output::OutputTail;
+use crate::util::child_process;
+use crate::util::errors::{not_started, reason};
+use crate::util::output::OutputTail;
 
 /// The output as a check shows it.
 fn text(output: &OutputTail) -> String {
@@ -63,7 +63,7 @@ pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize)
         }
         Ok(Err(error)) => Outcome::critical(format!("exec: {program:?}: {}", reason(&error))),
         Err(_) => {
-            Outcome::critical(format!("Timed out ({}) running check", crate::duration::format(timeout)))
+            Outcome::critical(format!("Timed out ({}) running check", crate::util::duration::format(timeout)))
         }
     }
 }

@@ -8,11 +8,11 @@ use std::time::Duration;
 use clap::Parser;
 use tidings_client::protocol::MembersFiltered;
 
+use super::connection::rpc::RpcFlags;
+use super::connection::web::HttpFlags;
 use super::flags::{self, Order};
-use super::rpc::RpcFlags;
 use super::store::Store;
 use super::terminal::{Failure, Terminal};
-use super::web::HttpFlags;
 use super::{block_on, find};
 
 /// The hidden command's name.

@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 use clap::Parser;
 use tidings_client::Client;
 
+use super::connection::rpc::{self, RpcFlags};
 use super::format::Format;
-use super::rpc::{self, RpcFlags};
 use super::terminal::{Failure, Terminal};
 pub(super) use crate::operations::examine::finding::Finding;
 use crate::operations::examine::{Answer, Request};
-use crate::quote::EscapedText;
+use crate::util::quote::EscapedText;
 
 /// Maximum names listed; the rest are counted.
 const NAMES_MAX: usize = 8;

@@ -9,9 +9,9 @@ use std::ffi::{OsStr, OsString};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
-use crate::go::{self, NoInteger};
-use crate::quote::Quoted;
-use crate::spelling::did_you_mean;
+use crate::util::go::{self, NoInteger};
+use crate::util::quote::Quoted;
+use crate::util::spelling::did_you_mean;
 
 /// A flag error: Go's text for stderr. It follows the usage.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::terminal::{Failure, Terminal};
 use super::{json, table};
-use crate::quote::Quoted;
+use crate::util::quote::Quoted;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {

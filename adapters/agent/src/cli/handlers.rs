@@ -3,12 +3,12 @@
 use clap::Parser;
 use serde_json::{Map, Value};
 
+use super::connection::rpc::{RpcFlags, operate};
 use super::format::Format;
-use super::rpc::{RpcFlags, operate};
 use super::terminal::{Failure, Terminal, no_words};
 use crate::handlers::{Report, read};
 use crate::operations::handlers::Answer;
-use crate::quote::{EscapedText, Quoted};
+use crate::util::quote::{EscapedText, Quoted};
 
 #[derive(Debug, Parser)]
 #[command(

@@ -9,8 +9,8 @@ use std::os::unix::fs::FileTypeExt as _;
 
 use super::terminal::Terminal;
 use super::{COMMANDS, Command, find, print_stderr};
-use crate::quote::Quoted;
-use crate::spelling::did_you_mean;
+use crate::util::quote::Quoted;
+use crate::util::spelling::did_you_mean;
 
 /// Headings of the list of commands, each with the first words of its commands: the most used first. A command that is
 /// not named here is listed under [`OTHERS`].

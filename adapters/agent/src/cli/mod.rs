@@ -2,67 +2,30 @@
 //!
 //! Output goes to the given writers, so that everything but signals can be tested in-process.
 
-mod backup;
-mod blued;
-mod changes;
-mod check;
-mod child;
+mod catalog;
 mod complete;
-mod connect_hint;
-mod datacenters;
-mod deregister;
-mod discovery;
+mod connection;
 mod doctor;
-mod elect;
-mod event;
 pub(crate) mod flags;
-mod force_leave;
 mod format;
-mod gate;
-mod go_value;
-mod guard;
 mod handlers;
-mod health;
 mod help;
-mod info;
 mod interrupt;
-mod join;
 mod json;
-mod keep;
-mod keygen;
-mod keys;
 mod kv;
-mod leading;
-mod leave;
-mod lock;
-mod members;
-mod monitor;
-mod nodes;
+mod locks;
 #[cfg(test)]
 mod packaging;
-mod query;
-mod reachability;
-mod register;
 mod reload;
-mod rotate;
-mod rpc;
-mod rtt;
-mod service;
-mod services;
-mod session;
+mod serf;
 mod signals;
 mod store;
-mod sync;
 mod table;
 mod tag;
-mod tags;
 pub(crate) mod terminal;
 mod token;
-mod token_file;
 mod top;
 mod version;
-mod watch;
-mod web;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -71,8 +34,16 @@ use std::pin::{Pin, pin};
 use clap::Parser;
 use tidings_client::protocol::error_text;
 
+use self::catalog::{
+    blued, check, datacenters, deregister, health, nodes, register, service, services, sync, watch,
+};
 use self::flags::{FlagError, FlagStyle, Order};
 use self::help::Stream;
+use self::locks::{elect, guard, lock};
+use self::serf::{
+    event, force_leave, info, join, keygen, keys, leave, members, monitor, query, reachability, rtt, tags,
+};
+use self::store::{backup, session};
 use self::terminal::{Failure, Terminal};
 
 /// A command as the dispatcher sees it.

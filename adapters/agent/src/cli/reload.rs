@@ -2,7 +2,7 @@
 
 use clap::Parser;
 
-use super::rpc::RpcFlags;
+use super::connection::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal, no_words};
 use crate::config;
 

@@ -1,6 +1,6 @@
 //! Text tables.
 
-use crate::quote::EscapedText;
+use crate::util::quote::EscapedText;
 
 /// Renders rows in left-aligned columns with two spaces between them.
 ///

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::terminal::{Failure, Terminal};
-use crate::text;
+use crate::util::text;
 
 /// Like [`pairs`], for patterns that must all match.
 pub(crate) fn patterns(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {

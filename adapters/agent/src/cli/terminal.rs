@@ -2,8 +2,8 @@
 
 use std::io::{self, Write};
 
-use crate::quote::Quoted;
-use crate::text;
+use crate::util::quote::Quoted;
+use crate::util::text;
 
 /// A command's output streams and environment.
 pub(crate) struct Terminal<'a> {

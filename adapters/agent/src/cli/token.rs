@@ -10,15 +10,15 @@ use clap::Parser;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use super::connection::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, typed};
 use super::flags::Switch as _;
 use super::terminal::{Context as _, Failure, Terminal, no_words};
-use super::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, typed};
 use crate::access::rules::quote;
 use crate::access::{HTTP_TOKEN, LIFETIME_MAX, Proof, Resource, SECRET_MAX, WITHOUT_SECRET, check_name};
 use crate::consul::{Permission, TokenInfo};
-use crate::errors::FileError;
-use crate::quote::{EscapedText, Quoted};
-use crate::{duration, uuid};
+use crate::util::errors::FileError;
+use crate::util::quote::{EscapedText, Quoted};
+use crate::util::{duration, uuid};
 
 /// Characters of a secret that was not made here. Its hash is fast, so it must not be guessable.
 const SECRET_MIN: usize = 20;
@@ -100,7 +100,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 fn read_secret() -> Result<String, String> {
     let mut input = String::new();
     io::stdin().take(4096).read_to_string(&mut input).map_err(|error| error.to_string())?;
-    let secret = crate::text::trimmed(&input);
+    let secret = crate::util::text::trimmed(&input);
     if secret.chars().count() < SECRET_MIN || secret.len() > SECRET_MAX || secret.contains(char::is_control) {
         return Err(format!("it must be one line of {SECRET_MIN} characters to {SECRET_MAX} bytes"));
     }

@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 
 use super::terminal::Terminal;
-use crate::version::COMMIT;
-pub(crate) use crate::version::VERSION;
+use crate::util::version::COMMIT;
+pub(crate) use crate::util::version::VERSION;
 
 pub(crate) fn usage() -> String {
     "Usage: tidings version\n\n  Prints the version, the agent protocols it understands, and the commit that it was built from.\n".to_owned()

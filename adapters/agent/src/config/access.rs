@@ -8,15 +8,15 @@ use serde_json::Value;
 use tidings_client::socket_path;
 
 use super::error::ConfigError;
-use super::hcl;
-use super::sections::{AccessSettings, Block};
-use super::values::Settings;
+use super::input::hcl;
+use super::settings::sections::{AccessSettings, Block};
+use super::settings::values::Settings;
 use crate::access::rules::{self, Fault, entries};
 use crate::access::{
     GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name,
 };
-use crate::listen::is_off;
-use crate::quote::redacted;
+use crate::util::listen::is_off;
+use crate::util::quote::redacted;
 
 /// Bytes of the rules of one policy.
 const POLICY_BYTES_MAX: usize = 64 << 10;

@@ -4,10 +4,10 @@ use tidings_core::Encryption;
 
 use super::error::ConfigError;
 use super::keys::decode_key;
-use super::row;
-use super::sections::ControlSettings;
-use super::values::Settings;
-use crate::listen::is_off;
+use super::settings::row;
+use super::settings::sections::ControlSettings;
+use super::settings::values::Settings;
+use crate::util::listen::is_off;
 
 impl ControlSettings {
     /// The permissions of RPC's socket file.
@@ -77,8 +77,8 @@ pub(super) fn warn_if_uncontrollable(settings: &Settings, has_http: bool, notice
 
 #[cfg(test)]
 mod tests {
-    use super::super::file;
     use super::*;
+    use crate::config::input::file;
 
     #[test]
     fn permissions_are_octal() {

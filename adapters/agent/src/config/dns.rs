@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::error::ConfigError;
 use super::net;
-use super::row;
-use super::values::Settings;
-use crate::duration;
+use super::settings::row;
+use super::settings::values::Settings;
+use crate::util::duration;
 
 const DNS_PORT: u16 = 8600;
 const RECURSOR_PORT: u16 = 53;
@@ -204,8 +204,8 @@ fn recursors(texts: &[String], own: SocketAddr) -> Result<Vec<SocketAddr>, Strin
 
 #[cfg(test)]
 mod tests {
-    use super::super::dns_settings::DnsSettings;
     use super::*;
+    use crate::config::settings::dns_settings::DnsSettings;
 
     fn of(dns: DnsSettings) -> Result<Option<DnsConfig>, ConfigError> {
         DnsConfig::new(&Settings { dns, ..Settings::default() })

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::definitions::Defined;
+use super::input::{file, hcl};
 use super::keys::decode_key;
 use super::resolve::ReloadableConfig;
-use super::{AccessConfig, access, file, hcl};
+use super::{AccessConfig, access};
 use crate::access::{Rights, rules};
 use crate::catalog::Allowed;
-use crate::duration;
-use crate::text;
+use crate::util::{duration, text};
 
 /// Decodes a configuration file, and round-trips its stanzas. Resolves no names and opens no files.
 pub fn configuration(bytes: &[u8]) {
@@ -43,7 +43,7 @@ pub fn access_rules(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
     if let Ok(value) = hcl::parse(text) {
         let mut settings = super::Settings::default();
-        settings.access.blocks.push(super::sections::Block::new(value));
+        settings.access.blocks.push(super::settings::sections::Block::new(value));
         settings.access.set_source("fuzzed.hcl".as_ref(), text);
         drop(AccessConfig::new(&settings));
     }

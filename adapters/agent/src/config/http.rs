@@ -1,8 +1,8 @@
 //! Rules and limits of the HTTP server (`adapters/agent/docs/http.md#settings`).
 
 use super::error::ConfigError;
-use super::row;
-use super::sections::HttpSettings;
+use super::settings::row;
+use super::settings::sections::HttpSettings;
 use crate::web::{Limits, Rules};
 
 impl HttpSettings {

@@ -8,8 +8,7 @@ use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig, STAN
 use bytes::Bytes;
 
 use super::salvage::{self, FileContent};
-use crate::files;
-use crate::text;
+use crate::util::{files, text};
 
 /// Ignores unused trailing bits, as Serf does.
 const LENIENT: GeneralPurpose = GeneralPurpose::new(

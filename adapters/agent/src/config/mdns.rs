@@ -1,8 +1,8 @@
 //! Settings for auto-discovery by multicast DNS (mDNS).
 
 use super::error::ConfigError;
-use super::sections::MdnsSettings;
-use super::values::Settings;
+use super::settings::sections::MdnsSettings;
+use super::settings::values::Settings;
 
 /// Configuration of auto-discovery on the local network.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use if_addrs::Interface;
 use tidings_net::text::is_numeric;
 
-use crate::quote::may_hold_secret;
+use crate::util::quote::may_hold_secret;
 
 /// The gossip port where none is given.
 pub(super) const GOSSIP_PORT: u16 = 7946;
@@ -80,8 +80,9 @@ fn split_host_port(text: &str, default: u16) -> Result<(&str, u16), String> {
 /// # Errors
 /// The interface is unusable; the text is Serf's.
 pub(super) fn interface_address(interface: &str, bind: Option<IpAddr>) -> Result<IpAddr, String> {
-    let all = if_addrs::get_if_addrs()
-        .map_err(|error| format!("Failed to get network interfaces: {}", crate::errors::reason(&error)))?;
+    let all = if_addrs::get_if_addrs().map_err(|error| {
+        format!("Failed to get network interfaces: {}", crate::util::errors::reason(&error))
+    })?;
     let addresses: Vec<IpAddr> =
         all.iter().filter(|entry| entry.name == interface).map(Interface::ip).collect();
     choose_address(interface, &addresses, bind)

@@ -13,13 +13,13 @@ use super::access::AccessConfig;
 use super::dns::{DnsConfig, domain_name};
 use super::error::ConfigError;
 use super::net;
-use super::row;
-use super::values::Settings;
+use super::settings::row;
+use super::settings::values::Settings;
 use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
-use crate::go;
 use crate::store::EtcdConfig;
 use crate::store::announce::RESERVED;
+use crate::util::go;
 use crate::web::{Limits, Rules};
 
 const HTTP_PORT: u16 = 8500;

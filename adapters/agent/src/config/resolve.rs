@@ -18,12 +18,13 @@ use super::error::ConfigError;
 use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
 use super::seeds::ConfiguredSeeds;
-use super::values::Settings;
-use super::{keys, net, row, tags};
+use super::settings::row;
+use super::settings::values::Settings;
+use super::{keys, net, tags};
 use crate::handlers::EventScript;
-use crate::hostname::hostname;
 use crate::log::{Facility, Level};
-use crate::quote::{may_hold_secret, redacted};
+use crate::util::hostname::hostname;
+use crate::util::quote::{may_hold_secret, redacted};
 
 /// Shortest time between retried joins, and shortest broadcast time-out.
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);

@@ -7,9 +7,8 @@ use std::path::Path;
 use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-use super::file;
-use crate::files;
-use crate::text;
+use super::input::file;
+use crate::util::{files, text};
 
 /// A file's content, with a report of any damage.
 #[derive(Clone, Debug, PartialEq, Eq)]

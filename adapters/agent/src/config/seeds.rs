@@ -9,7 +9,7 @@ use thiserror::Error;
 use tidings_core::JoinFailure;
 use tidings_net::text::is_numeric;
 
-use super::values::Settings;
+use super::settings::values::Settings;
 
 /// Stands in for the entries of `retry_join` if all are invalid. The node rejects it without a DNS lookup.
 const PLACEHOLDER: &str = "(invalid address)";

@@ -6,8 +6,7 @@ use std::path::Path;
 use tidings_core::Tags;
 
 use super::salvage::{self, FileContent};
-use crate::files;
-use crate::text;
+use crate::util::{files, text};
 
 /// Splits `key=value` at the first `=`; the key must not be empty.
 pub(super) fn parse_tag(text: &str) -> Result<(String, String), String> {

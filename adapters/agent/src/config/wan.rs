@@ -9,7 +9,7 @@ use tidings_core::registry::service::Meta;
 
 use super::error::ConfigError;
 use super::seeds::SeedList;
-use super::values::Settings;
+use super::settings::values::Settings;
 use super::{keys, net};
 
 /// The port of the WAN pool, as in Consul.

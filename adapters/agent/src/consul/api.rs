@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::cache::Cache;
-use super::entry_cache::EntryCache;
+use super::agent::latest_overview::LatestResponse;
+use super::catalog::cache::Cache;
+use super::catalog::entry_cache::EntryCache;
 use super::event_log::EventLog;
 use super::history::History;
-use super::latest_overview::LatestResponse;
-use super::snapshot_slots::Snapshots;
+use super::store::snapshot_slots::Snapshots;
 use super::unsupported;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};

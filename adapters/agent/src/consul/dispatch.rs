@@ -3,17 +3,22 @@
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
 
+use super::agent::control;
 use super::api::ConsulApi;
+use super::catalog::reading;
+use super::query::execution;
 use super::routes::{self, Crossing, Endpoint};
-use super::{across, catalog_read, control, judge, kv, query_execute, store_host, txn, ui, unsupported};
+use super::store::{kv, store_host, txn};
+use super::{authorize, remote_dc, unsupported};
 use crate::access::{Need, Resource};
 use crate::catalog::Watch;
 use crate::log::Log;
 use crate::lookup::node_named;
 use crate::lookup::remote::TRANSLATE;
-use crate::quote::Quoted;
 use crate::store::forward::ForwardResult;
 use crate::store::forward::upload::SNAPSHOT;
+use crate::ui;
+use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{self, BlockingQuery, Params, Since};
@@ -133,7 +138,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     if request.forwarded_by.is_none() && request.params.has(TRANSLATE) {
         request.params = request.params.without(&[TRANSLATE]);
     }
-    if let Some(datacenter) = across::target(api, &request.params) {
+    if let Some(datacenter) = remote_dc::target(api, &request.params) {
         // Boxed: it executes prepared queries, and would enlarge the future of every request.
         return Box::pin(serve_remote(api, endpoint, request, &datacenter)).await.into();
     }
@@ -162,17 +167,17 @@ async fn serve_remote(
 ) -> Result<Answer, Answer> {
     api.federation.settled().await;
     if !api.federation.knows(datacenter) {
-        return Err(across::no_path(api, datacenter));
+        return Err(remote_dc::no_path(api, datacenter));
     }
     match endpoint.crossing_of(&request) {
-        Some(Crossing::Copied(_)) if query_execute::is_execution(&request) => {
-            query_execute::across(api, &request, datacenter).await
+        Some(Crossing::Copied(_)) if execution::is_execution(&request) => {
+            execution::across(api, &request, datacenter).await
         }
-        Some(Crossing::Copied(_)) => across::copied(api, &request, datacenter).await,
-        Some(Crossing::Passed) => across::passed(api, &request, datacenter).await,
+        Some(Crossing::Copied(_)) => remote_dc::copied(api, &request, datacenter).await,
+        Some(Crossing::Passed) => remote_dc::passed(api, &request, datacenter).await,
         None => {
-            let member = across::member_of(api, &request, datacenter).await;
-            Err(across::stays_at_home(
+            let member = remote_dc::member_of(api, &request, datacenter).await;
+            Err(remote_dc::stays_at_home(
                 &format!("{} {}", request.method, Quoted(&request.path)),
                 datacenter,
                 member,
@@ -190,7 +195,7 @@ async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, mut request: 
         answer = attempt(api, endpoint, &mut request).await;
     }
     let caller = &request.caller;
-    judge::adopt_filtered(caller, &mut answer);
+    authorize::adopt_filtered(caller, &mut answer);
     if endpoint.need != Need::Nothing {
         record(&request, &answer);
     }
@@ -200,7 +205,7 @@ async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, mut request: 
     }
     // Others could find out with it what exists.
     if caller.is_enforced() && caller.is_authenticated() {
-        answer = judge::mark_filtered(caller, answer);
+        answer = authorize::mark_filtered(caller, answer);
     }
     match caller.warning() {
         Some(warning) => answer.with("x-tidings-warning", warning),
@@ -219,20 +224,20 @@ async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> A
         Err(message) => return Answer::bad(message),
     };
     let watch = watched(&request.argument);
-    let substitute = judge::substitute(&request.caller, &watch);
+    let substitute = authorize::substitute(&request.caller, &watch);
     let (is_hidden, watch) = (substitute.is_some(), substitute.unwrap_or(watch));
     request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);
     let request = &*request;
     let now = || async {
         let mut answer = look_up(api, endpoint, &watch, request).await;
         if is_hidden {
-            judge::replace_index(&mut answer, stamp(&api.catalog.catalog(), &watch));
+            authorize::replace_index(&mut answer, stamp(&api.catalog.catalog(), &watch));
         }
         answer
     };
     match waiting {
         Some(waiting @ BlockingQuery { since: Since::Index(index), .. }) => {
-            catalog_read::wait(api, watch.clone(), index, waiting.end(), now).await
+            reading::wait(api, watch.clone(), index, waiting.end(), now).await
         }
         _ => now().await,
     }
@@ -244,13 +249,13 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
     if request.params.has("near") {
         return (endpoint.handler)(api, request).await;
     }
-    let key = judge::cache_key(&request.caller, request.params.name(&request.path, &["pretty", "token"]));
+    let key = authorize::cache_key(&request.caller, request.params.name(&request.path, &["pretty", "token"]));
     // Read the index first, so that stale data is never cached under a newer one.
     let stamp = stamp(&api.catalog.catalog(), part);
     if let Some(answer) = api.cache.get(stamp, &key) {
         return answer;
     }
-    let answer = judge::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
+    let answer = authorize::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
     api.cache.put(stamp, key, &answer);
     answer
 }

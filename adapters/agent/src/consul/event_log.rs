@@ -16,10 +16,10 @@ use tokio::sync::watch;
 
 use crate::access::{Caller, Resource};
 use crate::catalog::LiveCatalog;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// The prefix of event names in gossip.
-pub(super) const PREFIX: &str = crate::operations::judge::CONSUL_EVENT;
+pub(super) const PREFIX: &str = crate::operations::authorize::CONSUL_EVENT;
 /// Events retained; the oldest are dropped first.
 const EVENTS_MAX: usize = 256;
 

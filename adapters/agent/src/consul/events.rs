@@ -23,7 +23,7 @@ pub(super) async fn fire(api: &ConsulApi, request: &Request) -> Answer {
             return Answer::refused(format!("Invalid {what} filter: error parsing regexp: {error}"));
         }
     }
-    let id = match crate::uuid::random() {
+    let id = match crate::util::uuid::random() {
         Ok(id) => id,
         Err(error) => return Answer::refused(error.to_string()),
     };

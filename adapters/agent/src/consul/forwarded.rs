@@ -9,14 +9,16 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::JoinSet;
 
 use super::api::ConsulApi;
-use super::{dispatch, query_sync, routes};
+use super::query::replication;
+use super::{dispatch, routes};
+use crate::federation;
 use crate::log::ConditionLog;
 use crate::operations::{datacenters, examine};
 use crate::store::StoreError;
 use crate::store::forward::{STORE_ID, read_request, waiting_max, write_answer};
+use crate::util::listen;
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
-use crate::{federation, listen};
 
 /// Bounds on requests that may wait, so that there is always room for others.
 pub(super) struct WaitLimits {
@@ -115,12 +117,12 @@ async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, m
         return reply.refuse("it has a new store, not the one that the cluster has been using");
     }
     request.params = std::mem::take(&mut request.params).without(&[STORE_ID]);
-    if api.announces() && request.path == query_sync::PATH {
-        return reply.answer(write_answer(query_sync::serve(api, &request).await.into()));
+    if api.announces() && request.path == replication::PATH {
+        return reply.answer(write_answer(replication::serve(api, &request).await.into()));
     }
     let is_stored = routes::find(&request.path).is_some_and(|(endpoint, _)| endpoint.stored)
-        || query_sync::is_change(&request)
-        || super::store_host::is_requested(&request);
+        || replication::is_change(&request)
+        || super::store::store_host::is_requested(&request);
     if !api.announces() || !is_stored {
         return reply.refuse("it has no store for that");
     }

@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::session::New;
-use super::{agent_service, catalog_write, coordinates, event_log, query as prepared, session, txn};
+use super::agent::services;
+use super::catalog::{coordinates, registration};
+use super::store::session::{self, New};
+use super::store::txn;
+use super::{event_log, query as prepared};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::{Allowed, lone_check, own_service};
 use crate::filter::{Filter, selectors};
@@ -40,12 +43,12 @@ pub(crate) fn body(bytes: &[u8]) {
             }
         }
         2 => {
-            if let Ok((_, write)) = catalog_write::read_write(body) {
+            if let Ok((_, write)) = registration::read_write(body) {
                 assert!(!write.node.is_empty(), "a write about no node");
             }
         }
         3 => {
-            if let Ok((_, erase)) = catalog_write::read_erase(body) {
+            if let Ok((_, erase)) = registration::read_erase(body) {
                 assert!(!erase.node.is_empty(), "no node is to be erased");
             }
         }
@@ -55,7 +58,7 @@ pub(crate) fn body(bytes: &[u8]) {
             }
         }
         5 => drop(coordinates::read(body)),
-        6 => drop(agent_service::read_report(body)),
+        6 => drop(services::read_report(body)),
         // The eighth is Blued's.
         _ => {}
     }

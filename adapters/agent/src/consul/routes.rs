@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use http::Method;
 
+use super::agent::{self, control, host, metrics, overview_feed, problems, services};
 use super::api::ConsulApi;
-use super::{
-    acl, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv, metrics,
-    overview, overview_feed, problems, query, query_execute, session, snapshot, status, txn, unsupported,
-};
+use super::catalog::{self, coordinates, overview, registration};
+use super::query::{self, execution};
+use super::store::{kv, session, snapshot, txn};
+use super::{acl, events, status, unsupported};
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};
 use crate::catalog::Watch;
@@ -88,21 +89,21 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/metrics", Read(Agent), metrics::prometheus),
     route!(GET "/v1/control", Nothing, control::operations),
     route!(ANY "/v1/control/*", InHandler, control::operate),
-    route!(PUT "/v1/agent/service/register", InHandler, agent_service::register_service),
-    route!(PUT "/v1/agent/service/deregister/*", InHandler, agent_service::deregister_service),
-    route!(PUT "/v1/agent/service/maintenance/*", InHandler, agent_service::maintain_service),
-    route!(GET "/v1/agent/service/*", InHandler, agent_service::service),
-    route!(GET "/v1/agent/services", Sees(&[Service]), agent_service::services),
-    route!(PUT "/v1/agent/maintenance", Write(Node), agent_service::maintain_node),
-    route!(PUT "/v1/agent/check/register", InHandler, agent_service::register_check),
-    route!(PUT "/v1/agent/check/deregister/*", InHandler, agent_service::deregister_check),
-    route!(PUT "/v1/agent/check/pass/*", InHandler, agent_service::pass_check),
-    route!(PUT "/v1/agent/check/warn/*", InHandler, agent_service::warn_check),
-    route!(PUT "/v1/agent/check/fail/*", InHandler, agent_service::fail_check),
-    route!(PUT "/v1/agent/check/update/*", InHandler, agent_service::update_check),
-    route!(GET "/v1/agent/checks", Sees(&[Service]), agent_service::checks),
-    route!(GET "/v1/agent/health/service/id/*", InHandler, agent_service::health_by_id),
-    route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), agent_service::health_by_name),
+    route!(PUT "/v1/agent/service/register", InHandler, services::register_service),
+    route!(PUT "/v1/agent/service/deregister/*", InHandler, services::deregister_service),
+    route!(PUT "/v1/agent/service/maintenance/*", InHandler, services::maintain_service),
+    route!(GET "/v1/agent/service/*", InHandler, services::service),
+    route!(GET "/v1/agent/services", Sees(&[Service]), services::services),
+    route!(PUT "/v1/agent/maintenance", Write(Node), services::maintain_node),
+    route!(PUT "/v1/agent/check/register", InHandler, services::register_check),
+    route!(PUT "/v1/agent/check/deregister/*", InHandler, services::deregister_check),
+    route!(PUT "/v1/agent/check/pass/*", InHandler, services::pass_check),
+    route!(PUT "/v1/agent/check/warn/*", InHandler, services::warn_check),
+    route!(PUT "/v1/agent/check/fail/*", InHandler, services::fail_check),
+    route!(PUT "/v1/agent/check/update/*", InHandler, services::update_check),
+    route!(GET "/v1/agent/checks", Sees(&[Service]), services::checks),
+    route!(GET "/v1/agent/health/service/id/*", InHandler, services::health_by_id),
+    route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), services::health_by_name),
     route!(GET "/v1/catalog/datacenters", Nothing, catalog::datacenters),
     route!(GET "/v1/catalog/nodes", Sees(&[Node]), catalog::nodes)
         .watching(|_| Watch::Nodes)
@@ -117,8 +118,8 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/catalog/node-services/*", Sees(&[Node]), catalog::node_services)
         .watching(node)
         .crossing(WATCHED),
-    route!(PUT "/v1/catalog/register", InHandler, catalog_write::register),
-    route!(PUT "/v1/catalog/deregister", InHandler, catalog_write::deregister),
+    route!(PUT "/v1/catalog/register", InHandler, registration::register),
+    route!(PUT "/v1/catalog/deregister", InHandler, registration::deregister),
     route!(GET "/v1/health/services", Sees(&[Service]), overview::services).crossing(POLLED),
     route!(GET "/v1/health/node/*", Sees(&[Node]), catalog::health_node).watching(node).crossing(WATCHED),
     route!(GET "/v1/health/checks/*", Sees(&[Service, Node]), catalog::health_of_service)
@@ -182,7 +183,7 @@ impl Endpoint {
     /// How this request crosses to another datacentre. Of prepared queries only the execution does.
     pub(super) fn crossing_of(&self, request: &Request) -> Option<Crossing> {
         self.crossing.filter(|crossing| match crossing {
-            Crossing::Copied(_) if self.method.is_none() => query_execute::is_execution(request),
+            Crossing::Copied(_) if self.method.is_none() => execution::is_execution(request),
             Crossing::Copied(_) => request.method == Method::GET,
             Crossing::Passed => true,
         })

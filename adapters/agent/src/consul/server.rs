@@ -10,28 +10,29 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::agent::latest_overview::LatestResponse;
 use super::api::ConsulApi;
-use super::cache::Cache;
-use super::entry_cache::EntryCache;
+use super::catalog::cache::Cache;
+use super::catalog::entry_cache::EntryCache;
 use super::event_log::EventLog;
 use super::forwarded::{self, WaitLimits, serve_all};
+use super::gateway_server;
 use super::history::{self, History};
-use super::latest_overview::LatestResponse;
-use super::snapshot_slots::Snapshots;
-use super::{from_across, query_sync};
+use super::query::replication;
+use super::store::snapshot_slots::Snapshots;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
 use crate::dns::{self, Counts};
-use crate::errors::ListenError;
 use crate::federation::Federation;
-use crate::listen::{self, RpcListener};
 use crate::lookup::Lookups;
 use crate::operations::{Operator, Process, ReloadRequest};
-use crate::socket::Listener;
 use crate::store;
 use crate::store::forward::Forwarder;
 use crate::tls::{CertificateError, Certificates};
+use crate::util::errors::ListenError;
+use crate::util::listen::{self, RpcListener};
+use crate::util::socket::Listener;
 use crate::web::{Style, serve};
 
 /// Loads the server's TLS certificates, if it has any.
@@ -106,7 +107,9 @@ impl MemberRequests {
         });
         let across = self.across.map(|requests| {
             let (api, limits) = shared;
-            tokio::spawn(serve_all(requests, move |it| from_across::answer(api.clone(), limits.clone(), it)))
+            tokio::spawn(serve_all(requests, move |it| {
+                gateway_server::answer(api.clone(), limits.clone(), it)
+            }))
         });
         home.into_iter().chain(across)
     }
@@ -238,7 +241,7 @@ impl Server {
             operator,
         });
         tasks.extend(members.serve(&api));
-        tasks.push(tokio::spawn(query_sync::follow(Arc::clone(&api))));
+        tasks.push(tokio::spawn(replication::follow(Arc::clone(&api))));
         tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates.clone())));
         Ok(Server { addr, tasks, process, certificates })
     }

@@ -10,7 +10,7 @@ use tidings_core::{CommandError, Event, JoinFailure, Member, MemberEventKind, St
 use tidings_tokio::{Error, Handle, Joined};
 use tokio::time::Instant;
 
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// How long a failed `tidings join` is reported. `doctor` remembers its other observations equally long.
 const COMMAND_MEMORY: Duration = Duration::from_secs(180);

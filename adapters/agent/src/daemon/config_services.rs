@@ -18,8 +18,8 @@ use tokio::task::JoinSet;
 use super::error::{Refused, ServicesError};
 use crate::catalog::LiveCatalog;
 use crate::config::Defined;
-use crate::errors::FileError;
-use crate::files;
+use crate::util::errors::FileError;
+use crate::util::files;
 
 /// Concurrent registrations, which share disk writes.
 const CONCURRENCY: usize = 256;

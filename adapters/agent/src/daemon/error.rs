@@ -2,9 +2,8 @@
 //!
 //! Each variant adds its context once, in Serf's wording.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
+use std::{fmt, io};
 
 use thiserror::Error;
 use tidings_tokio::SpawnError;
@@ -12,9 +11,9 @@ use tokio::task::JoinError;
 
 use crate::config::ConfigError;
 use crate::dns::NamesTooLong;
-use crate::errors::{FileError, ListenError, reason};
 use crate::persist::DataError;
 use crate::tls::CertificateError;
+use crate::util::errors::{FileError, ListenError, reason};
 
 /// An agent failed to start. None of its parts is left running.
 #[derive(Debug, Error)]

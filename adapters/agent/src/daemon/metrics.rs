@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Agent;
 use crate::counters;
 use crate::counters::table::{Kind, debug_assert_described};
-use crate::hostname::hostname;
+use crate::util::hostname::hostname;
 
 /// Maximum characters of a script in a metric name.
 const SCRIPT_MAX: usize = 200;

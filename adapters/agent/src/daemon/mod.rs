@@ -33,20 +33,19 @@ use self::parts::{BoundParts, Parts};
 use crate::access::Caller;
 use crate::blued::Rest;
 use crate::config::AgentConfig;
-use crate::consul;
 use crate::control::Control;
 use crate::control::join_state::{JoinMethod, JoinState};
-use crate::dns;
 use crate::event_hub::Hub;
 use crate::federation::Federation;
 use crate::handlers::Handlers;
 use crate::joining::rejoin;
-use crate::listen::{self, RpcListener};
 use crate::log::Log;
 use crate::operations::examine::store::RecentFinding;
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
+use crate::util::listen::{self, RpcListener};
+use crate::{consul, dns};
 
 /// Time at shutdown for the last events to reach the log and the streams.
 const LAST_EVENTS: Duration = Duration::from_millis(500);

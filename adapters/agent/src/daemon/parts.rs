@@ -17,7 +17,7 @@ use super::error::{Interface, ReloadError, ServicesError, StartError};
 use crate::catalog::{self, LiveCatalog};
 use crate::checks::ProbeQueue;
 use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
-use crate::consul::MemberRequests;
+use crate::consul::{self, MemberRequests};
 use crate::control::Control;
 use crate::federation::{self, Gateway};
 use crate::log::Log;
@@ -28,7 +28,8 @@ use crate::persist::{self, DataError, SnapshotMembers};
 use crate::store::etcd::Etcd;
 use crate::store::local::Local;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
-use crate::{blued, consul, dns, version};
+use crate::util::version;
+use crate::{blued, dns};
 
 /// Capacity of the queue of requests that other agents forward; further ones are refused.
 const FORWARDED_MAX: usize = 1024;

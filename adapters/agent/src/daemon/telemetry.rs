@@ -13,8 +13,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use super::Agent;
 use super::metrics::Sample;
 use crate::config::AgentConfig;
-use crate::errors::reason;
 use crate::log::Log;
+use crate::util::errors::reason;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A datagram size that avoids fragmentation.

@@ -16,7 +16,7 @@ use super::truncate::{RECORD_MIN, least};
 use super::zone::{Domain, Zone};
 use crate::access::Caller;
 use crate::config::DnsConfig;
-use crate::rng::SharedRng;
+use crate::util::rng::SharedRng;
 
 /// Other agents listed in the zone's NS records.
 const OTHER_SERVERS: usize = 2;

@@ -12,17 +12,15 @@ use tidings_core::{Command, Config, Input, Node, Time, Token};
 use super::answer::{Lookup, Outcome};
 use super::decode::HEAD;
 use super::encode::{Style, query};
-use super::multicast;
 use super::name::Name;
-use super::recursor;
 use super::request::{Parsed, Request, parse};
 use super::truncate::{SizeLimit, Transport, fitted};
 use super::zone::Zone;
+use super::{multicast, recursor};
 use crate::access::{Credentials, Gate};
-use crate::config::Truncation;
-use crate::config::{DnsConfig, ServiceTtl, Soa};
+use crate::config::{DnsConfig, ServiceTtl, Soa, Truncation};
 use crate::log::{Level, Log};
-use crate::rng::SharedRng;
+use crate::util::rng::SharedRng;
 
 /// Service, ID, tag and address of each instance. Many share a service, so that answers overflow; an address may be a
 /// name inside or outside the zone, or form a loop.

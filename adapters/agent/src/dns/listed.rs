@@ -100,7 +100,8 @@ impl Lookup<'_> {
             }
             // The query has chosen and ordered them.
             (_, Listing::Execution(Execution { service, nodes, dns, .. })) if !nodes.is_empty() => {
-                let ttl = crate::duration::parse(&dns.ttl).ok().and_then(|ttl| ttl.as_secs().try_into().ok());
+                let ttl =
+                    crate::util::duration::parse(&dns.ttl).ok().and_then(|ttl| ttl.as_secs().try_into().ok());
                 let ttl = ttl.unwrap_or_else(|| self.config.service_ttl.of(&service.to_lowercase()));
                 let found: Vec<_> = nodes.iter().map(usable).collect();
                 self.of_instances(owner, &found, ttl.min(i32::MAX.unsigned_abs()), kind)

@@ -13,7 +13,7 @@
 //! | `answer` | looks up the records for a question |
 //! | `listed` | names of other datacentres and prepared queries, through `lookup` |
 //! | `host` | nodes and instances of either source |
-//! | `judge` | which names the rules of access control show |
+//! | `authorize` | which names the ACLs show |
 //! | `reach` | addresses of nodes and instances, and their names |
 //! | `truncate`, `encode` | fits a reply into the size limit, and encodes it |
 //! | `recursor` | upstream servers for names outside the domain |
@@ -24,13 +24,13 @@
 //! | `fuzz` | the fuzz target |
 
 mod answer;
+mod authorize;
 mod counts;
 mod datagrams;
 mod decode;
 mod encode;
 pub(crate) mod fuzz;
 mod host;
-mod judge;
 mod listed;
 mod maps;
 pub(crate) mod multicast;

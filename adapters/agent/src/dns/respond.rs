@@ -20,7 +20,7 @@ use crate::access::{Credentials, Gate};
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
 use crate::lookup::Lookups;
-use crate::rng::SharedRng;
+use crate::util::rng::SharedRng;
 
 /// Maximum external names resolved for one answer.
 const FOREIGN_MAX: usize = 8;
@@ -99,7 +99,7 @@ impl Responder {
             let lookup = Lookup { catalog, zone, domain, config, rng, caller, records_max };
             lookup.answer(&request.name, request.kind)
         };
-        super::judge::record(caller, &request.name);
+        super::authorize::record(caller, &request.name);
         let others = !self.recursors.is_empty();
         let later = |request, known| Response::Later(PendingQuestion { request, transport, known });
         match outcome {
@@ -141,7 +141,7 @@ impl Responder {
         let caller = &self.gate.identify(Credentials::DNS);
         let listing = listed::look_up(lookups, caller, datacenter, target).await;
         if datacenter.is_none() {
-            super::judge::record(caller, &pending.request.name);
+            super::authorize::record(caller, &pending.request.name);
         }
         let listing = match listing {
             Ok(listing) => listing,

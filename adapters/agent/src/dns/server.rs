@@ -23,10 +23,10 @@ use super::zone::Zone;
 use crate::access::Gate;
 use crate::catalog::LiveCatalog;
 use crate::config::{DnsConfig, RegistryConfig};
-use crate::errors::ListenError;
 use crate::log::{Level, Log};
 use crate::lookup::Lookups;
-use crate::rng::SharedRng;
+use crate::util::errors::ListenError;
+use crate::util::rng::SharedRng;
 
 /// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;

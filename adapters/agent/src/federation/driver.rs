@@ -15,8 +15,8 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use crate::mutex::lock;
 use crate::store::first_index;
+use crate::util::mutex::lock;
 
 /// Time for a gateway to accept a request.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -18,7 +18,7 @@ use crate::catalog::{LiveCatalog, Watch};
 use crate::config::GatewayConfig;
 use crate::control::Control;
 use crate::log::{ConditionLog, Log};
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Pause between attempts to join while this gateway is alone.
 const SEEK_INTERVAL: Duration = Duration::from_secs(5);

@@ -6,7 +6,7 @@
 //! | `driver` | runs the core's `Border`: its requests, its timer, and the clients that wait |
 //! | `gateway` | a gateway's node in the WAN pool: joins, announces itself at home, logs |
 //!
-//! Which HTTP requests cross, and how a gateway answers them, is in `consul/across.rs`.
+//! Which HTTP requests cross, and how a gateway answers them, is in `consul/remote_dc.rs`.
 
 mod driver;
 mod gateway;
@@ -30,7 +30,7 @@ use crate::access::{Caller, Resource};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::control::Control;
 use crate::log::Log;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Requests that an agent may have open at one gateway: its copies, and as many questions that are passed on.
 const REQUESTS_PER_AGENT: u16 = 2 * Limits::AGENT.copies_max as u16;

@@ -1,7 +1,7 @@
 //! Parses integers and booleans as Go does, with Go's error messages.
 
-use crate::go;
-use crate::quote::Quoted;
+use crate::util::go;
+use crate::util::quote::Quoted;
 
 /// Parses an integer.
 ///

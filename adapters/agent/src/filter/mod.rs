@@ -31,7 +31,7 @@ use thiserror::Error;
 
 use self::bind::Test;
 use self::syntax::Expr;
-use crate::quote::Quoted;
+use crate::util::quote::Quoted;
 
 mod bind;
 mod coerce;

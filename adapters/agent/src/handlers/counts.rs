@@ -7,7 +7,7 @@ use chrono::{SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Outcome;
-use crate::quote::Quoted;
+use crate::util::quote::Quoted;
 
 /// Bytes shown from the end of the last run's output.
 const OUTPUT_SHOWN: usize = 1024;

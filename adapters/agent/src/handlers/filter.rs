@@ -5,7 +5,7 @@ use std::fmt;
 use tidings_core::{Event, MemberEventKind};
 
 use super::plan::{self, Action, HandlerSpec};
-use crate::quote::{may_hold_secret, redacted};
+use crate::util::quote::{may_hold_secret, redacted};
 
 /// One element of a filter: a kind of event, and perhaps its name.
 #[derive(Clone, Debug, PartialEq, Eq)]

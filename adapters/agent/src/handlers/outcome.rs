@@ -1,6 +1,6 @@
 //! The result of one run of a handler.
 
-use crate::output::OutputTail;
+use crate::util::output::OutputTail;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Outcome {

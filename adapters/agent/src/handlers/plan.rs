@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use url::Url;
 
 use crate::checks::http as web;
-use crate::{duration, text};
+use crate::util::{duration, text};
 
 /// Keys of a handler that is written as an object.
 const KEYS: &str = "filter, script, http, socket, timeout, concurrency, retry, queue";

@@ -19,10 +19,10 @@ use super::plan::{Action, DEFAULT_TIMEOUT, HandlerSpec};
 use super::script::{self, Task};
 use super::socket::Socket;
 use super::webhook::Webhook;
-use crate::duration;
 use crate::log::Log;
-use crate::mutex::lock;
-use crate::quote::EscapedText;
+use crate::util::duration;
+use crate::util::mutex::lock;
+use crate::util::quote::EscapedText;
 
 /// Bytes of script output that are retained.
 const OUTPUT_MAX: usize = 8192;

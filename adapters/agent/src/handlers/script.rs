@@ -14,8 +14,8 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 
 use super::outcome::Outcome;
-use crate::output::OutputTail;
-use crate::{child_process, duration};
+use crate::util::output::OutputTail;
+use crate::util::{child_process, duration};
 
 const SHELL: &str = "/bin/sh";
 /// Bytes read at a time.
@@ -59,7 +59,7 @@ pub(super) async fn run(task: Task<'_>) -> Outcome {
                 "there is no {SHELL} here, which runs scripts: add one to the image, or use a handler that needs none"
             ))
         }
-        Err(error) => Outcome::failed(crate::errors::reason(&error)),
+        Err(error) => Outcome::failed(crate::util::errors::reason(&error)),
     }
 }
 

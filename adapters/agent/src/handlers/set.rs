@@ -20,7 +20,7 @@ use super::queue::{HandlerContext, Queue, QueuedEvent, Totals};
 use super::services::{self, Subscription};
 use crate::catalog::LiveCatalog;
 use crate::log::Log;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Handlers that clients may add.
 const ADDED_MAX: usize = 256;

@@ -12,9 +12,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::duration;
-use crate::errors::reason;
-use crate::mutex::lock;
+use crate::util::duration;
+use crate::util::errors::reason;
+use crate::util::mutex::lock;
 
 /// The first reconnect delay; it doubles up to [`LONGEST_GAP`].
 const FIRST_GAP: Duration = Duration::from_millis(50);

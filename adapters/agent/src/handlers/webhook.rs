@@ -10,7 +10,7 @@ use url::{Position, Url};
 
 use super::outcome::Outcome;
 use crate::checks::http as web;
-use crate::output::OutputTail;
+use crate::util::output::OutputTail;
 
 /// A webhook's client and path. Connections are reused.
 pub(super) struct Webhook {

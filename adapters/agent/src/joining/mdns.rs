@@ -22,8 +22,8 @@ use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
 use crate::control::join_state::JoinMethod;
 use crate::dns::multicast::{Announced, Cluster, PORT};
-use crate::errors::reason;
-use crate::rng::SharedRng;
+use crate::util::errors::reason;
+use crate::util::rng::SharedRng;
 
 const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);

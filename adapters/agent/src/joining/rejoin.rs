@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::config::AgentConfig;
 use crate::control::Control;
 use crate::persist::SnapshotMembers;
-use crate::quote::EscapedText;
+use crate::util::quote::EscapedText;
 
 /// Members that are retried while this agent is alone.
 const SEEDS: usize = 32;

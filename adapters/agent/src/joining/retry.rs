@@ -7,8 +7,8 @@ use tidings_tokio::Notice;
 
 use crate::config::AgentConfig;
 use crate::control::Control;
-use crate::duration;
 use crate::log::Log;
+use crate::util::duration;
 
 /// Looks for the cluster as long as the agent runs.
 ///

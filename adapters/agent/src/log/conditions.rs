@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::logger::Log;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// A condition that was not met for this long has ended.
 const QUIET: Duration = Duration::from_secs(10);

@@ -5,7 +5,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Bytes that may wait to be written; further lines are dropped and counted.
 const WAITING_BYTES_MAX: usize = 1 << 20;

@@ -9,8 +9,8 @@ use tokio::sync::mpsc;
 
 use super::clock::Clock;
 use super::console::Console;
-use crate::mutex::lock;
-use crate::quote::LogText;
+use crate::util::mutex::lock;
+use crate::util::quote::LogText;
 
 /// Lines kept for monitors that start later.
 const RING_LINES: usize = 512;

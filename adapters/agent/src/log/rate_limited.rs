@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::logger::{Level, Log};
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Lines per window; further ones are only counted.
 const LINES_MAX: u64 = 10;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tidings_core::{Decision, Event, Member, MemberEvent, MemberEventKind, ProbeResult, State, Trace};
 
 use super::logger::{Level, Log};
-use crate::quote::EscapedText;
+use crate::util::quote::EscapedText;
 
 /// Lines about refused input within one [`WINDOW`]; more are only counted.
 const REFUSED_LINES: usize = 10;

@@ -9,7 +9,7 @@ use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::time::timeout;
 
 use super::logger::{Level, Line, Log, Subscription};
-use crate::errors::reason;
+use crate::util::errors::reason;
 
 /// The usual paths of the syslog socket.
 const SOCKETS: [&str; 3] = ["/dev/log", "/var/run/syslog", "/var/run/log"];

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use tidings_core::Coordinate;
 use tokio::time::Instant;
 
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Maximum external nodes with a coordinate.
 pub(crate) const EXTERNAL_MAX: usize = 16 << 10;

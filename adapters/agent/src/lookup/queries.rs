@@ -1,7 +1,7 @@
 //! The prepared queries that this agent knows, in memory and on disk.
 //!
 //! They are of two kinds: this agent's copy of those in the store, and its own, which it has because there was no store
-//! when they were made. `query_sync` keeps the first up to date, and hands the second over.
+//! when they were made. `consul::query::replication` keeps the first up to date, and hands the second over.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::query::PreparedQuery;
-use crate::errors::FileError;
-use crate::files;
-use crate::mutex::lock;
 use crate::persist::data_dir::SHARED_QUERIES;
-use crate::rng::SharedRng;
 use crate::store::first_index;
+use crate::util::errors::FileError;
+use crate::util::files;
+use crate::util::mutex::lock;
+use crate::util::rng::SharedRng;
 
 pub(crate) const QUERIES_MAX: usize = 4096;
 

@@ -5,9 +5,9 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidings_core::{Command, EventReceipts, Reply};
 
-use super::judge;
+use super::authorize;
 use super::operator::{OperationError, Operator};
-use crate::duration;
+use crate::util::duration;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -58,7 +58,7 @@ impl From<EventReceipts> for Answer {
 
 pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, OperationError> {
     let Request { name, payload, payload_base64, coalesce, wait } = request;
-    judge::require_event(&operator.caller, &name)?;
+    authorize::require_event(&operator.caller, &name)?;
     if name.is_empty() {
         return Err(OperationError::Invalid("\"name\" is missing: the name of the event".to_owned()));
     }

@@ -10,7 +10,7 @@ use tidings_core::wire::msgpack::{Dialect, Writer};
 use tidings_core::{Member, View};
 
 use crate::access::{Caller, Resource};
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// The last list of all members, to be sent again while nothing changes.
 #[derive(Default)]

@@ -5,10 +5,10 @@
 //! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Response, OperationError>`.
 
 pub(crate) mod announce;
+pub(crate) mod authorize;
 pub(crate) mod datacenters;
 pub(crate) mod examine;
 pub(crate) mod handlers;
-pub(crate) mod judge;
 mod keys;
 pub(crate) mod members;
 mod operator;

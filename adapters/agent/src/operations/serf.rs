@@ -9,9 +9,9 @@ use tidings_core::{LamportTime, QueryId};
 
 use super::members::{Filter, to_protocol};
 use super::operator::{OperationError, Operator};
-use super::{judge, payload};
+use super::{authorize, payload};
 use crate::access::{Level, Resource};
-use crate::text;
+use crate::util::text;
 
 /// An empty request or response.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub(super) struct Event {
 }
 
 pub(super) async fn event(operator: Operator, request: Event) -> Result<Nothing, OperationError> {
-    judge::require_event(&operator.caller, &request.name)?;
+    authorize::require_event(&operator.caller, &request.name)?;
     let payload = payload::read(request.payload, &request.payload_base64)?;
     let sent = operator.control.user_event(request.name, payload, request.coalesce).await;
     done(sent)
@@ -238,7 +238,7 @@ pub(super) async fn respond(operator: Operator, request: Respond) -> Result<Noth
     let id = parse_id(&request.id).ok_or_else(|| {
         OperationError::Invalid("invalid query id: use the one from an event stream".to_owned())
     })?;
-    judge::require_response(&operator.caller, &operator.hub, id)?;
+    authorize::require_response(&operator.caller, &operator.hub, id)?;
     done(operator.control.node().respond(id, payload).await)
 }
 

@@ -14,11 +14,11 @@ use tokio::sync::mpsc;
 use super::members::to_protocol;
 use super::operator::{Lines, OperationError, Operator};
 use super::serf::query_id;
-use super::{judge, payload};
+use super::{authorize, payload};
 use crate::access::{Need, Resource};
-use crate::duration;
 use crate::handlers::EventFilter;
 use crate::log::{Level, Line, Subscription};
+use crate::util::duration;
 
 /// Lines buffered for a slow client, before the source's own queue fills.
 const LINES_WAITING: usize = 64;
@@ -35,17 +35,17 @@ pub(super) struct Stream {
 
 pub(super) async fn stream(operator: Operator, request: Stream) -> Result<Lines, OperationError> {
     let mut caller = operator.caller;
-    judge::require_stream(&caller)?;
+    authorize::require_stream(&caller)?;
     let filters = EventFilter::parse_list(&request.r#type)
         .map_err(|_| OperationError::Invalid("Invalid event filter".to_owned()))?;
     let mut events = operator.hub.subscribe(filters, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     tokio::spawn(async move {
         while let Some(Some(event)) = unless_closed(&sender, events.recv()).await {
-            if !caller.keeps(judge::require_stream) {
+            if !caller.keeps(authorize::require_stream) {
                 return;
             }
-            if let Some(record) = judge::visible(&caller, event).as_ref().and_then(event_record)
+            if let Some(record) = authorize::visible(&caller, event).as_ref().and_then(event_record)
                 && sender.send(line(record)).await.is_err()
             {
                 return;
@@ -101,7 +101,7 @@ pub(super) struct Query {
 }
 
 pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, OperationError> {
-    judge::require_query(&operator.caller, &request.name)?;
+    authorize::require_query(&operator.caller, &request.name)?;
     let timeout = match duration::from_json(&request.timeout) {
         None if request.timeout.is_null() => 0,
         None => return Err(OperationError::Invalid("timeout must be a duration such as 5s".to_owned())),

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::operator::{OperationError, Operator};
 use crate::access::Resource;
-use crate::version;
+use crate::util::version;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -13,12 +13,12 @@ use serde_json::Value;
 use tidings_core::registry::log::{self, Defect};
 
 use super::DataError;
-use crate::append_file::{AppendFile, back_up_damaged};
-use crate::errors::FileError;
-use crate::files;
 use crate::log::Log;
 use crate::store::disk;
 use crate::store::local::Local;
+use crate::util::append_file::{AppendFile, back_up_damaged};
+use crate::util::errors::FileError;
+use crate::util::files;
 
 /// The file of prepared queries in a data directory.
 pub(crate) const QUERIES: &str = "queries.json";
@@ -104,7 +104,7 @@ impl DataDir {
                 Err(FileError::new("open", path, error).into())
             }
             _ => {
-                let id = crate::uuid::random()?;
+                let id = crate::util::uuid::random()?;
                 files::replace_now(&path, id.as_bytes())?;
                 Ok(id)
             }

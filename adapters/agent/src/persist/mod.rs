@@ -19,10 +19,10 @@ use self::data_dir::DataDir;
 use self::snapshot::SnapshotFile;
 use self::writer::Writer;
 use crate::config::AgentConfig;
-use crate::errors::FileError;
 use crate::log::Log;
 use crate::store::LogError;
-use crate::uuid::NoRandomBytes;
+use crate::util::errors::FileError;
+use crate::util::uuid::NoRandomBytes;
 
 /// The members that the previous run knew.
 pub(crate) struct SnapshotMembers {
@@ -40,7 +40,7 @@ pub(crate) fn restore(
     log: &Log,
 ) -> Result<(Writer, SnapshotMembers), DataError> {
     if config.registry.is_on() {
-        let id = data.map_or_else(|| Ok(crate::uuid::random()?), DataDir::node_id)?;
+        let id = data.map_or_else(|| Ok(crate::util::uuid::random()?), DataDir::node_id)?;
         core.registry.node.get_or_insert_default().id = id.as_str().into();
     }
     if let Some(data) = data {

@@ -14,11 +14,11 @@ use tidings_core::store::log;
 
 use super::DataError;
 use super::data_dir::{DATACENTER, DataDir, LOCK, STORE_ID};
-use crate::errors::FileError;
 use crate::store::backup::offline::restored_log;
 use crate::store::backup::{Backup, RestoreReport};
 use crate::store::{LogError, disk};
-use crate::{files, uuid};
+use crate::util::errors::FileError;
+use crate::util::{files, uuid};
 
 pub(crate) struct Restored {
     pub(crate) report: RestoreReport,

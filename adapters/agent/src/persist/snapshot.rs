@@ -14,10 +14,10 @@ use tidings_core::{Restored, Time};
 use tokio::sync::oneshot;
 
 use super::DataError;
-use crate::append_file::AppendFile;
-use crate::errors::FileError;
-use crate::files;
 use crate::log::Log;
+use crate::util::append_file::AppendFile;
+use crate::util::errors::FileError;
+use crate::util::files;
 
 /// A larger file is not a snapshot: a million members take less.
 const SIZE_MAX: u64 = 256 << 20;

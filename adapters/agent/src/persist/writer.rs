@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use super::data_dir::RegistrationLog;
 use super::snapshot::SnapshotFile;
 use crate::config::render_keyring;
-use crate::errors::FileError;
-use crate::files;
 use crate::log::Log;
+use crate::util::errors::FileError;
+use crate::util::files;
 
 /// Capacity of the write queue; further writes fail.
 const WRITES: usize = 4096;

@@ -10,11 +10,11 @@ use tidings_client::protocol::error_text;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use super::authorize;
 use super::connection::{Connection, Done};
-use super::judge;
 use crate::access::{Credentials, Denied, Identity, Mode, Need, Proof};
 use crate::log::Level;
-use crate::text::constant_time_eq;
+use crate::util::text::constant_time_eq;
 
 /// How long a client waits for the configuration files to be read. One of them may be a pipe that never delivers.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -123,7 +123,7 @@ impl Connection<'_> {
         let caller =
             gate.identify(Credentials { identity: Identity::Proof(Proof::of(&key)), ..self.credentials });
         if gate.mode() == Mode::Enforced {
-            judge::record(&caller, "auth", "", false);
+            authorize::record(&caller, "auth", "", false);
         }
         match caller.check(Need::InHandler, "") {
             Err(denied @ Denied::Guessing) => self.respond(seq, &denied.to_string()),

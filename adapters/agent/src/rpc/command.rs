@@ -10,8 +10,8 @@ use tidings_client::protocol::{
 use tidings_core::{CommandError, KeyCommand, KeyReport, QueryParams};
 use tidings_tokio::Error;
 
+use super::authorize;
 use super::connection::{Close, Connection, Done};
-use super::judge;
 use super::records::{RecordStream, STREAMS_MAX};
 use crate::access::{self, Caller, Resource};
 use crate::config::decode_key;
@@ -19,8 +19,7 @@ use crate::control::Control;
 use crate::handlers::EventFilter;
 use crate::log::Level;
 use crate::operations::members::Filter;
-use crate::operations::stats;
-use crate::operations::{self, Operator};
+use crate::operations::{self, Operator, stats};
 
 impl Connection<'_> {
     /// Executes a request immediately, or starts it as the pending one.
@@ -257,7 +256,7 @@ struct CallRecord<'a>(Caller, &'a str);
 
 impl Drop for CallRecord<'_> {
     fn drop(&mut self) {
-        judge::record(&self.0, "call", self.1, operations::find(self.1).is_ok_and(|it| !it.reads));
+        authorize::record(&self.0, "call", self.1, operations::find(self.1).is_ok_and(|it| !it.reads));
     }
 }
 

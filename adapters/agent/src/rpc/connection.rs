@@ -18,9 +18,9 @@ use super::Shared;
 use super::auth::{Admission, CheckedKey};
 use super::records::{self, PendingQueries, RecordStream, RecordStreams};
 use crate::access::{Caller, Credentials, Identity};
-use crate::clients::Client;
 use crate::log::Level;
-use crate::socket::Socket;
+use crate::util::clients::Client;
+use crate::util::socket::Socket;
 
 /// Maximum bytes of a request object: enough for a full table of routers with ordinary names.
 const OBJECT_BYTES_MAX: usize = 4 << 20;

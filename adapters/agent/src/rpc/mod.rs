@@ -2,9 +2,9 @@
 
 mod apps;
 mod auth;
+mod authorize;
 mod command;
 mod connection;
-mod judge;
 mod records;
 
 use std::io;
@@ -19,16 +19,16 @@ use tokio::time::timeout;
 
 use self::auth::ConfiguredKey;
 use crate::blued::Blued;
-use crate::clients::Clients;
 use crate::control::Control;
 pub use crate::event_hub::Hub;
 use crate::handlers::EventScript;
-use crate::listen::{NOWHERE, RpcListener};
 use crate::log::{Level, RateLimitedLog};
 use crate::operations::members::MembersCache;
 use crate::operations::{Operator, Process};
-use crate::socket::Listener;
-use crate::text::constant_time_eq;
+use crate::util::clients::Clients;
+use crate::util::listen::{NOWHERE, RpcListener};
+use crate::util::socket::Listener;
+use crate::util::text::constant_time_eq;
 
 /// Concurrent clients, above which idle ones are evicted. Together with gossip streams this stays below the default limit
 /// of 1024 file descriptors.

@@ -12,7 +12,6 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
-use crate::child_process;
 use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, SeedList, Settings, hint_of, resolve};
 use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
@@ -21,7 +20,8 @@ use crate::daemon::main_loop::{MainLoop, Outputs};
 use crate::daemon::signals::{self, AgentSignal, Signals};
 use crate::log::{Console, Level, Log, Syslog};
 pub use crate::persist::DataError;
-use crate::quote::EscapedText;
+use crate::util::child_process;
+use crate::util::quote::EscapedText;
 
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use super::{StartError, reachable};
 use crate::config::{AgentConfig, Flags};
-use crate::listen;
+use crate::util::listen;
 
 /// How far above the configured ports free ones are searched.
 const OFFSET_MAX: u16 = 99;

@@ -12,10 +12,10 @@ use tidings_core::Time;
 use tidings_core::log::{Defect, Fault};
 use tidings_core::store::{Commit, Store, log};
 
-use crate::append_file::{AppendError, AppendFile, back_up_damaged};
-use crate::errors::FileError;
-use crate::files;
 use crate::log::Level;
+use crate::util::append_file::{AppendError, AppendFile, back_up_damaged};
+use crate::util::errors::FileError;
+use crate::util::files;
 
 /// The log in a data directory.
 pub(crate) const LOG: &str = "store.log";

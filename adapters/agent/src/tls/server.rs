@@ -8,7 +8,7 @@ use tidings_net::tls::{certificates, private_key, provider};
 
 use super::CertificateError;
 use super::clients::Clients;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// The certificate that the HTTP server presents. Clones of its `Arc` share it.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use super::answer::Answer;
 use super::params::Params;
 use super::request::Head;
 use crate::access::{Credentials, Gate, HTTP_TOKEN, Identity, Mode};
-use crate::text::constant_time_eq;
+use crate::util::text::constant_time_eq;
 
 /// The credentials that a server requires.
 #[derive(Clone, Copy, Debug)]

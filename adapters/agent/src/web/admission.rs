@@ -13,11 +13,11 @@ use http::StatusCode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::answer::Answer;
-use crate::clients::{Client, ClientSlot, Clients};
-use crate::listen::{Files, files_left};
 use crate::log::{ConditionLog, Log};
-use crate::mutex::lock;
-use crate::socket::Socket;
+use crate::util::clients::{Client, ClientSlot, Clients};
+use crate::util::listen::{Files, files_left};
+use crate::util::mutex::lock;
+use crate::util::socket::Socket;
 
 /// Maximum connections accepted only to report a lack of file descriptors. Further ones are closed.
 const REFUSED_MAX: usize = 32;

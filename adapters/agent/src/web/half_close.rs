@@ -16,7 +16,7 @@ use bytes::{Buf as _, BytesMut};
 use tidings_net::tls::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// How every response begins.
 const PREFIX: &[u8] = b"HTTP/1.";

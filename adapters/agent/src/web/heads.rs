@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::drain::Drain;
 use super::progress::Progress;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// The position in a client's request stream. Clones share it.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::duration;
+use crate::util::duration;
 
 /// Parameters in the order they were given, decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -23,9 +23,9 @@ use super::heads::{EscapingReader, ParserState};
 use super::limits::Limits;
 use super::request::{Api, Peer};
 use crate::access::ProofCache;
-use crate::mutex::lock;
-use crate::socket::{Listener, Socket};
 use crate::tls::Certificates;
+use crate::util::mutex::lock;
+use crate::util::socket::{Listener, Socket};
 
 /// Time after which an idle connection is closed. Clients close theirs sooner (Go's after 90 s): a request
 /// that meets the closing is lost.

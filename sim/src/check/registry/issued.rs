@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidings_core::registry::record::{Key, Kind, Record, Stamp};
 
-use crate::hash::FastMap;
+use crate::util::hash::FastMap;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Issued {

@@ -28,7 +28,7 @@ use self::records::RecordHistory;
 use self::ttl::Ttls;
 use self::writes::Writes;
 use crate::check::context::CheckContext;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::World;

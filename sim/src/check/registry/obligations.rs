@@ -109,7 +109,7 @@ impl Obligations {
 /// Whether two hosts run, keep a registry, understand each other, and hold each other alive.
 fn know_each_other<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
     let (a, b) = (world.host(a), world.host(b));
-    let holds = |a: &crate::host::Host<R>, b: &crate::host::Host<R>| {
+    let holds = |a: &crate::machine::host::Host<R>, b: &crate::machine::host::Host<R>| {
         a.member(b.name()).is_some_and(|held| held.status() == Status::Alive && held.addr() == b.addr())
     };
     a.config().registry.enabled

@@ -9,7 +9,7 @@ use tidings_core::{Node, Status};
 
 use super::issued::{Issued, of};
 use crate::check::context::CheckContext;
-use crate::hash::FastMap;
+use crate::util::hash::FastMap;
 use crate::watch::Violation;
 
 #[derive(Clone, Debug, Default)]

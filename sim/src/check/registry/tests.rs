@@ -15,7 +15,7 @@ use tidings_core::{Status, Time};
 
 use super::records::{RecordHistory, RecordScene};
 use super::*;
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 use crate::registry::Registration;
 
 const fn secs(n: u64) -> Duration {

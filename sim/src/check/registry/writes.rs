@@ -9,7 +9,7 @@ use tidings_core::registry::record::{Key, Kind, Stamp};
 
 use super::issued::{Issued, key_of};
 use crate::check::context::CheckContext;
-use crate::host::Host;
+use crate::machine::host::Host;
 use crate::watch::Violation;
 
 /// The writes that a host has confirmed as durable.

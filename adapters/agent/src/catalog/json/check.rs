@@ -94,7 +94,7 @@ impl Serialize for Defined<'_> {
         for (name, time) in [("Interval", it.interval), ("Timeout", it.timeout), (after, it.deregister_after)]
         {
             if !time.is_zero() {
-                map.serialize_entry(name, &crate::duration::format(time))?;
+                map.serialize_entry(name, &crate::util::duration::format(time))?;
             }
         }
         if !it.header.is_empty() {

@@ -8,8 +8,8 @@ use tidings_client::consul::KvEntry;
 
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::HttpFlags;
 use super::key;
+use crate::cli::connection::web::HttpFlags;
 
 #[derive(Debug, Parser)]
 #[command(

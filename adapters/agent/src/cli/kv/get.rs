@@ -9,9 +9,9 @@ use super::super::format::Format;
 use super::super::store::{Store, decode_value};
 use super::super::table;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::{DatacenterFlag, HttpFlags};
 use super::key;
-use crate::quote::EscapedText;
+use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
+use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 
 use super::super::store::{Condition, Store, VALUE_MAX, in_path, set};
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::{HttpFlags, RequestError};
 use super::{key, put};
-use crate::quote::EscapedText;
+use crate::cli::connection::web::{HttpFlags, RequestError};
 use crate::store::first_index;
-use crate::text;
+use crate::util::quote::EscapedText;
+use crate::util::text;
 
 /// Maximum operations per transaction.
 const OPERATIONS_MAX: usize = 64;

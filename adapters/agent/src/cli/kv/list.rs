@@ -5,9 +5,9 @@ use clap::Parser;
 use super::super::flags::Switch as _;
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::{DatacenterFlag, HttpFlags};
 use super::get::show_keys;
 use super::key;
+use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
 
 #[derive(Debug, Parser)]
 #[command(

@@ -11,10 +11,10 @@ use clap::Parser;
 use super::super::flags::Switch as _;
 use super::super::store::{Condition, Store, VALUE_MAX};
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::{DatacenterFlag, HttpFlags};
 use super::key;
-use crate::errors::reason;
-use crate::quote::EscapedText;
+use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
+use crate::util::errors::reason;
+use crate::util::quote::EscapedText;
 
 /// Maximum input read for a value. Below it the agent decides, since Consul's limit can be raised.
 const INPUT_MAX: u64 = 32 << 20;

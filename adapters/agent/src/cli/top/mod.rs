@@ -15,11 +15,11 @@ use tokio::task::JoinSet;
 
 use self::board::{Board, Sample};
 use self::screen::{Key, Screen};
-use crate::cli::rpc::{RpcFlags, operate};
+use super::connection::rpc::{RpcFlags, operate};
 use crate::cli::signals::{self, Signals};
 use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
-use crate::duration;
 use crate::operations::traffic;
+use crate::util::duration;
 
 #[derive(Debug, Parser)]
 #[command(

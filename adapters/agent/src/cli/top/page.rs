@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::super::tag;
 use super::board::{Board, Row};
 use crate::operations::traffic::Traffic;
-use crate::quote::EscapedText;
+use crate::util::quote::EscapedText;
 
 /// How a piece of text looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

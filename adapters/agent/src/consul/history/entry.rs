@@ -7,7 +7,7 @@ use tidings_core::registry::check::Check;
 use tidings_core::{Member, State, Status};
 
 use crate::access::{Caller, Level, Resource};
-use crate::operations::judge::sees_event;
+use crate::operations::authorize::sees_event;
 
 /// Bytes that an entry retains of a check's output, or of the name or payload of an event.
 const TEXT_MAX: usize = 256;

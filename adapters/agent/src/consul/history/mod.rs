@@ -21,7 +21,7 @@ pub(super) use self::entry::{check_state, member_state, prefix};
 use self::queue::{BoundedQueue, Stamp};
 pub(super) use self::recorder::record;
 use crate::access::Caller;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 const RETENTION: Duration = Duration::from_secs(3600);
 /// The kinds of entries, in the order of [`queue_of`], and how many of each are retained.

@@ -16,11 +16,11 @@ use tidings_net::tls;
 use super::findings::Findings;
 use crate::config::{AgentConfig, StoreConfig};
 use crate::consul;
-use crate::errors::{FileError, ListenError};
 use crate::persist::DataError;
 use crate::persist::data_dir::QUERIES;
 use crate::persist::snapshot::is_foreign;
 use crate::store::disk;
+use crate::util::errors::{FileError, ListenError};
 
 /// Also loads the keyring and the tags into `config`.
 pub(super) fn check(config: &mut AgentConfig, found: &mut Findings) {

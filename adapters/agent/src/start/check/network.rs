@@ -12,10 +12,10 @@ use tidings_core::registry::check::{Action, Probe};
 use super::findings::Findings;
 use crate::checks::http;
 use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
-use crate::errors::reason;
-use crate::listen;
 use crate::start::address::{self, IpVersions};
 use crate::start::{Interface, StartError, check_start_join};
+use crate::util::errors::reason;
+use crate::util::listen;
 
 /// Checks the addresses of the servers, but not that their ports are free: the agent being replaced may still hold them.
 pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {

@@ -19,9 +19,9 @@ use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Entry, log};
 
 use super::{Backup, STATE_BYTES_MAX, too_large};
-use crate::quote::Quoted;
 use crate::store::types::{INDEX_MAX, StoreError};
-use crate::version;
+use crate::util::quote::Quoted;
+use crate::util::version;
 
 /// The number of the format that is written. All numbers up to it can be read.
 const FORMAT: u64 = 1;

@@ -17,7 +17,7 @@ use tidings_core::store::{Behavior, Change, Commit, Entry, RESERVED, SessionId, 
 use super::StoreBackend;
 use super::types::StoreError;
 use crate::log::Log;
-use crate::uuid;
+use crate::util::uuid;
 
 /// Bytes of a backup's contents before compression.
 pub(crate) const STATE_BYTES_MAX: usize = 512 << 20;

@@ -15,9 +15,9 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 
 use super::records::{read_hold, write_entry};
 use super::{Backend, Etcd};
-use crate::quote::EscapedText;
 use crate::store::backup::{Backup, QUERIES_VERSION, RestoreReport, STATE_BYTES_MAX, offload, too_large};
 use crate::store::types::{PAGE_BYTES, ReadTarget, StoreError, page_size};
+use crate::util::quote::EscapedText;
 
 /// The marker. Its value is the time at which the restore started.
 const RESTORING: &[u8] = b"\0tidings/restoring";

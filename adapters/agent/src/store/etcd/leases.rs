@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Backend;
 use super::handover::Handovers;
 use super::records::{StoredSession, upgrade_hold, write_mark};
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// [`Handovers`] with this agent's clock. Supports one caller of [`next_due`](Self::next_due).
 pub(super) struct Leases {

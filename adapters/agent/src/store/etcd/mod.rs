@@ -50,7 +50,7 @@ use self::records::KeyLayout;
 use self::session_cache::SessionCache;
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
 use crate::log::Log;
-use crate::rng::SharedRng;
+use crate::util::rng::SharedRng;
 
 /// Time-out for destroying this node's sessions at a leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);

@@ -8,8 +8,8 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Session, SessionId};
 use tokio::sync::Notify;
 
-use crate::mutex::lock;
 use crate::store::nodes::Nodes;
+use crate::util::mutex::lock;
 
 /// Supports one waiting consumer.
 #[derive(Default)]

@@ -28,7 +28,7 @@ use super::types::StoreError;
 use crate::access::{Credentials, Gate, Identity, Mode};
 use crate::catalog::LiveCatalog;
 use crate::log::{ConditionLog, Log};
-use crate::quote::Quoted;
+use crate::util::quote::Quoted;
 use crate::web::answer::Answer;
 use crate::web::params::{BlockingQuery, Params, Since};
 use crate::web::request::Request;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Reads that further clients can join, by request. Clones share them.
 pub(super) struct SharedReads<T>(Arc<Mutex<OpenReads<T>>>);

@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep_until};
 
 use super::message::{read_answer, write_request};
 use super::{ForwardError, Forwarder, Kind, Reply};
-use crate::mutex::lock;
 use crate::store::backup::FILE_BYTES_MAX;
 use crate::store::types::StoreError;
-use crate::uuid;
+use crate::util::mutex::lock;
+use crate::util::uuid;
 use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;

@@ -7,10 +7,10 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Shared;
 use super::pending::Batch;
-use crate::errors::FileError;
 use crate::log::Log;
 use crate::store::disk::{Compaction, Disk, LOG, WriteError};
 use crate::store::types::StoreError;
+use crate::util::errors::FileError;
 
 /// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;

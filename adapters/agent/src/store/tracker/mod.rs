@@ -25,7 +25,7 @@ use super::StoreBackend;
 use super::announce::{self, SERVICE};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::Log;
-use crate::mutex::lock;
+use crate::util::mutex::lock;
 
 /// Bytes of a peer's memory; a larger one is ignored.
 const MEMORY_BYTES_MAX: usize = 8 << 10;

@@ -9,8 +9,8 @@ use tidings_tokio::Handle;
 use tokio::sync::watch;
 
 use super::memory::Memory;
-use crate::files;
 use crate::log::Log;
+use crate::util::files;
 
 /// The file in the data directory.
 pub(crate) const FILE: &str = "known-store.json";

@@ -4,8 +4,8 @@ use std::fmt;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-use crate::quote::{EscapedText, Quoted};
 use crate::store::types::StoreError;
+use crate::util::quote::{EscapedText, Quoted};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StoreState {

@@ -324,7 +324,7 @@ mod scripts {
     }
 }
 
-/// From `sim/src/seeds.rs`.
+/// From `sim/src/harness/seeds.rs`.
 mod seeds {
     #[test]
     fn runs() {

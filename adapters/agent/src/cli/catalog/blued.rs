@@ -1,0 +1,82 @@
+//! `apps` and `routers`: list the apps of Blued's REST API, and their addresses.
+
+use clap::{Args, Parser};
+use serde::Serialize;
+use tidings_client::Client;
+
+use crate::blued::RouterJson;
+use crate::cli::connection::rpc::RpcFlags;
+use crate::cli::format::Format;
+use crate::cli::table;
+use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
+
+#[derive(Debug, Args)]
+struct ListFlags {
+    /// Output format: json or text
+    #[arg(long, value_name = "FORMAT", default_value = "json")]
+    format: String,
+    #[command(flatten)]
+    rpc: RpcFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+impl ListFlags {
+    async fn open(&self, terminal: &Terminal<'_>) -> Result<(Format, Client), Failure> {
+        no_words(&self.words)?;
+        Ok((Format::parse(&self.format)?, self.rpc.connect(terminal).await?))
+    }
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Lists the apps that are registered at an agent by its REST interface, with the services they\n  \
+             provide and consume.",
+    override_usage = "tidings apps [options]"
+)]
+pub(crate) struct AppsFlags {
+    #[command(flatten)]
+    list: ListFlags,
+}
+
+/// The JSON form of an app, fields in the order they are written.
+#[derive(Serialize)]
+struct AppJson {
+    addr: String,
+    providers: Vec<String>,
+    consumers: Vec<String>,
+}
+
+pub(crate) async fn apps(flags: AppsFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let (format, client) = flags.list.open(terminal).await?;
+    let apps = client.micro_apps().await.context("Error retrieving apps")?.into_iter();
+    let apps: Vec<AppJson> = apps
+        .map(|app| AppJson { addr: app.addr, providers: app.providers, consumers: app.consumers })
+        .collect();
+    let row = |app: &AppJson| {
+        let provides = format!("provides: {}", app.providers.join(","));
+        vec![app.addr.clone(), provides, format!("consumes: {}", app.consumers.join(","))]
+    };
+    format.print(terminal, &apps, || table::render(&apps.iter().map(row).collect::<Vec<_>>()))
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Lists the services an agent knows, with the addresses that are in use and the nodes they\n  \
+             belong to.",
+    override_usage = "tidings routers [options]"
+)]
+pub(crate) struct RoutersFlags {
+    #[command(flatten)]
+    list: ListFlags,
+}
+
+pub(crate) async fn routers(flags: RoutersFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let (format, client) = flags.list.open(terminal).await?;
+    let routers = client.routers().await.context("Error retrieving routers")?.into_iter();
+    let routers: Vec<RouterJson> = routers.map(RouterJson::from).collect();
+    let rows = routers.iter().flat_map(|router| {
+        router.addrs.iter().map(|it| vec![router.service.clone(), it.node.clone(), it.addr.clone()])
+    });
+    format.print(terminal, &routers, || table::render(&rows.collect::<Vec<_>>()))
+}

@@ -1,0 +1,40 @@
+//! `datacenters`: lists the datacentres that the agent knows.
+
+use clap::Parser;
+
+use crate::cli::connection::rpc::{self, RpcFlags};
+use crate::cli::format::Format;
+use crate::cli::table;
+use crate::cli::terminal::{Failure, Terminal, no_words};
+use crate::operations::datacenters::{Answer, Datacenter};
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Lists the datacenters, this one first and then by distance: name, state (local, up, down or\n  \
+             disputed), estimated round trip (200 ms until it is measured), and the live gateways that this agent asks.\n  \
+             Each datacenter gets a test request, so this takes a few seconds if one is down.",
+    override_usage = "tidings datacenters [options]"
+)]
+pub(crate) struct Flags {
+    /// Output format: text or json
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    format: String,
+    #[command(flatten)]
+    rpc: RpcFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    no_words(&flags.words)?;
+    let format = Format::parse(&flags.format)?;
+    let client = flags.rpc.connect(terminal).await?;
+    let answer: Answer = rpc::operate(&client, "datacenters", &serde_json::json!({}))
+        .await
+        .map_err(|error| Failure::because("Error listing the datacenters", error))?;
+    let row = |it: &Datacenter| {
+        let distance = if it.state == "up" { format!("{} ms", it.round_trip) } else { "-".to_owned() };
+        vec![it.name.clone(), it.state.clone(), distance, it.gateways.join(",")]
+    };
+    format.print(terminal, &answer, || table::render(&answer.datacenters.iter().map(row).collect::<Vec<_>>()))
+}

@@ -1,0 +1,60 @@
+//! `deregister`: removes instances and checks from the agent.
+
+use std::collections::BTreeMap;
+
+use clap::Parser;
+use tidings_client::consul::{Check, Service};
+
+use crate::cli::connection::web::{HttpFlags, part};
+use crate::cli::flags::port;
+use crate::cli::tag;
+use crate::cli::terminal::{Failure, Terminal, require_words};
+use crate::util::quote::EscapedText;
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Removes instances with their checks, or single checks, from their agent, by ID. If an ID is\n  \
+             unknown, nothing is removed. With -port or -meta, an exiting program does not remove a successor\n  \
+             that has registered with the same ID.",
+    override_usage = "tidings deregister [options] ID..."
+)]
+pub(crate) struct Flags {
+    /// Remove an instance only if it has this port
+    #[arg(long, value_name = "PORT", value_parser = port)]
+    port: Option<u16>,
+    /// Remove an instance only if it has this metadata; repeatable
+    #[arg(long, value_name = "KEY=VALUE")]
+    meta: Vec<String>,
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    require_words(&flags.words, "At least one ID must be given.")?;
+    let (port, meta) = (flags.port, tag::pairs("meta data", &flags.meta)?);
+    let client = flags.web.client(terminal)?;
+    // The agent accepts unknown IDs, but a typing error should be reported.
+    let services: BTreeMap<String, Service> = client.get_as("/v1/agent/services").await?;
+    let checks: BTreeMap<String, Check> = client.get_as("/v1/agent/checks").await?;
+    if let Some(id) = flags.words.iter().find(|id| !services.contains_key(*id) && !checks.contains_key(*id)) {
+        return Err(Failure::Line(format!("Error: no service or check `{}` at this agent", EscapedText(id))));
+    }
+    for id in &flags.words {
+        let kind = if services.contains_key(id) { "service" } else { "check" };
+        if services.get(id).is_some_and(|service| !is_meant(service, port, &meta)) {
+            terminal.line(format_args!("Left alone: another instance has the ID {}", EscapedText(id)))?;
+            continue;
+        }
+        client.put(&format!("/v1/agent/{kind}/deregister/{}", part(id)), String::new()).await?;
+        terminal.line(format_args!("Deregistered {kind}: {}", EscapedText(id)))?;
+    }
+    Ok(0)
+}
+
+/// Whether an instance is the one that flags describe.
+fn is_meant(instance: &Service, port: Option<u16>, meta: &BTreeMap<String, String>) -> bool {
+    port.is_none_or(|port| instance.port == i64::from(port))
+        && meta.iter().all(|(key, value)| instance.meta.as_ref().and_then(|own| own.get(key)) == Some(value))
+}

@@ -1,0 +1,85 @@
+//! The store that commands find services in: the flag `-store`, or else an agent.
+
+use clap::Args;
+use tidings_client::discovery::{Discovery, Error};
+
+use crate::cli::connection::connect_hint::is_port_closed;
+use crate::cli::connection::web::HttpFlags;
+use crate::cli::terminal::{Failure, Terminal};
+use crate::util::quote::EscapedText;
+
+/// Variables that select a store other than the agent that the remaining commands use.
+const VARIABLES: [&str; 2] = ["TIDINGS_DISCOVERY", "DISCOVERD"];
+
+/// The store for services and elections.
+#[derive(Debug, Args)]
+pub(crate) struct StoreFlag {
+    /// URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default:
+    /// $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent's HTTP interface]
+    #[arg(long, value_name = "URL")]
+    store: Option<String>,
+}
+
+impl StoreFlag {
+    pub(crate) fn is_given(&self) -> bool {
+        self.store.is_some()
+    }
+
+    /// Whether a flag or a variable selects a store instead of the agent.
+    pub(crate) fn is_named(&self, web: &HttpFlags, terminal: &Terminal<'_>) -> bool {
+        self.is_given() || !web.names_agent() && terminal.variable(&VARIABLES).is_some()
+    }
+
+    /// Opens the store; flags override the environment.
+    ///
+    /// # Errors
+    /// The URL is invalid, or flags conflict.
+    pub(crate) fn open(&self, web: &HttpFlags, terminal: &Terminal<'_>) -> Result<Discovery, Failure> {
+        let found = match &self.store {
+            Some(_) if web.has_agent_flags() => {
+                return Err(Failure::Usage(Some(
+                    "-store names another store than -http-addr, -http-ca-file and -token: put all into its URL, as in \
+                     tidings://HOST:PORT?token=TOKEN&ca=FILE.",
+                )));
+            }
+            Some(url) => Discovery::open(url),
+            None => {
+                let token = web.token(terminal)?;
+                Discovery::from_vars(|name| match web.variable(name) {
+                    Some(value) => Some(value),
+                    None if name == "TIDINGS_HTTP_TOKEN" => token.clone(),
+                    None if web.names_agent() && VARIABLES.contains(&name) => None,
+                    None => (terminal.env)(name),
+                })
+            }
+        };
+        Ok(found?)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::because("Error", EscapedText(&error.to_string()))
+    }
+}
+
+/// Returns the reason and advice if the store is unavailable. Never returns if it answers or refuses.
+pub(crate) async fn unavailability(discovery: &Discovery, name: &str) -> String {
+    match discovery.list(name).await {
+        Err(error) if !error.is_final() => with_advice(&error).await,
+        _ => std::future::pending().await,
+    }
+}
+
+/// Escapes the reason why a store is unavailable, and adds advice if no agent listens.
+pub(crate) async fn with_advice(error: &Error) -> String {
+    let agent =
+        if let Error::Unreachable { store, .. } = error { store.strip_prefix("tidings://") } else { None };
+    let advice = match agent {
+        Some(addr) if is_port_closed(addr).await => {
+            " (start an agent there with -http-addr or -dev, or name another store with -store)"
+        }
+        _ => "",
+    };
+    format!("{}{advice}", EscapedText(&error.to_string()))
+}

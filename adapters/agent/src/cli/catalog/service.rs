@@ -1,0 +1,130 @@
+//! `service`: shows the instances of a service and their health.
+
+use std::time::Duration;
+
+use clap::Parser;
+use serde_json::Value;
+use tidings_client::consul::HealthEntry;
+use tidings_core::registry::check::Health;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::cli::connection::web::{DatacenterFlag, HttpClient, HttpFlags, RequestError, part, typed};
+use crate::cli::flags::Switch as _;
+use crate::cli::format::Format;
+use crate::cli::table;
+use crate::cli::terminal::{Failure, Terminal};
+use crate::util::duration;
+use crate::util::quote::EscapedText;
+
+/// The pause between two requests of `-wait`.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The least time that the agent has for its first answer, however short `-wait` is.
+const FIRST_ANSWER: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Shows the instances of a service: node, ID, address, health and tags.\n  \
+             It queries an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
+    override_usage = "tidings service [options] NAME"
+)]
+pub(crate) struct Flags {
+    /// Only instances that are passing
+    #[arg(long, switch = false)]
+    passing: bool,
+    /// Only instances with this tag; repeatable
+    #[arg(long, value_name = "TAG")]
+    tag: Vec<String>,
+    /// Wait up to this time, such as 10s, for the agent and a non-critical instance; the exit status is 2 if none
+    /// appears
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    wait: Option<Duration>,
+    #[command(flatten)]
+    web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let format = flags.web.format()?;
+    let [name] = flags.words.as_slice() else {
+        return Err(Failure::Usage(Some("One service name must be given.")));
+    };
+    let mut path = format!("/v1/health/service/{}?", part(name));
+    if flags.passing {
+        path.push_str("passing&");
+    }
+    path.extend(flags.tag.iter().map(|tag| format!("tag={}&", part(tag))));
+    let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
+    let found = match flags.wait {
+        None => client.get(&path).await?,
+        Some(wait) => wait_for_instance(&client, &path, wait).await?.ok_or_else(|| {
+            let (name, wait) = (EscapedText(name), duration::format(wait));
+            Failure::Nothing(format!(
+                "Error: no usable instance of '{name}' within {wait}; `tidings service {name}` shows all"
+            ))
+        })?,
+    };
+    let rows: Vec<Vec<String>> = typed::<Vec<HealthEntry>>(&found)?.iter().map(row).collect();
+    // For JSON, the empty list is answer enough.
+    if rows.is_empty() && format == Format::Text {
+        check_service(&client, name).await?;
+        return Err(Failure::Nothing(format!("No instance of '{}' matches the filters", EscapedText(name))));
+    }
+    format.print(terminal, &found, || table::render(&rows))
+}
+
+/// The instances under a path, as soon as one of them is not critical. `None`: the time is over.
+///
+/// # Errors
+/// The agent refuses, or is unreachable at the end of the time.
+async fn wait_for_instance(
+    client: &HttpClient,
+    path: &str,
+    wait: Duration,
+) -> Result<Option<Value>, RequestError> {
+    let is_usable = |instance: &HealthEntry| instance.health() != Health::Critical;
+    let (start, mut limit, mut index) = (Instant::now(), wait.max(FIRST_ANSWER), 0);
+    let mut outcome = Err(RequestError::Unavailable(format!("no answer within {}", duration::format(limit))));
+    while let Ok(answer) = timeout(limit, client.wait(path, index)).await {
+        (index, outcome) = match answer {
+            Ok(answer) if typed::<Vec<HealthEntry>>(&answer.value)?.iter().any(is_usable) => {
+                return Ok(Some(answer.value));
+            }
+            Ok(answer) => (answer.index, Ok(None)),
+            Err(refusal @ RequestError::Refused(_)) => return Err(refusal),
+            Err(unreachable) => (0, Err(unreachable)),
+        };
+        sleep(PAUSE).await;
+        let Some(left) = wait.checked_sub(start.elapsed()) else { break };
+        limit = left;
+    }
+    outcome
+}
+
+/// Fails if the service does not exist. For an existing one, an empty result is valid.
+pub(crate) async fn check_service(client: &HttpClient, name: &str) -> Result<(), Failure> {
+    match client.get("/v1/catalog/services").await?.get(name) {
+        Some(_) => Ok(()),
+        None => Err(Failure::Nothing(format!(
+            "Error: no service '{}'; `tidings services` lists all",
+            EscapedText(name)
+        ))),
+    }
+}
+
+/// The cells of an instance: node, ID, address, worst status, tags.
+pub(crate) fn row(entry: &HealthEntry) -> Vec<String> {
+    let HealthEntry { node, service, .. } = entry;
+    let (host, port) =
+        (if service.address.is_empty() { &node.address } else { &service.address }, service.port);
+    let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+    vec![
+        node.name.clone(),
+        service.id.clone(),
+        address,
+        entry.health().as_str().to_owned(),
+        entry.tags().join(","),
+    ]
+}

@@ -1,0 +1,34 @@
+//! `-token-file`: a secret that no process list shows.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use crate::cli::terminal::{Failure, Terminal};
+use crate::util::errors::FileError;
+use crate::util::text;
+
+/// A longer file is not one of a secret.
+const BYTES_MAX: u64 = 4096;
+
+/// The file that the environment names.
+pub(crate) fn of_environment(terminal: &Terminal<'_>) -> Option<PathBuf> {
+    terminal.variable(&["TIDINGS_HTTP_TOKEN_FILE", "CONSUL_HTTP_TOKEN_FILE"]).map(PathBuf::from)
+}
+
+/// # Errors
+/// The file cannot be read, or has no secret. Going on without one would fail less clearly.
+pub(crate) fn read(path: &Path) -> Result<String, Failure> {
+    let failed = |reason: String| Failure::because("Error reading the token", reason);
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
+    let is_short =
+        read.map_err(|error| failed(FileError::new("open", path, error).to_string()))? as u64 <= BYTES_MAX;
+    let content = text::decode(&bytes).unwrap_or_default();
+    match text::trimmed(&content) {
+        secret if is_short && !secret.is_empty() && !secret.contains(char::is_control) => {
+            Ok(secret.to_owned())
+        }
+        _ => Err(failed(format!("{} must have one line, with the secret", path.display()))),
+    }
+}

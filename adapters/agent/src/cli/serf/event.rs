@@ -1,0 +1,161 @@
+//! `event`: sends a user event, and collects its receipts.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::Parser;
+use tidings_client::protocol::Event;
+
+use crate::cli::connection::rpc::{RpcFlags, operate};
+use crate::cli::flags::Switch as _;
+use crate::cli::format::Format;
+use crate::cli::terminal::{Context as _, Failure, Terminal};
+use crate::operations::announce::{Answer, Request};
+use crate::util::duration;
+use crate::util::quote::EscapedText;
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Sends a custom event to every member of the cluster.",
+    override_usage = "tidings event [options] name payload"
+)]
+pub(crate) struct Flags {
+    /// Let receivers coalesce events of this name that arrive close together into the newest
+    #[arg(long, switch = true)]
+    coalesce: bool,
+    /// Output format for -wait: text or json
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    format: String,
+    /// Wait up to this time (10s if omitted) until every live member has received the event, and print how many have;
+    /// the exit status is 1 if some have not
+    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, value_parser = parse_wait)]
+    wait: Option<Duration>,
+    #[command(flatten)]
+    rpc: RpcFlags,
+    #[arg(hide = true)]
+    words: Vec<OsString>,
+}
+
+/// Parses `-wait`, which arrives as `true` if it has no value.
+fn parse_wait(text: &str) -> Result<Duration, &'static str> {
+    match text {
+        "true" => Ok(Duration::from_secs(10)),
+        _ => duration::parse(text)
+            .ok()
+            .filter(|time| !time.is_zero())
+            .ok_or("parse error: it takes a time, such as 5s"),
+    }
+}
+
+pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let Flags { coalesce, format, wait, rpc, words } = flags;
+    let (name, payload) = name_and_payload(&words, "An event name must be specified.")?;
+    if wait.is_some() && words.len() > 1 && duration::parse(&name).is_ok() {
+        // Fail before sending: an event cannot be recalled.
+        let why = format!("Error: -wait takes its time after an equals sign: -wait={name}");
+        return Err(Failure::Line(why));
+    }
+    let Some(format) = Format::from_name(&format) else {
+        return Err(Failure::Line(format!("Invalid format: {format}")));
+    };
+    let client = rpc.connect(terminal).await?;
+    if let Some(wait) = wait {
+        let mut request =
+            Request { name: name.clone(), coalesce, wait: duration::format(wait), ..Request::default() };
+        match String::from_utf8(payload.into()) {
+            Ok(text) => request.payload = text,
+            Err(bytes) => request.payload_base64 = STANDARD.encode(bytes.as_bytes()),
+        }
+        let answer: Answer = operate(&client, "announce", &request).await.context("Error sending event")?;
+        if format == Format::Text {
+            terminal.line(format_args!(
+                "Event '{}' dispatched! Coalescing enabled: {coalesce}",
+                EscapedText(&name)
+            ))?;
+            // stdout is reserved for the result.
+            let _ = writeln!(terminal.stderr, "{}", summary(&answer));
+        } else {
+            format.print(terminal, &answer, String::new)?;
+        }
+        return Ok(u8::from(answer.have < answer.members));
+    }
+    if format != Format::Text {
+        terminal.warn("-format has no effect without -wait");
+    }
+    let event = Event { name: name.clone(), payload, coalesce };
+    client.user_event(event).await.context("Error sending event")?;
+    terminal
+        .line(format_args!("Event '{}' dispatched! Coalescing enabled: {coalesce}", EscapedText(&name)))?;
+    Ok(0)
+}
+
+/// The receipts of an event, in one line.
+fn summary(answer: &Answer) -> String {
+    let Answer { members, have, lack, silent, cannot_say, .. } = answer;
+    let mut text = format!("{have} of {members} members have it");
+    for (what, names) in [("not yet", lack), ("no answer", silent)] {
+        if !names.is_empty() {
+            text += &format!("; {what}: {}", EscapedText(&names.join(", ")));
+        }
+    }
+    match cannot_say.len() {
+        0 => text,
+        1 => text + "; 1 more runs Serf, which sends no receipts",
+        more => format!("{text}; {more} more run Serf, which sends no receipts"),
+    }
+}
+
+/// The arguments of an event or a query. The payload may be any bytes.
+pub(crate) fn name_and_payload(
+    words: &[OsString],
+    missing: &'static str,
+) -> Result<(String, bytes::Bytes), Failure> {
+    match words {
+        [] => Err(Failure::Usage(Some(missing))),
+        [name, payload @ ..] if payload.len() < 2 => {
+            let payload = payload.first().map(|payload| payload.as_encoded_bytes().to_vec());
+            let name = name.to_str().ok_or(Failure::Usage(Some("The name is not valid UTF-8.")))?;
+            Ok((name.to_owned(), payload.unwrap_or_default().into()))
+        }
+        _ => Err(Failure::Usage(Some(
+            "Too many command line arguments. Only a name and payload must be specified.",
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn receipts_are_summarised_in_one_line() {
+        let names = |names: &[&str]| names.iter().map(ToString::to_string).collect();
+        for (have, lack, silent, cannot_say, expected) in [
+            (5, &[][..], &[][..], &[][..], "5 of 5 members have it"),
+            (1, &[], &[], &["s"], "1 of 1 members have it; 1 more runs Serf, which sends no receipts"),
+            (
+                2,
+                &["c", "d"],
+                &["e"],
+                &["s", "t"],
+                "2 of 5 members have it; not yet: c, d; no answer: e; 2 more run Serf, which sends no receipts",
+            ),
+        ] {
+            let members = have + lack.len() + silent.len();
+            let (lack, silent, cannot_say) = (names(lack), names(silent), names(cannot_say));
+            let answer = Answer { ltime: 1, members, have, lack, silent, cannot_say };
+            assert_eq!(summary(&answer), expected);
+        }
+    }
+
+    #[test]
+    fn the_time_to_wait_has_a_unit_and_is_not_zero() {
+        for (text, expected) in
+            [("true", Some(10_000)), ("1.5s", Some(1500)), ("0", None), ("5", None), ("x", None)]
+        {
+            assert_eq!(parse_wait(text).ok(), expected.map(Duration::from_millis), "{text}");
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! `force-leave`: marks a failed member as left, and reports its status at all members.
+
+use clap::Parser;
+use tidings_client::protocol::MembersFiltered;
+use tidings_client::{Client, Error};
+
+use super::info::is_tidings;
+use crate::cli::connection::rpc::RpcFlags;
+use crate::cli::flags::Switch as _;
+use crate::cli::format::Format;
+use crate::cli::terminal::{Context as _, Failure, Terminal};
+use crate::operations::remove::{Answer, Request};
+use crate::util::quote::{EscapedText, Quoted};
+
+/// Prefix of the agent's errors.
+const FAILED: &str = "Error force leaving";
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Forces a failed member into the state \"left\", so that no member tries to reconnect to it. A\n  \
+             live member refutes this and stays. Waits until all members agree, and prints the result on\n  \
+             stderr. Exits with status 1 after a refutation, or if members still disagree after 40 s.\n\n  \
+             If the member was the store host and no longer serves that store, this also removes the store, so\n  \
+             that agents accept a new one. That succeeds even if the member is alive or was reaped.",
+    override_usage = "tidings force-leave [options] name"
+)]
+pub(crate) struct Flags {
+    /// Output format: text or json
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    format: String,
+    /// Forget the member at once, instead of after the tombstone time-out
+    #[arg(long, switch = false)]
+    prune: bool,
+    #[command(flatten)]
+    rpc: RpcFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let [node] = flags.words.as_slice() else {
+        return Err(Failure::Usage(Some("A node name must be specified to force leave.")));
+    };
+    let format = Format::parse(&flags.format)?;
+    let mut client = flags.rpc.connect(terminal).await?;
+    let mut answer = None;
+    if is_tidings(&client.stats().await.context(FAILED)?) {
+        let request = Request { name: node.clone(), prune: flags.prune };
+        match client.call("remove", serde_json::to_vec(&request).context(FAILED)?).await {
+            Ok(body) => answer = Some(serde_json::from_slice::<Answer>(&body).context(FAILED)?),
+            // An older agent closes the connection on an unknown request.
+            Err(Error::Closed) => client = flags.rpc.connect(terminal).await?,
+            Err(error) => return Err(Failure::because(FAILED, error)),
+        }
+    }
+    match (answer, format) {
+        (Some(answer), Format::Json) => {
+            format.print(terminal, &answer, String::new)?;
+            Ok(answer.status())
+        }
+        (Some(answer), Format::Text) => {
+            // Scripts read stdout, where Serf prints nothing.
+            let _ = writeln!(terminal.stderr, "{}", summary(&answer, flags.prune));
+            Ok(answer.status())
+        }
+        (None, Format::Json) => {
+            let why = "this agent does not report the outcome, which -format=json needs; nothing was done";
+            Err(Failure::because(FAILED, why))
+        }
+        (None, Format::Text) => force_leave_unverified(&client, node, flags.prune).await,
+    }
+}
+
+/// The fallback for agents that do not report the outcome.
+async fn force_leave_unverified(client: &Client, node: &str, prune: bool) -> Result<u8, Failure> {
+    let named = MembersFiltered { name: regex::escape(node), ..MembersFiltered::default() };
+    let known = client.members_filtered(named).await.context(FAILED)?;
+    // Others may know a member that this agent has forgotten.
+    client.force_leave(node, prune).await.context(FAILED)?;
+    if known.is_empty() {
+        let why = "this agent knows no such member; `tidings members` lists all";
+        return Err(Failure::Line(format!("{FAILED}: {}: {why}", Quoted(node))));
+    }
+    Ok(0)
+}
+
+impl Answer {
+    /// The command's exit status.
+    fn status(&self) -> u8 {
+        u8::from(self.objected && !self.store_removed || self.agree != self.asked)
+    }
+}
+
+/// What has happened, in one line.
+fn summary(answer: &Answer, prune: bool) -> String {
+    let Answer { name, status, objected, asked, agree, differ, silent, store_removed } = answer;
+    let state = match status.as_str() {
+        _ if *objected => "is alive and has objected: it stays a member",
+        "none" if prune => "is forgotten",
+        "none" | "left" => "has left",
+        "leaving" => "is leaving: it has neither completed its leave nor been declared failed",
+        "failed" => "has failed",
+        _ => "is still held alive",
+    };
+    let mut text = format!("{} {state}", EscapedText(name));
+    if *store_removed {
+        text.push_str("; its old store was removed, so agents accept a new one");
+    }
+    if *asked > 0 || !store_removed {
+        text.push_str(&format!("; {agree} of {asked} members agree"));
+    }
+    let list = |text: &mut String, what: &str, names: Vec<String>| {
+        if !names.is_empty() {
+            text.push_str(&format!("; {what} {}", names.join(", ")));
+        }
+    };
+    let held = differ.iter().map(|held| format!("{} ({})", EscapedText(&held.by), held.status));
+    list(&mut text, "otherwise at", held.collect());
+    list(&mut text, "no answer from", silent.iter().map(|name| EscapedText(name).to_string()).collect());
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::remove::MemberView;
+
+    #[test]
+    fn the_outcome_is_summarised_in_one_line() {
+        let answer = |status: &str, objected| Answer {
+            name: "web-1".into(),
+            status: status.into(),
+            objected,
+            asked: 3,
+            agree: 3,
+            ..Answer::default()
+        };
+        for (answer, prune, expected) in [
+            (answer("left", false), false, "web-1 has left; 3 of 3 members agree"),
+            (answer("none", false), true, "web-1 is forgotten; 3 of 3 members agree"),
+            (
+                answer("alive", true),
+                true,
+                "web-1 is alive and has objected: it stays a member; 3 of 3 members agree",
+            ),
+            (
+                Answer {
+                    agree: 1,
+                    differ: vec![MemberView { by: "a\n".into(), status: "failed".into() }],
+                    silent: vec!["b".into()],
+                    ..answer("left", false)
+                },
+                false,
+                "web-1 has left; 1 of 3 members agree; otherwise at a\\n (failed); no answer from b",
+            ),
+        ] {
+            assert_eq!(summary(&answer, prune), expected);
+        }
+    }
+}

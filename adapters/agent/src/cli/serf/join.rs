@@ -1,0 +1,54 @@
+//! `join`: enters a cluster.
+
+use clap::Parser;
+use serde_json::{Value, json};
+use tidings_core::CommandError;
+
+use crate::cli::connection::rpc::{self, RpcFlags};
+use crate::cli::flags::Switch as _;
+use crate::cli::terminal::{Context as _, Failure, Terminal, require_words};
+use crate::config::SeedList;
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Makes a running agent join a cluster through any of its members. An address is HOST, HOST:PORT\n  \
+             or NODE-NAME/HOST:PORT; without a port the agent's own is used.",
+    override_usage = "tidings join [options] address ..."
+)]
+pub(crate) struct Flags {
+    /// Deliver the user events of the time before the join as well
+    #[arg(long, switch = false)]
+    replay: bool,
+    /// Join the pool of all datacenters' gateways; the agent must be one (-wan-bind)
+    #[arg(long, switch = false)]
+    wan: bool,
+    #[command(flatten)]
+    rpc: RpcFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    require_words(&flags.words, "At least one address to join must be specified.")?;
+    // The agent checks this too, but older versions and Serf would log the address and look it up.
+    let seeds = SeedList::of_command(&flags.words);
+    if seeds.valid.is_empty() {
+        return Err(Failure::because("Error joining the cluster", CommandError::Join(seeds.invalid)));
+    }
+    seeds.invalid.iter().for_each(|failure| terminal.warn(failure));
+    let client = flags.rpc.connect(terminal).await?;
+    let joined = if flags.wan {
+        let request = json!({ "existing": seeds.valid, "wan": true });
+        let answer: Value =
+            rpc::operate(&client, "join", &request).await.context("Error joining the WAN pool")?;
+        answer["num"].as_u64().unwrap_or(0)
+    } else {
+        client.join(seeds.valid, flags.replay).await.context("Error joining the cluster")? as u64
+    };
+    if joined == 0 {
+        let why = "only the agent itself answered there; name another member of the cluster";
+        return Err(Failure::because("Error joining the cluster", why));
+    }
+    terminal.line(format_args!("Successfully joined cluster by contacting {joined} nodes."))?;
+    Ok(0)
+}

@@ -1,0 +1,495 @@
+//! `keys -rotate`: replaces all keys of the cluster with a new one (`adapters/agent/docs/control.md#key-rotation`).
+//!
+//! The next step depends only on the members' keyrings, so any client on any host can resume an interrupted rotation.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Serialize;
+use tidings_client::protocol::{KeyResponse, Query, QueryRecordKind};
+use tidings_client::{Client, Error};
+
+use super::keygen;
+use crate::cli::connection::rpc::RpcFlags;
+use crate::cli::format::Format;
+use crate::cli::terminal::{Context as _, Failure, Terminal};
+use crate::config::decode_key;
+use crate::operations::KeyReport;
+use crate::util::quote::EscapedText;
+
+/// Attempts of a query before members are pinged. Gossip may miss a member.
+const TRIES: usize = 4;
+/// Rounds of such attempts while all members are reachable.
+const ROUNDS: usize = 6;
+/// A member that misses this many pings is unreachable.
+const PINGS: usize = 3;
+/// Steps of a rotation at most. Members that join meanwhile with the old key may need some twice.
+const STEPS_MAX: usize = 200;
+
+/// The keys of all members.
+#[derive(Clone, Debug, Default)]
+struct KeyUsage {
+    members: usize,
+    /// How many have each key.
+    held: BTreeMap<String, usize>,
+    /// How many have each key as primary. Early Serf versions do not report it.
+    used: BTreeMap<String, usize>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Step {
+    Install(String),
+    Use,
+    Remove(String),
+}
+
+struct Rotation {
+    key: String,
+    /// Distinguishes the new key from the old ones, see [`mark`].
+    mark: String,
+    /// Every member has confirmed the new primary key.
+    confirmed: bool,
+}
+
+/// A marker key derived from `key`, never used to encrypt. Members hold it during a rotation, because two keys alone do
+/// not show which is the new one.
+fn mark(key: &str) -> String {
+    let mut bytes = STANDARD.decode(key).unwrap_or_default();
+    bytes.iter_mut().for_each(|byte| *byte = !*byte);
+    // Else the key would be the mark of its mark.
+    let shift = bytes.len().min(1);
+    bytes.rotate_left(shift);
+    STANDARD.encode(bytes)
+}
+
+impl KeyUsage {
+    /// The new key of an interrupted rotation.
+    fn marked(&self) -> Option<&String> {
+        let mut marked = self.held.keys().filter(|key| self.held.contains_key(&mark(key)));
+        marked.next().filter(|_| marked.next().is_none())
+    }
+}
+
+impl Rotation {
+    fn to(key: String) -> Rotation {
+        Rotation { mark: mark(&key), key, confirmed: false }
+    }
+
+    /// The next step; `None`: all members have only this key. They can decrypt each other's gossip at every step.
+    fn next(&self, usage: &KeyUsage) -> Option<Step> {
+        let all_have = |key: &String| usage.held.get(key) == Some(&usage.members);
+        let old = usage.held.keys().find(|key| **key != self.key && **key != self.mark);
+        let others_used = usage.used.keys().any(|key| *key != self.key);
+        let all_use = !others_used && (self.confirmed || usage.used.get(&self.key) == Some(&usage.members));
+        if old.is_none() && all_have(&self.key) && !others_used {
+            return usage.held.contains_key(&self.mark).then(|| Step::Remove(self.mark.clone()));
+        }
+        for key in [&self.mark, &self.key] {
+            if !all_have(key) {
+                return Some(Step::Install(key.clone()));
+            }
+        }
+        if !all_use {
+            return Some(Step::Use);
+        }
+        old.map(|key| Step::Remove(key.clone()))
+    }
+}
+
+/// The keys of the cluster, by way of an agent.
+pub(crate) struct Cluster {
+    client: Client,
+    /// The agent reports the members' primary keys.
+    reports_primary: bool,
+}
+
+impl Cluster {
+    pub(crate) async fn connect(flags: &RpcFlags, terminal: &Terminal<'_>) -> Result<Cluster, Failure> {
+        let client = flags.connect(terminal).await?;
+        // Agents of Serf, and early ones of Tidings, close the connection for a command that they do not know.
+        if client.call("get-coordinate", "").await.is_ok() {
+            return Ok(Cluster { client, reports_primary: true });
+        }
+        Ok(Cluster { client: flags.connect(terminal).await?, reports_primary: false })
+    }
+
+    /// Lists the keys of all members.
+    ///
+    /// # Errors
+    /// The agent is unavailable. Errors of members are in the report.
+    pub(crate) async fn list(&self) -> Result<KeyReport, Error> {
+        if self.reports_primary {
+            let answer = self.client.call("list-keys", "").await?;
+            return serde_json::from_slice(&answer).map_err(|error| Error::Agent(error.to_string()));
+        }
+        as_report(self.client.list_keys().await)
+    }
+
+    /// The keys of all members, once all have answered.
+    async fn usage(&self) -> Result<KeyUsage, RotationError> {
+        let report = self.until_all_answer(async || self.list().await).await?;
+        Ok(KeyUsage { members: report.num_nodes, held: report.keys, used: report.primary_keys })
+    }
+
+    async fn carry_out(&self, step: &Step, key: &str) -> Result<(), RotationError> {
+        let act = async || {
+            let done = match step {
+                Step::Install(key) => self.client.install_key(key).await,
+                Step::Use => self.client.use_key(key).await,
+                Step::Remove(key) => self.client.remove_key(key).await,
+            };
+            as_report(done)
+        };
+        self.until_all_answer(act).await.map(drop)
+    }
+
+    /// Repeats an idempotent request until all members respond.
+    async fn until_all_answer(
+        &self,
+        request: impl AsyncFn() -> Result<KeyReport, Error>,
+    ) -> Result<KeyReport, RotationError> {
+        for _ in 0..ROUNDS {
+            for _ in 0..TRIES {
+                let report = request().await.map_err(|error| RotationError::Agent(error.to_string()))?;
+                if report.num_err > 0 {
+                    return Err(RotationError::Refused(report.messages));
+                }
+                if report.error.is_empty() {
+                    return Ok(report);
+                }
+            }
+            let silent = self.silent().await;
+            if !silent.is_empty() {
+                return Err(RotationError::Silent(silent));
+            }
+        }
+        Err(RotationError::Silent(BTreeSet::new()))
+    }
+
+    /// The live members that do not acknowledge a ping.
+    async fn silent(&self) -> BTreeSet<String> {
+        let ping = Query { name: "_serf_ping".to_owned(), request_ack: true, ..Query::default() };
+        let mut silent = self.with_status("alive").await.unwrap_or_default();
+        for _ in 0..PINGS {
+            let Ok(mut answers) = self.client.query(ping.clone()).await else { break };
+            while !silent.is_empty()
+                && let Ok(Some(record)) = answers.next().await
+            {
+                if record.kind == QueryRecordKind::Ack {
+                    silent.remove(&record.from);
+                }
+            }
+        }
+        silent
+    }
+
+    async fn with_status(&self, status: &str) -> Result<BTreeSet<String>, RotationError> {
+        let members = self.client.members().await.map_err(|error| RotationError::Agent(error.to_string()))?;
+        Ok(members.into_iter().filter(|member| member.status == status).map(|member| member.name).collect())
+    }
+}
+
+fn as_report(response: Result<KeyResponse, Error>) -> Result<KeyReport, Error> {
+    let (report, error) = match response {
+        Ok(report) => (report, String::new()),
+        Err(Error::Keys { error, report }) => (report, error),
+        Err(error) => return Err(error),
+    };
+    let number = |n: i64| usize::try_from(n).unwrap_or(0);
+    Ok(KeyReport {
+        error,
+        num_nodes: number(report.num_nodes),
+        num_resp: number(report.num_resp),
+        num_err: number(report.num_err),
+        messages: report.messages,
+        keys: report.keys.into_iter().flatten().map(|(key, have)| (key, number(have))).collect(),
+        primary_keys: BTreeMap::new(),
+    })
+}
+
+/// Why a rotation stopped. It can be resumed.
+#[derive(Debug, PartialEq, Eq)]
+enum RotationError {
+    Agent(String),
+    /// The members' error messages.
+    Refused(BTreeMap<String, String>),
+    /// Live members that do not respond; empty if all acknowledge pings.
+    Silent(BTreeSet<String>),
+    /// Members that may come back with the old key alone.
+    Failed(BTreeSet<String>),
+    Churn,
+}
+
+impl std::fmt::Display for RotationError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        const GOES_ON: &str =
+            "Until then all members go on understanding each other; run this again, and it goes on from here";
+        let list = |names: &BTreeSet<String>| {
+            names.iter().map(|name| EscapedText(name).to_string()).collect::<Vec<_>>().join(", ")
+        };
+        match self {
+            RotationError::Agent(error) => f.write_str(error),
+            RotationError::Refused(messages)
+                if messages.values().any(|it| it.contains("encryption not enabled")) =>
+            {
+                let names: BTreeSet<String> = messages.keys().cloned().collect();
+                write!(f, "no encryption at {}: there is no key to rotate. Turn it on first", list(&names))
+            }
+            RotationError::Refused(messages) => {
+                f.write_str("members refuse:")?;
+                messages.iter().try_for_each(|(name, why)| {
+                    write!(f, "\n    {}: {}", EscapedText(name), EscapedText(why))
+                })?;
+                write!(f, "\n{GOES_ON}")
+            }
+            RotationError::Silent(names) if names.is_empty() => {
+                write!(f, "not all members answer in time, though each can be reached. {GOES_ON}")
+            }
+            RotationError::Silent(names) => write!(
+                f,
+                "no answer from {}. See to it, or give it up with `tidings force-leave`. {GOES_ON}",
+                list(names)
+            ),
+            RotationError::Failed(names) => write!(
+                f,
+                "{} failed, and could not come back with the old key alone. Start it again, or give it up with \
+                 `tidings force-leave`. {GOES_ON}",
+                list(names)
+            ),
+            RotationError::Churn => {
+                write!(f, "members come and go with other keys all the time. {GOES_ON}")
+            }
+        }
+    }
+}
+
+/// What has been done.
+#[derive(Debug, Default, Serialize)]
+struct Report {
+    /// Why it stopped; empty: all members have the new key alone.
+    error: String,
+    key: String,
+    members: usize,
+    /// An earlier rotation was finished.
+    resumed: bool,
+    /// Members that confirmed the change, but do not report their primary key.
+    unverified: usize,
+    /// `install`, `use` and `remove`, as they were needed.
+    steps: Vec<&'static str>,
+}
+
+pub(crate) async fn run(
+    flags: &RpcFlags,
+    given: &str,
+    format: Format,
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Failure> {
+    let given = match given {
+        "" => None,
+        text => Some(STANDARD.encode(decode_key(text).context("Error rotating key")?)),
+    };
+    let cluster = Cluster::connect(flags, terminal).await?;
+    let mut report = Report::default();
+    let mut print = |line: String| if format == Format::Text { terminal.line(line) } else { Ok(()) };
+    let halt = rotate(&cluster, given, &mut report, &mut print).await?.err();
+    report.error = halt.as_ref().map(RotationError::to_string).unwrap_or_default();
+    match (format, halt) {
+        (Format::Json, halt) => {
+            Ok(format.print(terminal, &report, String::new)?.max(u8::from(halt.is_some())))
+        }
+        (Format::Text, Some(halt)) => Err(Failure::because("Error rotating key", halt)),
+        (Format::Text, None) => {
+            terminal.line("==> Successfully rotated key!")?;
+            let _ = writeln!(
+                terminal.stderr,
+                "Agents without -keyring-file need the new key in their configuration: `tidings keys -list` shows it"
+            );
+            Ok(0)
+        }
+    }
+}
+
+/// Runs the remaining steps. The outer error is an output error.
+async fn rotate(
+    cluster: &Cluster,
+    given: Option<String>,
+    report: &mut Report,
+    print: &mut impl FnMut(String) -> Result<(), Failure>,
+) -> Result<Result<(), RotationError>, Failure> {
+    // Returns early with a `RotationError`.
+    macro_rules! or_halt {
+        ($result:expr) => {
+            match $result {
+                Ok(value) => value,
+                Err(halt) => return Ok(Err(halt)),
+            }
+        };
+    }
+    let mut usage = or_halt!(cluster.usage().await);
+    report.resumed = given.is_none() && usage.marked().is_some();
+    let key = match given.or_else(|| usage.marked().cloned()) {
+        Some(key) => key,
+        None => keygen::key().map_err(Failure::Line)?,
+    };
+    let how = if report.resumed { "Going on with the rotation of" } else { "Rotating" };
+    let plural = if usage.members == 1 { "" } else { "s" };
+    print(format!("==> {how} the key of {} member{plural}...", usage.members))?;
+    let mut rotation = Rotation::to(key.clone());
+    report.key.clone_from(&key);
+    for _ in 0..STEPS_MAX {
+        report.members = usage.members;
+        report.unverified = usage.members.saturating_sub(usage.used.values().sum());
+        let Some(step) = rotation.next(&usage) else { return Ok(Ok(())) };
+        if !matches!(step, Step::Install(_)) {
+            // From here on, a member with only the old key cannot decrypt gossip.
+            let failed = or_halt!(cluster.with_status("failed").await);
+            if !failed.is_empty() {
+                return Ok(Err(RotationError::Failed(failed)));
+            }
+        }
+        or_halt!(cluster.carry_out(&step, &key).await);
+        rotation.confirmed |= step == Step::Use;
+        usage = or_halt!(cluster.usage().await);
+        let (name, line) = match &step {
+            Step::Install(it) if *it == key => ("install", "New key installed"),
+            Step::Use => ("use", "New key in use"),
+            Step::Remove(it) if *it != rotation.mark => ("remove", "Old key removed"),
+            // The marker key is internal.
+            _ => continue,
+        };
+        report.steps.push(name);
+        let unverified = usage.members.saturating_sub(usage.used.values().sum());
+        let note = match (&step, unverified) {
+            (Step::Use, 1..) => format!(" ({unverified} confirmed, but not verifiable)"),
+            _ => String::new(),
+        };
+        print(format!("    {line}: {0}/{0}{note}", usage.members))?;
+    }
+    Ok(Err(RotationError::Churn))
+}
+
+#[cfg(test)]
+mod tests {
+    use quickcheck::quickcheck;
+
+    use super::*;
+
+    /// Each member's keys, primary first.
+    #[derive(Clone, Debug)]
+    struct Members(Vec<Vec<String>>);
+
+    /// A key with differing bytes, like a random one.
+    fn key(number: u8) -> String {
+        STANDARD.encode([number, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15])
+    }
+
+    impl Members {
+        fn usage(&self, reports_primary: bool) -> KeyUsage {
+            let mut usage = KeyUsage { members: self.0.len(), ..KeyUsage::default() };
+            for ring in &self.0 {
+                ring.iter().for_each(|key| *usage.held.entry(key.clone()).or_default() += 1);
+                if reports_primary {
+                    *usage.used.entry(ring[0].clone()).or_default() += 1;
+                }
+            }
+            usage
+        }
+
+        /// The members that are reached carry out a step.
+        fn carry_out(&mut self, step: &Step, key: &str, reached: impl Fn(usize) -> bool) {
+            for (_, ring) in self.0.iter_mut().enumerate().filter(|(number, _)| reached(*number)) {
+                match step {
+                    Step::Install(key) if ring.contains(key) => {}
+                    Step::Install(key) => ring.push(key.clone()),
+                    Step::Use => {
+                        let place = ring.iter().position(|it| it == key).expect("it is installed");
+                        ring[..=place].rotate_right(1);
+                    }
+                    Step::Remove(key) => {
+                        assert_ne!(ring[0], *key, "the key in use is not removed");
+                        ring.retain(|it| it != key);
+                    }
+                }
+            }
+            let readable = |ring: &Vec<String>| self.0.iter().all(|other| other.contains(&ring[0]));
+            assert!(self.0.iter().all(readable), "a member cannot be decrypted: {self:?}");
+        }
+    }
+
+    /// A call for a rotation that is interrupted in the middle of a step, or never.
+    fn call(
+        members: &mut Members,
+        new_key: String,
+        reports_primary: bool,
+        interrupted: Option<(u8, u8)>,
+    ) -> String {
+        let key = members.usage(reports_primary).marked().cloned().unwrap_or(new_key);
+        let mut rotation = Rotation::to(key.clone());
+        for number in 0..100 {
+            let Some(step) = rotation.next(&members.usage(reports_primary)) else { return key };
+            if let Some((last, reached)) = interrupted
+                && number == last % 8
+            {
+                members.carry_out(&step, &key, |member| reached >> (member % 8) & 1 == 1);
+                return key;
+            }
+            members.carry_out(&step, &key, |_| true);
+            rotation.confirmed |= step == Step::Use;
+        }
+        panic!("it does not end: {members:?}");
+    }
+
+    quickcheck! {
+        fn all_end_with_one_new_key_however_often_it_is_interrupted(
+            count: u8,
+            reports_primary: bool,
+            interruptions: Vec<(u8, u8)>
+        ) -> bool {
+            let mut members = Members(vec![vec![key(0)]; usize::from(count % 6) + 1]);
+            let mut new_key = (1..=200).map(key);
+            for interrupted in interruptions.into_iter().take(20) {
+                call(&mut members, new_key.next().unwrap(), reports_primary, Some(interrupted));
+            }
+            let last = call(&mut members, new_key.next().unwrap(), reports_primary, None);
+            members.0.iter().all(|ring| *ring == [last.clone()])
+        }
+    }
+
+    #[test]
+    fn the_key_that_was_being_brought_in_is_found_again() {
+        // Of the five steps the first leaves a mark alone, from which nothing follows.
+        for last in 1..5 {
+            let mut members = Members(vec![vec![key(0)]; 3]);
+            let begun = call(&mut members, key(1), true, Some((last, 0b001)));
+            let ended = call(&mut members, key(2), true, None);
+            assert_eq!((begun, ended), (key(1), key(1)), "interrupted in step {last}");
+        }
+    }
+
+    #[test]
+    fn a_member_that_comes_with_the_old_key_is_given_the_new_one() {
+        let moved = vec![key(1), key(0), mark(&key(1))];
+        let mut members = Members(vec![moved.clone(), moved, vec![key(0), key(1)]]);
+        assert_eq!(call(&mut members, key(2), true, None), key(1));
+        assert!(members.0.iter().all(|ring| *ring == [key(1)]));
+    }
+
+    #[test]
+    fn a_mark_has_another_mark_than_its_key() {
+        let key = STANDARD.encode((0..32).collect::<Vec<u8>>());
+        assert_ne!(mark(&mark(&key)), key);
+        assert_eq!(mark(&key).len(), key.len());
+    }
+
+    #[test]
+    fn errors_name_the_blocking_members_and_the_remedy() {
+        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let silent = RotationError::Silent(names(&["db-1", "db-2"])).to_string();
+        assert!(silent.starts_with("no answer from db-1, db-2. See to it"), "{silent}");
+        let failed = RotationError::Failed(names(&["db-3"])).to_string();
+        assert!(failed.contains("`tidings force-leave`") && failed.contains("run this again"), "{failed}");
+        let messages = [("db-4".to_owned(), "Keyring is empty (encryption not enabled)".to_owned())];
+        assert!(RotationError::Refused(messages.into()).to_string().starts_with("no encryption at db-4"));
+    }
+}

@@ -1,0 +1,218 @@
+//! `backup` and `restore`: the complete store as one file.
+
+use std::fs::{self, File};
+use std::io::{self, IsTerminal as _, Read as _};
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use clap::Parser;
+use http::Method;
+use serde::{Deserialize, Serialize};
+
+use super::Store;
+use crate::cli::connection::web::{HttpFlags, RequestError};
+use crate::cli::flags::Switch as _;
+use crate::cli::terminal::{Context as _, Failure, Terminal};
+use crate::persist::offline_restore;
+use crate::store::backup::archive::{self, Origin};
+use crate::store::backup::{Backup, FILE_BYTES_MAX, RestoreReport};
+use crate::util::errors::reason;
+use crate::util::files;
+use crate::util::quote::EscapedText;
+
+const NOT_SAVED: &str = "Error saving the backup";
+/// The advice after a restore whose outcome is unknown.
+const RUN_AGAIN: &str = "Run the restore again. If it had started, a store on disk has all of the backup or none of it, but \
+                         etcd may have only a part.";
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Saves the complete store, as it is at one moment, to a file or the standard output (-). The backup\n  \
+             is checked before it replaces the file. Sessions and locks are not part of it.",
+    override_usage = "tidings backup [options] FILE"
+)]
+pub(crate) struct BackupFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<PathBuf>,
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Replaces the contents of the store with a backup, from a file or the standard input (-). Keys that\n  \
+             the backup lacks are deleted; sessions, and locks that are held, stay. Nothing changes if the file\n  \
+             is damaged. With -data-dir it writes to the data directory of a stopped agent instead, and either\n  \
+             succeeds completely or changes nothing.",
+    override_usage = "tidings restore [options] FILE"
+)]
+pub(crate) struct RestoreFlags {
+    /// Only check the file and describe it; needs no agent
+    #[arg(long, switch = false)]
+    check: bool,
+    /// Restore into this data directory, without an agent
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Restore into an etcd whose revision is below the backup's index, so that fencing tokens get smaller
+    #[arg(long, switch = false)]
+    force: bool,
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<PathBuf>,
+}
+
+/// What a file holds, and what its restore has done.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Summary {
+    keys: usize,
+    index: u64,
+    created: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    datacenter: Option<String>,
+    #[serde(flatten)]
+    report: Option<RestoreReport>,
+}
+
+/// An agent's response to a restore.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Restored {
+    #[serde(flatten)]
+    report: RestoreReport,
+    /// The store's datacenter. An agent names it only if the backup is from another one.
+    restored_into: Option<String>,
+}
+
+impl Summary {
+    fn of(backup: &Backup, origin: &Origin) -> Summary {
+        let Origin { created, datacenter } = origin.clone();
+        Summary { keys: backup.entries.len(), index: backup.index, created, datacenter, report: None }
+    }
+
+    fn contents(&self) -> String {
+        format!("{} {} at index {}", self.keys, if self.keys == 1 { "key" } else { "keys" }, self.index)
+    }
+}
+
+pub(crate) async fn backup(flags: BackupFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let (format, path) = (flags.web.format()?, only_file(&flags.words)?);
+    if path == Path::new("-") && io::stdout().is_terminal() {
+        return Err(Failure::Line(
+            "Error: a backup is no text: name a file, or redirect the output".to_owned(),
+        ));
+    }
+    let store = Store::new(flags.web.client_with_limit(terminal, FILE_BYTES_MAX)?);
+    let reply = store.wait(terminal, store.snapshot(Method::GET, "", Bytes::new())).await;
+    let file = reply.map_err(|error| failed("Error taking the backup", error))?.body;
+    let summary = archive::read(&file).map(|(backup, origin)| Summary::of(&backup, &origin));
+    let summary = summary.context("Error: the agent's response is not saved")?;
+    if path == Path::new("-") {
+        let written = terminal.stdout.write_all(&file).and_then(|()| terminal.stdout.flush());
+        return written.map(|()| 0).map_err(|error| reason(&error)).context(NOT_SAVED);
+    }
+    let failed = |error: io::Error| format!("write {}: {}", shown(path), reason(&error));
+    // A device or a pipe is not replaced. It may be the standard output, so nothing else is printed.
+    if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
+        return fs::write(path, file).map(|()| 0).map_err(failed).context(NOT_SAVED);
+    }
+    // A bare name has no directory to sync.
+    let absolute = std::path::absolute(path).map_err(failed).context(NOT_SAVED)?;
+    files::replace_now(&absolute, &file).context(NOT_SAVED)?;
+    format.print(terminal, &summary, || format!("Saved {} to {}", summary.contents(), shown(path)))
+}
+
+pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let (format, path) = (flags.web.format()?, only_file(&flags.words)?);
+    let file =
+        load(path).map_err(|error| reason(&error)).context(&format!("Error reading '{}'", shown(path)))?;
+    let (backup, origin) =
+        archive::read(&file).context(&format!("Error: cannot restore '{}'", shown(path)))?;
+    let mut summary = Summary::of(&backup, &origin);
+    let contents = format!("{}, from {}", summary.contents(), EscapedText(&summary.created));
+    if flags.check {
+        return format.print(terminal, &summary, || format!("The backup is intact: {contents}"));
+    }
+    let Restored { report, restored_into } = match &flags.data_dir {
+        Some(dir) => restore_offline(dir, backup, &origin, terminal)?,
+        None => {
+            drop(backup);
+            restore_online(&flags, file, terminal).await?
+        }
+    };
+    if let Some(warning) = restored_into.and_then(|target| origin.datacenter_warning(&target)) {
+        terminal.warn(warning);
+    }
+    let RestoreReport { written, deleted, locked } = report;
+    if locked > 0 {
+        terminal.warn(format_args!(
+            "keys of locks that are held were left as they are ({locked}): to restore them too, stop the holders and run \
+             this again"
+        ));
+    }
+    summary.report = Some(report);
+    format.print(terminal, &summary, || format!("Restored {contents}: {written} written, {deleted} deleted"))
+}
+
+async fn restore_online(
+    flags: &RestoreFlags,
+    file: Vec<u8>,
+    terminal: &mut Terminal<'_>,
+) -> Result<Restored, Failure> {
+    let store = Store::new(flags.web.client(terminal)?);
+    let query = if flags.force { "?force" } else { "" };
+    let reply = store.wait(terminal, store.snapshot(Method::PUT, query, file.into())).await;
+    reply.and_then(|reply| reply.json()).map_err(|error| match error {
+        RequestError::Refused(why) => Failure::because("Error restoring", why),
+        RequestError::Unavailable(why) => {
+            Failure::because("Error restoring", format_args!("{why}\n{RUN_AGAIN}"))
+        }
+    })
+}
+
+fn restore_offline(
+    dir: &Path,
+    backup: Backup,
+    origin: &Origin,
+    terminal: &mut Terminal<'_>,
+) -> Result<Restored, Failure> {
+    if dir.as_os_str().is_empty() {
+        return Err(Failure::Usage(Some("-data-dir must name a directory.")));
+    }
+    let done = offline_restore::restore(dir, backup, origin.datacenter.as_deref());
+    let done = done.context("Error restoring, and nothing has changed")?;
+    if let Some(damage) = done.damage {
+        terminal.warn(damage);
+    }
+    Ok(Restored { report: done.report, restored_into: done.datacenter })
+}
+
+fn only_file(words: &[PathBuf]) -> Result<&Path, Failure> {
+    let [path] = words else { return Err(Failure::Usage(Some("One file must be given."))) };
+    Ok(path)
+}
+
+fn failed(
+    what: &str,
+    (RequestError::Unavailable(why) | RequestError::Refused(why)): RequestError,
+) -> Failure {
+    Failure::because(what, why)
+}
+
+fn shown(path: &Path) -> String {
+    EscapedText(&path.to_string_lossy()).to_string()
+}
+
+fn load(path: &Path) -> io::Result<Vec<u8>> {
+    let too_large = || io::Error::other(format!("a backup has at most {} MiB", FILE_BYTES_MAX >> 20));
+    let (mut file, max) = (Vec::new(), FILE_BYTES_MAX as u64);
+    if path == Path::new("-") {
+        io::stdin().take(max + 1).read_to_end(&mut file)?;
+    } else if fs::metadata(path)?.len() > max {
+        return Err(too_large());
+    } else {
+        File::open(path)?.take(max + 1).read_to_end(&mut file)?;
+    }
+    if file.len() > FILE_BYTES_MAX { Err(too_large()) } else { Ok(file) }
+}

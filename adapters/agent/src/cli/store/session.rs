@@ -1,0 +1,257 @@
+//! `session`: the sessions of the store, which hold locks.
+
+use std::collections::BTreeMap;
+
+use clap::Parser;
+use http::Method;
+use serde_json::{Map, Value, json};
+use tidings_client::consul::{Session, SessionCheck};
+
+use super::Store;
+use crate::cli::connection::web::{HttpFlags, RequestError, part, typed};
+use crate::cli::format::Format;
+use crate::cli::table;
+use crate::cli::terminal::{Failure, Terminal, no_words, require_words};
+use crate::consul::LockInfo;
+use crate::util::duration;
+use crate::util::quote::EscapedText;
+
+/// Maximum number of a session's locks that `session list` prints as text.
+const LOCKS_SHOWN: usize = 3;
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Lists sessions: ID, node, TTL, behavior on invalidation, and name. A session that holds locks is\n  \
+             followed by their keys, the host that holds them, and since when.",
+    override_usage = "tidings session list [options]"
+)]
+pub(crate) struct ListFlags {
+    /// Only sessions of this node
+    #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
+    node: String,
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    no_words(&flags.words)?;
+    let format = flags.web.format()?;
+    let path = if flags.node.is_empty() { "list".to_owned() } else { format!("node/{}", part(&flags.node)) };
+    let store = Store::new(flags.web.client(terminal)?);
+    let mut sessions = store.wait(terminal, store.sessions(Method::GET, &path)).await?;
+    let mut locks = if sessions.is_empty() { BTreeMap::new() } else { read_locks(&store, terminal).await };
+    let mut rows = Vec::new();
+    for json in &mut sessions {
+        let Session { id, node, ttl, behavior, name, .. } = typed(json)?;
+        let mut holds = None;
+        if let Some(held) = locks.remove(&id) {
+            // Agents up to 0.2.0 ignore `detailed`, and send only the keys.
+            let held =
+                held.into_iter().map(|it| if it.is_string() { json!({ "Key": it }) } else { it }).collect();
+            holds = Some(describe_locks(&node, &typed::<Vec<LockInfo>>(&held)?));
+            json["Locks"] = held;
+        }
+        let ttl = if ttl.is_empty() { "-".to_owned() } else { ttl };
+        rows.push([id, node, ttl, behavior, name].into_iter().chain(holds).collect());
+    }
+    format.list(terminal, &sessions, &rows)
+}
+
+/// The locks of each session that holds any. The list of sessions is still useful without them, so a failure only warns.
+async fn read_locks(store: &Store, terminal: &mut Terminal<'_>) -> BTreeMap<String, Vec<Value>> {
+    let reply = store.wait(terminal, store.session(Method::GET, "locks?detailed", String::new())).await;
+    // Consul has no such endpoint.
+    if reply.as_ref().is_ok_and(|reply| reply.status == http::StatusCode::NOT_FOUND) {
+        return BTreeMap::new();
+    }
+    reply.and_then(|reply| reply.success()?.json()).unwrap_or_else(|error| {
+        let (RequestError::Unavailable(why) | RequestError::Refused(why)) = error;
+        terminal.warn(format_args!("locks are not listed: {}", EscapedText(&why)));
+        BTreeMap::new()
+    })
+}
+
+/// Such as `holds jobs/.lock on web-1 since 2030-01-31T12:00:00Z`. Whatever is unknown is left out.
+fn describe_locks(node: &str, locks: &[LockInfo]) -> String {
+    let describe = |lock: &LockInfo| {
+        let host = Some(node).filter(|node| !node.is_empty()).or(lock.agent.as_deref());
+        let host = host.map(|host| format!(" on {host}")).unwrap_or_default();
+        let before = if lock.exact { "" } else { "before " };
+        let since = lock.since.as_ref().map(|time| format!(" since {before}{time}")).unwrap_or_default();
+        format!("{}{host}{since}", lock.key)
+    };
+    let more = (locks.len() > LOCKS_SHOWN).then(|| format!("and {} more", locks.len() - LOCKS_SHOWN));
+    let parts: Vec<String> = locks.iter().take(LOCKS_SHOWN).map(describe).chain(more).collect();
+    format!("holds {}", parts.join(", "))
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Creates a session and prints its ID, with which `tidings kv put -acquire` locks keys. It is\n  \
+             invalidated when its node fails, one of its checks is critical, or its TTL expires.",
+    override_usage = "tidings session create [options]"
+)]
+pub(crate) struct CreateFlags {
+    /// Name of the session, for display
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    name: String,
+    /// TTL, from 10s to 24h; without renewal the session is invalidated within twice that time. By default it needs no
+    /// renewal
+    #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
+    ttl: String,
+    /// Time after invalidation in which its keys cannot be locked, at most 60s
+    #[arg(long, value_name = "TIME", default_value = "15s")]
+    lock_delay: String,
+    /// What happens to its keys on invalidation: release or delete
+    #[arg(long, value_name = "BEHAVIOR", default_value = "release")]
+    behavior: String,
+    /// Node whose failure invalidates it; the agent's by default
+    #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
+    node: String,
+    /// ID of a check of that node that must not be critical; repeatable
+    #[arg(long, value_name = "ID")]
+    check: Vec<String>,
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    no_words(&flags.words)?;
+    let format = flags.web.format()?;
+    let mut session = Map::new();
+    let CreateFlags { name, ttl, lock_delay, behavior, node, check, web, .. } = flags;
+    for (field, value) in
+        [("Name", name), ("TTL", ttl), ("LockDelay", lock_delay), ("Behavior", behavior), ("Node", node)]
+    {
+        if !value.is_empty() {
+            session.insert(field.to_owned(), value.into());
+        }
+    }
+    if !check.is_empty() {
+        session.insert("Checks".to_owned(), check.into());
+    }
+    let store = Store::new(web.client(terminal)?);
+    let request = store.session(Method::PUT, "create", Value::from(session).to_string());
+    let created: Value = store.wait(terminal, request).await?.success()?.json()?;
+    let Session { id, .. } = typed(&created)?;
+    format.print(terminal, &created, || id)
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Shows a session, and the keys that it holds.",
+    override_usage = "tidings session info [options] ID"
+)]
+pub(crate) struct InfoFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn info(flags: InfoFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let format = flags.web.format()?;
+    let [id] = flags.words.as_slice() else { return Err(Failure::Usage(Some("One ID must be given."))) };
+    let store = Store::new(flags.web.client(terminal)?);
+    let session = store.wait(terminal, find(&store, id)).await?;
+    if format == Format::Json {
+        return format.print(terminal, &session, String::new);
+    }
+    let fields = session.as_object().into_iter().flatten();
+    let mut rows: Vec<_> = fields.map(|(name, value)| vec![name.clone(), shown(name, value)]).collect();
+    // Consul has no such endpoint.
+    let locks = store.wait(terminal, store.session(Method::GET, "locks", String::new())).await?;
+    if let Ok(locks) = locks.success().and_then(|reply| reply.json::<BTreeMap<String, Value>>()) {
+        let held = locks.get(&typed::<Session>(&session)?.id);
+        rows.push(vec!["Holds".to_owned(), shown("Holds", held.unwrap_or(&Value::Null))]);
+    }
+    terminal.line(table::render(&rows)).map(|()| 0)
+}
+
+/// The session with this ID, which must exist.
+async fn find(store: &Store, id: &str) -> Result<Value, Failure> {
+    let found = store.sessions(Method::GET, &format!("info/{}", part(id))).await?;
+    found.into_iter().next().ok_or_else(|| unknown(id))
+}
+
+fn unknown(id: &str) -> Failure {
+    Failure::Nothing(format!("Error: no session '{}'; `tidings session list` lists all", EscapedText(id)))
+}
+
+/// Formats a session's field for display.
+fn shown(name: &str, value: &Value) -> String {
+    match value {
+        Value::Null => "-".to_owned(),
+        Value::String(text) if text.is_empty() => "-".to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Number(nanos) if name == "LockDelay" => {
+            duration::format(std::time::Duration::from_nanos(nanos.as_u64().unwrap_or(0)))
+        }
+        Value::Array(list) if list.is_empty() => "-".to_owned(),
+        Value::Array(list) => {
+            let check_id = |it: &Value| typed::<SessionCheck>(it).unwrap_or_default().id;
+            let word = |it: &Value| it.as_str().map_or_else(|| check_id(it), str::to_owned);
+            list.iter().map(word).collect::<Vec<_>>().join(", ")
+        }
+        other => other.to_string(),
+    }
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Renews sessions, which resets their TTL.",
+    override_usage = "tidings session renew [options] ID..."
+)]
+pub(crate) struct RenewFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    require_words(&flags.words, "At least one ID must be given.")?;
+    let store = Store::new(flags.web.client(terminal)?);
+    for id in &flags.words {
+        let path = format!("renew/{}", part(id));
+        let reply = store.wait(terminal, store.session(Method::PUT, &path, String::new())).await?;
+        if reply.status == http::StatusCode::NOT_FOUND {
+            return Err(unknown(id));
+        }
+        reply.success()?;
+        terminal.line(format_args!("Renewed session: {}", EscapedText(id)))?;
+    }
+    Ok(0)
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Destroys sessions. Their keys are released or deleted, and cannot be locked during the lock\n  \
+             delay.",
+    override_usage = "tidings session destroy [options] ID..."
+)]
+pub(crate) struct DestroyFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn destroy(flags: DestroyFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    require_words(&flags.words, "At least one ID must be given.")?;
+    let store = Store::new(flags.web.client(terminal)?);
+    // The agent accepts unknown IDs, but a typing error should be reported.
+    for id in &flags.words {
+        store.wait(terminal, find(&store, id)).await?;
+    }
+    for id in &flags.words {
+        let path = format!("destroy/{}", part(id));
+        store.wait(terminal, store.session(Method::PUT, &path, String::new())).await?.success()?;
+        terminal.line(format_args!("Ended session: {}", EscapedText(id)))?;
+    }
+    Ok(0)
+}

@@ -1,0 +1,333 @@
+//! The flags of `agent`, in Go's grammar: `-x=v`, `-x v`, `--x`; booleans take a value only with `=`. Other words
+//! are refused.
+
+use std::fmt::Write as _;
+use std::path::PathBuf;
+
+use super::sources::{self, Source};
+use super::unknown;
+use crate::config::error::ConfigError;
+use crate::config::settings::row::{self, Setting, Slot};
+use crate::config::settings::values::Settings;
+use crate::config::tags::parse_tag;
+use crate::util::quote::{Quoted, may_hold_secret, redacted};
+use crate::util::{duration, go, text};
+
+/// Name, value placeholder and help of the flags that are not settings. All others are in `settings.rs`.
+const FILE_FLAGS: [(&str, &str, &str); 3] = [
+    ("check-config", "", "Validate the configuration and exit"),
+    ("config-dir", "dir", "Directory of *.json and *.hcl files to read in name order; repeatable"),
+    ("config-file", "file", "JSON or HCL file to read; repeatable, later ones win"),
+];
+
+pub(crate) struct Flag {
+    pub(crate) name: &'static str,
+    /// Placeholder of the value in the help; empty for a switch.
+    pub(crate) value: &'static str,
+    pub(crate) help: String,
+    key: &'static str,
+}
+
+impl Flag {
+    fn of(setting: &Setting) -> Option<Flag> {
+        let (name, value) = setting.flag?;
+        let Setting { key, help, default, .. } = *setting;
+        let help = match (setting.slot)(&mut Settings::default()) {
+            Slot::Texts(_) | Slot::Handlers(_) | Slot::Map(_) => format!("{help}; repeatable"),
+            _ if default.is_empty() => help.to_owned(),
+            _ => format!("{help} [default: {default}]"),
+        };
+        Some(Flag { name, value, help, key })
+    }
+}
+
+/// Parsed flags: which files to read, and what overrides them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    sources: Vec<Source>,
+    settings: Settings,
+    /// The configuration is only to be checked.
+    is_check: bool,
+}
+
+/// Why parsing the flags stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FlagError {
+    /// Help was requested.
+    Help,
+    /// The flags are wrong; the usage should be shown, too.
+    Usage(String),
+    /// A value is invalid; one line for the user.
+    Value(String),
+}
+
+/// The error for a positional argument. Serf silently ignores all flags after one. `previous` is the flag before it, and
+/// whether that is a switch without a value.
+fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
+    let is_dash = |c| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
+    let follows_secret = previous.is_some_and(|(flag, _)| row::is_secret(flag.key));
+    let shown = match word.starts_with(is_dash) {
+        true => &without_value(word),
+        false if follows_secret => "...",
+        false => redacted(word),
+    };
+    let what = format!("Error: Unexpected argument {}", Quoted(shown));
+    let name = shown.trim_start_matches(is_dash);
+    FlagError::Value(match previous {
+        _ if !word.starts_with('-') && name != shown => {
+            format!("{what}: it begins with a typographic dash; write -{name}")
+        }
+        Some((flag, true)) if go::parse_bool(word).is_some() || flag.key == "store" => {
+            format!("{what}: write -{}={shown}", flag.name)
+        }
+        _ => format!("{what}: the agent takes flags alone"),
+    })
+}
+
+/// A mistyped flag for an error message. Its value is omitted if it may be a secret.
+fn without_value(word: &str) -> String {
+    let Some(at) = word.find(['=', ' ', ':']) else { return word.to_owned() };
+    let (name, value) = (&word[..=at], &word[at + 1..]);
+    let is_secret = name.contains("encrypt") || row::is_secret(name) || may_hold_secret(value);
+    if is_secret { format!("{name}...") } else { word.to_owned() }
+}
+
+impl Flags {
+    /// Parses the arguments after `agent`.
+    ///
+    /// # Errors
+    /// The first invalid argument.
+    pub fn parse<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> Result<Flags, FlagError> {
+        let (mut flags, known) = (Flags::default(), Flags::all());
+        let mut words = words.into_iter();
+        let mut previous = None;
+        while let Some(word) = words.next() {
+            let word = word.as_ref();
+            if word.is_empty() {
+                // A quoted shell variable that is unset.
+                continue;
+            }
+            if word == "--" {
+                match words.find(|word| !word.as_ref().is_empty()) {
+                    Some(word) => return Err(surplus(word.as_ref(), None)),
+                    None => break,
+                }
+            }
+            let Some(rest) = word.strip_prefix('-').filter(|rest| !rest.is_empty()) else {
+                return Err(surplus(word, previous));
+            };
+            let rest = rest.strip_prefix('-').unwrap_or(rest);
+            let (name, value) = match rest.split_once('=') {
+                Some((name, value)) => (name, Some(value.to_owned())),
+                None => (rest, None),
+            };
+            if name.is_empty() || name.starts_with('-') {
+                return Err(FlagError::Usage(format!("bad flag syntax: {}", without_value(word))));
+            }
+            let Some(flag) = known.iter().find(|flag| flag.name == name) else {
+                return Err(match name {
+                    "h" | "help" => FlagError::Help,
+                    // A flag and its value were passed as one argument.
+                    _ if name.contains([' ', ':']) => {
+                        FlagError::Usage(unknown::flag_error(&without_value(rest)))
+                    }
+                    _ => FlagError::Usage(unknown::flag_error(name)),
+                });
+            };
+            previous = Some((flag, flag.value.is_empty() && value.is_none()));
+            let value = match value {
+                Some(value) => value,
+                None if flag.value.is_empty() => "true".to_owned(),
+                None => match words.next() {
+                    Some(value) => value.as_ref().to_owned(),
+                    None => return Err(FlagError::Usage(format!("flag needs an argument: -{name}"))),
+                },
+            };
+            flags.set(flag, value)?;
+        }
+        Ok(flags)
+    }
+
+    fn set(&mut self, flag: &Flag, value: String) -> Result<(), FlagError> {
+        let name = flag.name;
+        let wrong = |kind: &str, value: &str| {
+            FlagError::Usage(format!("invalid {kind}value {} for flag -{name}: parse error", Quoted(value)))
+        };
+        let boolean = || go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value));
+        match name {
+            "config-file" => self.sources.push(Source::File(PathBuf::from(&value))),
+            "config-dir" => self.sources.push(Source::Dir(PathBuf::from(&value))),
+            "check-config" => self.is_check = boolean()?,
+            _ => {}
+        }
+        match self.settings.slot(flag.key) {
+            None => {}
+            Some(Slot::Text(field) | Slot::Choice(field)) => *field = text::trimmed(&value).to_owned(),
+            Some(Slot::Texts(field) | Slot::Handlers(field)) => field.push(text::trimmed(&value).to_owned()),
+            Some(Slot::Bool(field)) => *field = boolean()?,
+            Some(Slot::Switch(field)) => *field = Some(boolean()?),
+            Some(Slot::Int(field)) => *field = go::parse_int(&value).map_err(|_| wrong("", &value))?,
+            Some(Slot::Duration(field)) => {
+                *field =
+                    duration::parse(&value).map_err(|error| FlagError::Value(format!("Error: {error}")))?;
+            }
+            Some(Slot::Map(field)) => {
+                let (key, value) = parse_tag(&value).map_err(|error| {
+                    FlagError::Value(match name {
+                        "tag" => format!("Error: {error}"),
+                        _ => format!("Error: Invalid value for -{name}: '{value}': it must be KEY=VALUE"),
+                    })
+                })?;
+                field.insert(key, value);
+            }
+            Some(Slot::Access(_) | Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
+                unreachable!("no flag stands for such a setting")
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the files and applies the flags on top. Call it again to see changed files.
+    ///
+    /// # Errors
+    /// A file cannot be read or understood.
+    pub fn read(&self) -> Result<Settings, ConfigError> {
+        sources::read(&self.sources, &self.settings, &mut Err)
+    }
+
+    /// Like `read`, but skips invalid files and returns their errors.
+    pub(crate) fn read_all(&self) -> (Settings, Vec<ConfigError>) {
+        let mut problems = Vec::new();
+        let settings = sources::read(&self.sources, &self.settings, &mut |problem| {
+            problems.push(problem);
+            Ok(())
+        })
+        .unwrap_or_default();
+        (settings, problems)
+    }
+
+    /// Whether a configuration file or directory is in `dir`.
+    pub(crate) fn reads_from(&self, dir: &str) -> bool {
+        self.sources.iter().any(|(Source::File(path) | Source::Dir(path))| path.starts_with(dir))
+    }
+
+    /// Whether `-check-config` was given.
+    #[must_use]
+    pub fn is_check(&self) -> bool {
+        self.is_check
+    }
+
+    /// Whether a secret is among the flags, which every user of the host can read.
+    pub(crate) fn has_secret(&self) -> bool {
+        !self.settings.http_token.is_empty()
+    }
+
+    /// The help text.
+    #[must_use]
+    pub fn usage() -> String {
+        let mut text = String::from(
+            "Usage: tidings agent [options]\n\n  Starts the agent: runs until an interrupt, then leaves gracefully.\n\n\
+             Options:\n\n",
+        );
+        for flag in Flags::all() {
+            let left = match flag.value {
+                "" => format!("-{}", flag.name),
+                value => format!("-{}={value}", flag.name),
+            };
+            writeln!(text, "  {left:<28}{}", flag.help).expect("writing to a string cannot fail");
+        }
+        text
+    }
+
+    /// All flags, sorted by name.
+    pub(crate) fn all() -> Vec<Flag> {
+        let own = FILE_FLAGS.map(|(name, value, help)| Flag { name, value, help: help.to_owned(), key: "" });
+        let mut all: Vec<Flag> = row::all().filter_map(Flag::of).chain(own).collect();
+        all.sort_by_key(|flag| flag.name);
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_follow_the_grammar_of_go() {
+        let flags = Flags::parse([
+            "-node=a",
+            "--bind",
+            "127.0.0.1",
+            "-replay",
+            "-rejoin=false",
+            "-tag",
+            "x=y=z",
+            "-tag=w=",
+            "-protocol=4",
+            "-retry-interval=5s",
+            "-config-dir=d",
+            "-config-file",
+            "f",
+            "",
+            "-datacenter=x",
+            "--",
+        ])
+        .unwrap();
+        let settings = &flags.settings;
+        assert_eq!((settings.node_name.as_str(), settings.bind.as_str()), ("a", "127.0.0.1"));
+        assert_eq!((settings.replay_on_join, settings.rejoin_after_leave), (true, false));
+        assert_eq!((settings.tags["x"].as_str(), settings.tags["w"].as_str()), ("y=z", ""));
+        assert_eq!((settings.protocol, settings.retry_interval.as_secs()), (4, 5));
+        assert_eq!(settings.datacenter, "x", "an empty word ends nothing");
+        assert_eq!(flags.sources, [Source::Dir("d".into()), Source::File("f".into())], "in the order given");
+    }
+
+    #[test]
+    fn invalid_flags_get_the_error_texts_of_serf() {
+        let usage = |text: &str| FlagError::Usage(text.into());
+        let value = |text: &str| FlagError::Value(text.into());
+        let cases = [
+            ("-nope", usage("flag provided but not defined: -nope; did you mean -node?")),
+            ("-node", usage("flag needs an argument: -node")),
+            ("-protocol=x", usage("invalid value \"x\" for flag -protocol: parse error")),
+            ("-replay=x", usage("invalid boolean value \"x\" for flag -replay: parse error")),
+            ("-retry-interval=5", value("Error: time: missing unit in duration \"5\"")),
+            ("-tag=zzz", value("Error: Invalid tag: 'zzz'")),
+            ("-node-meta=zz", value("Error: Invalid value for -node-meta: 'zz': it must be KEY=VALUE")),
+            ("-h", FlagError::Help),
+        ];
+        for (word, expected) in cases {
+            assert_eq!(Flags::parse([word]).unwrap_err(), expected, "{word}");
+        }
+    }
+
+    #[test]
+    fn no_flag_is_passed_over_behind_another_word() {
+        let cases: [(&[&str], &str); 4] = [
+            (&["-replay", "true", "-encrypt=k"], "Error: Unexpected argument \"true\": write -replay=true"),
+            (
+                &["-node=a", "b", "-encrypt=k"],
+                "Error: Unexpected argument \"b\": the agent takes flags alone",
+            ),
+            (
+                &["--", "-encrypt=k"],
+                "Error: Unexpected argument \"-encrypt=...\": the agent takes flags alone",
+            ),
+            (&["-"], "Error: Unexpected argument \"-\": the agent takes flags alone"),
+        ];
+        for (words, expected) in cases {
+            assert_eq!(Flags::parse(words).unwrap_err(), FlagError::Value(expected.to_owned()), "{words:?}");
+        }
+    }
+
+    #[test]
+    fn every_flag_is_unique_parses_and_appears_in_the_help() {
+        let usage = Flags::usage();
+        for flag in Flags::all() {
+            let parses = |value: &&str| Flags::parse([format!("-{}={value}", flag.name)]).is_ok();
+            assert!(["1", "1s", "k=v"].iter().any(parses), "{}", flag.name);
+            assert!(usage.contains(&format!("  -{}", flag.name)));
+        }
+        assert!(Flags::all().is_sorted_by(|a, b| a.name < b.name));
+    }
+}

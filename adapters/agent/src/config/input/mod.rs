@@ -1,0 +1,8 @@
+//! Reads settings from flags and from JSON or HCL files.
+
+pub(crate) mod consul;
+pub(crate) mod file;
+pub(crate) mod flags;
+pub(crate) mod hcl;
+pub(crate) mod sources;
+pub(crate) mod unknown;

@@ -1,0 +1,99 @@
+//! Advice for unknown keys and flags, which Serf's error texts only name.
+
+use super::consul;
+use crate::config::Flags;
+use crate::config::settings::row;
+use crate::util::quote::EscapedText;
+use crate::util::spelling::{did_you_mean, nearest};
+
+/// Unknown keys of a file that get a line of advice.
+const ADVISED_MAX: usize = 200;
+
+/// A line for each unknown key of a decoding error that is Consul's or mistyped. If there are others, the keys that are
+/// allowed in their objects follow.
+pub(crate) fn keys_hint(error: &str) -> Option<String> {
+    let (_, rest) = error.split_once("' has invalid keys: ")?;
+    let mut known: Vec<&str> = row::keys().chain(row::groups()).collect();
+    known.sort_unstable();
+    known.dedup();
+    let (mut lines, mut objects) = (Vec::new(), Vec::new());
+    for name in rest.lines().next()?.split(", ").take(ADVISED_MAX) {
+        let key = name.to_ascii_lowercase();
+        match key_advice(&key, &known) {
+            Some(advice) => lines.push(format!("`{}`: {advice}", EscapedText(name))),
+            None => objects.push(object_of(&key).to_owned()),
+        }
+    }
+    known.retain(|key| objects.iter().any(|object| object == object_of(key)));
+    if !known.is_empty() {
+        lines.push(format!("Allowed keys are {}", known.join(", ")));
+    }
+    Some(lines.join("\n")).filter(|hint| !hint.is_empty())
+}
+
+fn key_advice(key: &str, known: &[&str]) -> Option<String> {
+    if let Some(advice) = consul::advice_for_key(key) {
+        return Some(advice.to_owned());
+    }
+    let flag = key.replace('_', "-");
+    let of_flag = row::all().find(|setting| setting.flag.is_some_and(|(name, _)| name == flag));
+    let meant = of_flag.map(|setting| setting.key).or_else(|| nearest(key, known.iter().copied()))?;
+    Some(format!("did you mean `{meant}`?"))
+}
+
+fn object_of(key: &str) -> &str {
+    key.rsplit_once('.').map_or("", |(object, _)| object)
+}
+
+/// Go's error for an unknown flag of the agent, followed by advice if there is any.
+pub(crate) fn flag_error(name: &str) -> String {
+    let setting = row::find(&name.replace('-', "_"));
+    let advice = match (consul::advice_for_flag(name), setting.map(|it| (it.key, it.flag))) {
+        (Some(advice), _) => format!("; it is Consul's: {advice}"),
+        (None, Some((_, Some((flag, _))))) => format!("; did you mean -{flag}?"),
+        (None, Some((key, None))) => format!("; use the key `{key}` in a file"),
+        (None, None) => did_you_mean(name, "-", Flags::all().iter().map(|flag| flag.name)),
+    };
+    format!("flag provided but not defined: -{name}{advice}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::file;
+    use super::*;
+
+    #[test]
+    fn each_unknown_key_gets_its_own_advice() {
+        for (text, expected) in [
+            (
+                r#"{"bind_addr": "a", "Encrypt": "k"}"#,
+                "`Encrypt`: use `encrypt_key`\n`bind_addr`: use `bind`",
+            ),
+            (r#"{"raft_protocol": 3}"#, "`raft_protocol`: leave it out: there is no Raft"),
+            (r#"{"node": "a"}"#, "`node`: did you mean `node_name`?"),
+            (
+                r#"{"dns_config": {"node_tll": "1s"}}"#,
+                "`dns_config.node_tll`: did you mean `dns_config.node_ttl`?",
+            ),
+            (
+                r#"{"bind_addr": "a", "mdns": {"zzzzzz": 1}}"#,
+                "`bind_addr`: use `bind`\nAllowed keys are mdns.disable_ipv4, mdns.disable_ipv6, mdns.interface",
+            ),
+        ] {
+            assert_eq!(keys_hint(&file::decode(text).unwrap_err()).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn an_unknown_flag_is_answered_with_ours() {
+        for (name, advice) in [
+            ("http-port", "; it is Consul's: use -http-addr=HOST:PORT"),
+            ("retry-jion", "; did you mean -retry-join?"),
+            ("node_name", "; did you mean -node?"),
+            ("rpc-auth", "; use the key `rpc_auth` in a file"),
+            ("zzz", ""),
+        ] {
+            assert_eq!(flag_error(name), format!("flag provided but not defined: -{name}{advice}"));
+        }
+    }
+}

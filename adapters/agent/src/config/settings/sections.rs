@@ -1,0 +1,80 @@
+//! Groups of settings as they were given, before validation. The modules that validate them are named after each group.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+/// Access control settings as given; empty and `None` mean unset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ControlSettings {
+    /// Permissions of the socket files of RPC and HTTP, in octal; `0600` by default.
+    pub rpc_socket_mode: String,
+    /// `false` disables the control API at `/v1/control/`.
+    pub http_control: Option<bool>,
+    /// `false` accepts unencrypted gossip although there is a key.
+    pub encrypt_verify_incoming: Option<bool>,
+    /// `false` sends unencrypted gossip although there is a key.
+    pub encrypt_verify_outgoing: Option<bool>,
+}
+
+/// The settings in `http_config` and `limits`, as given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HttpSettings {
+    /// Headers added to every response.
+    pub response_headers: BTreeMap<String, String>,
+    /// Path prefixes to block.
+    pub block_endpoints: Vec<String>,
+    /// Networks from which writes are accepted.
+    pub allow_write_from: Vec<String>,
+    /// Status for an update of an unknown check: 404 as in newer Consul versions, or 500.
+    pub unknown_check_status: i64,
+    /// Connections that one address may have.
+    pub connections_per_client: i64,
+}
+
+/// mDNS settings as given; empty and `false` mean unset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MdnsSettings {
+    /// Cluster name for discovery; empty: off.
+    pub discover: String,
+    /// Network interface for mDNS.
+    pub interface: String,
+    /// Does not use IPv4.
+    pub disable_ipv4: bool,
+    /// Does not use IPv6.
+    pub disable_ipv6: bool,
+}
+
+/// WAN settings as given; empty and `false` mean unset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WanSettings {
+    /// Address to listen on for the gateways of all datacentres; empty: this agent is no gateway.
+    pub bind: String,
+    /// The address at which other datacentres reach this host.
+    pub advertise: String,
+    /// Gateways to join.
+    pub join: Vec<String>,
+    /// The keys of the WAN pool in base64. The first encrypts.
+    pub keys: Vec<String>,
+    /// Answers from other datacentres show the `wan` addresses of nodes and services.
+    pub translate_addresses: bool,
+}
+
+/// The settings of access control, as given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccessSettings {
+    pub(crate) blocks: Vec<Block>,
+    /// `http_hosts`
+    pub(crate) hosts: Vec<String>,
+}
+
+/// The value of `access` in one file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Block {
+    pub(crate) value: Value,
+    pub(crate) file: PathBuf,
+    /// The text of that file, in which an error's line is looked up.
+    pub(crate) text: String,
+}

@@ -1,0 +1,17 @@
+//! The last response of `/v1/agent/overview`, which its clients share.
+
+use std::sync::{Arc, Mutex};
+
+use crate::web::EncodedJson;
+
+#[derive(Default)]
+pub(crate) struct LatestResponse(pub(crate) Mutex<Option<Response>>);
+
+/// A response, for clients with this index and these rights.
+pub(crate) struct Response {
+    pub(crate) known: u64,
+    pub(crate) rights: (u64, usize),
+    pub(crate) index: u64,
+    pub(crate) body: Arc<EncodedJson>,
+    pub(crate) is_filtered: bool,
+}

@@ -1,0 +1,217 @@
+//! `/v1/agent/...`: the agent itself and the cluster it is in
+//! (`adapters/agent/docs/http.md#agent`).
+
+pub(crate) mod control;
+pub(crate) mod host;
+pub(crate) mod latest_overview;
+pub(crate) mod metrics;
+pub(crate) mod overview_feed;
+pub(crate) mod problems;
+pub(crate) mod services;
+
+use http::StatusCode;
+use serde_json::{Map, Value, json};
+use tidings_core::federation::datacenter_of;
+use tidings_core::{Member, Status};
+
+use super::api::ConsulApi;
+use super::authorize;
+use crate::access::{Need, Resource};
+use crate::catalog::json;
+use crate::log::Level;
+use crate::operations::stats;
+use crate::util::quote::redacted;
+use crate::util::version::{COMMIT, VERSION as OWN_VERSION};
+use crate::web::answer::{Answer, Body};
+use crate::web::request::Request;
+
+/// The version of Consul whose API this is. Clients compare it with the one that they need.
+const VERSION: &str = "1.8.7";
+/// The `build` tag of members: version, colon, revision.
+const BUILD: &str = "1.8.7:";
+
+/// The agent's identity, configuration and counters.
+pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
+    let node = api.control.node();
+    let (config, name) = (node.config().clone(), api.name().to_owned());
+    let id = config.registry.node.as_ref().map(|info| info.id.to_string()).unwrap_or_default();
+    let bind = node.local_addr();
+    let coordinate = {
+        let name = name.clone();
+        node.inspect(move |node| node.coordinate(&name)).await.ok().flatten()
+    };
+    let view = node.view();
+    let (meta, services, checks) = {
+        let catalog = api.catalog.catalog();
+        let own = catalog.node(&name);
+        let meta = own.map_or(Value::Null, |own| json::value(&json::NodeMeta(own)));
+        (meta, own.map_or(0, |it| it.services().count()), own.map_or(0, |it| it.checks().count()))
+    };
+    let stats = node.stats().await.unwrap_or_default();
+    let datacenters = 1 + api.federation.routes().by_distance().len();
+    Answer::json(json!({
+        "Config": {
+            "Datacenter": api.registry.datacenter,
+            "NodeName": name,
+            "NodeID": id,
+            "Revision": "",
+            "Server": true,
+            "Version": VERSION,
+            "TidingsVersion": OWN_VERSION,
+            "TidingsCommit": COMMIT,
+        },
+        "DebugConfig": {
+            "AdvertiseAddrLAN": node.advertised().ip().to_string(),
+            "BindAddr": bind.ip().to_string(),
+            // Nomad reads these, and warns if they are missing.
+            "ConnectEnabled": false,
+            "GRPCPort": -1,
+            "Datacenter": api.registry.datacenter,
+            "DNSPort": api.dns_port.map_or(-1, i32::from),
+            "EnableRemoteScriptChecks": api.registry.allowed.scripts,
+            "NodeID": id,
+            "NodeName": name,
+            "SerfPortLAN": bind.port(),
+            "ServerMode": true,
+            "Version": VERSION,
+        },
+        "Coord": coordinate.as_ref().map(json::coordinate),
+        "Member": view.get(&name).map(|it| member(api, it)),
+        "Stats": {
+            "agent": { "checks": checks.to_string(), "services": services.to_string() },
+            "registry": {
+                "own_records": api.catalog.own_records().to_string(),
+                "own_records_max": config.registry.own_records_max.to_string(),
+            },
+            "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
+            "consul": { "server": "true", "leader": "true", "known_datacenters": datacenters.to_string() },
+            "serf_lan": stats::common(&stats),
+        },
+        "Meta": meta,
+    }))
+}
+
+pub(super) async fn version(_: &ConsulApi, _: &Request) -> Answer {
+    Answer::json(json!({
+        "SHA": "",
+        "BuildDate": "",
+        "HumanVersion": VERSION,
+        "FIPS": "",
+        "TidingsVersion": OWN_VERSION,
+        "TidingsCommit": COMMIT,
+    }))
+}
+
+/// The number a status has in the API.
+const fn status(status: Status) -> u8 {
+    match status {
+        Status::Alive => 1,
+        Status::Leaving => 2,
+        Status::Left => 3,
+        Status::Failed => 4,
+        _ => 0,
+    }
+}
+
+/// A member with its tags, and those that clients of the API look for.
+fn member(api: &ConsulApi, member: &Member) -> Value {
+    let mut tags: Map<String, Value> =
+        member.tags().iter().map(|(key, value)| (key.to_owned(), json!(value))).collect();
+    let catalog = api.catalog.catalog();
+    let info = catalog.node(member.name()).and_then(|node| node.info());
+    for (key, value) in [
+        ("role", "consul"),
+        ("segment", ""),
+        ("build", BUILD),
+        ("dc", json::datacenter(info, &api.registry.datacenter)),
+        ("id", info.map_or("", |it| &it.id)),
+    ] {
+        tags.entry(key).or_insert_with(|| json!(value));
+    }
+    let versions = member.identity().versions;
+    json!({
+        "Name": member.name(),
+        "Addr": member.addr().ip().to_string(),
+        "Port": member.addr().port(),
+        "Tags": tags,
+        "Status": status(member.status()),
+        "ProtocolMin": versions.protocol_min,
+        "ProtocolMax": versions.protocol_max,
+        "ProtocolCur": versions.protocol_cur,
+        "DelegateMin": versions.delegate_min,
+        "DelegateMax": versions.delegate_max,
+        "DelegateCur": versions.delegate_cur,
+    })
+}
+
+pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
+    if request.params.non_empty("wan").is_some() {
+        // Only gateways are in the WAN pool, as only Consul's servers are.
+        let Some(gateway) = api.federation.gateway() else { return Answer::json(Value::Null) };
+        let in_pool = |it: &Member| {
+            let mut entry = member(api, it);
+            entry["Tags"]["dc"] = json!(datacenter_of(it.name()).unwrap_or_default());
+            entry
+        };
+        let view = gateway.node().view();
+        let visible = view.iter().filter(|it| request.caller.sees_gateway(it.name()));
+        return Answer::json(visible.map(in_pool).collect());
+    }
+    let view = api.control.node().view();
+    let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
+    Answer::json(visible.map(|it| member(api, it)).collect())
+}
+
+pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
+    let Request { params, argument: address, .. } = request;
+    let failed = |what: String| Answer::refused(format!("1 error occurred:\n\t* {what}\n\n"));
+    let control =
+        match api.federation.control(&api.control, params.non_empty("wan").is_some(), &request.caller) {
+            Ok(control) => control,
+            Err(error) => return failed(error),
+        };
+    if address.is_empty() {
+        return failed("Failed to resolve : lookup : no such host".to_owned());
+    }
+    match control.join(vec![address.to_owned()], false).await {
+        Ok(_) => Answer::done(),
+        Err(error) => failed(format!("Failed to join {}: {error}", redacted(address))),
+    }
+}
+
+/// Leaves the cluster. The agent exits once the response is sent or the client has disconnected.
+pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Answer {
+    match api.process.leave(&api.control).await {
+        Ok(last) => Answer { last: Some(last), ..Answer::done() },
+        Err(error) => Answer::refused(error.to_string()),
+    }
+}
+
+pub(super) async fn force_leave(api: &ConsulApi, request: &Request) -> Answer {
+    let Request { params, argument: name, .. } = request;
+    let control = api.federation.control_of(&api.control, name);
+    if control.node().view().get(name).is_none() {
+        return Answer::refused(format!("agent: No node found with name '{name}'"));
+    }
+    match control.force_leave(name.to_owned(), params.has("prune")).await {
+        Ok(()) => Answer::done(),
+        Err(error) => Answer::refused(error.to_string()),
+    }
+}
+
+pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Answer {
+    api.process.reload().await.map_or_else(Answer::refused, |()| Answer::done())
+}
+
+/// Streams new log lines until the client disconnects.
+pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Answer {
+    let params = &request.params;
+    let name = params.non_empty("loglevel").unwrap_or("info");
+    let level = if name.eq_ignore_ascii_case("error") { Some(Level::Err) } else { Level::parse(name) };
+    let Some(level) = level else {
+        return Answer::bad(format!("Bad request: Unknown log level: {name}"));
+    };
+    let lines = api.control.log().subscribe(level, "a monitor over HTTP".into()).live;
+    let lines = authorize::while_allowed(lines, request.caller.clone(), Need::Read(Resource::Agent));
+    Answer::new(StatusCode::OK, Body::Log { lines, json: params.has("logjson") })
+}

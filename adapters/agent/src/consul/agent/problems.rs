@@ -1,0 +1,35 @@
+//! `/v1/agent/problems`: the findings of `doctor` that need no probes between members, so that the web UI and monitoring
+//! systems can poll for them (`adapters/agent/docs/doctor.md#polling-for-problems`).
+
+use crate::access::{Caller, Level, Resource};
+use crate::consul::api::ConsulApi;
+use crate::operations::examine::finding::Finding;
+use crate::operations::examine::{access, join};
+use crate::web::answer::{self, Answer};
+use crate::web::request::Request;
+
+pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Answer {
+    let (control, caller) = (&api.control, &request.caller);
+    let store = match &api.operator {
+        Some(operator) => operator.store_finding.get(control).await,
+        None => None,
+    };
+    let findings = store.into_iter().chain(join::finding(control));
+    let may_run_doctor = !caller.is_enforced() || caller.may(Level::Read, Resource::Agent, api.name());
+    let findings: Vec<Finding> = if may_run_doctor {
+        findings.chain(access::finding(control)).collect()
+    } else {
+        // The finding about ACLs is left out, because it shows which agents may still accept a revoked token.
+        findings.filter_map(|finding| without_details(finding, caller)).collect()
+    };
+    Answer::written(answer::written(&findings))
+}
+
+/// Keeps only the kind of a finding, and the members that the client may read. Its texts name other hosts and addresses.
+fn without_details(finding: Finding, caller: &Caller) -> Option<Finding> {
+    let Finding { trouble, mut members, .. } = finding;
+    members.retain(|name| caller.sees(Resource::Node, name));
+    let seen = "The details of this problem require agent:read.".to_owned();
+    let advice = "Use a token with that permission.".to_owned();
+    (!members.is_empty()).then(|| Finding { trouble, members, seen, advice, ..Finding::default() })
+}

@@ -1,0 +1,353 @@
+//! `/v1/agent/service...` and `/v1/agent/check...`: what is registered at this agent
+//! (`adapters/agent/docs/http.md#services`).
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use http::StatusCode;
+use serde_json::{Value, json};
+use tidings_client::consul;
+use tidings_core::CommandError;
+use tidings_core::registry::catalog::Node;
+use tidings_core::registry::check::{Check, Health};
+use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use tidings_tokio::Error;
+use tokio::time::Instant;
+
+use crate::access::{Caller, Denied, Level, Resource};
+use crate::catalog::decode::{DecodeError, Fields};
+use crate::catalog::registration::{self, RegistrationError};
+use crate::catalog::{Watch, json, warnings};
+use crate::consul::api::ConsulApi;
+use crate::consul::authorize;
+use crate::consul::catalog::reading::ListFilter;
+use crate::filter::selectors;
+use crate::store::announce::is_reserved;
+use crate::util::go;
+use crate::web::answer::{self, Answer, Body};
+use crate::web::params::Since;
+use crate::web::request::Request;
+
+/// Runs a registry command if the client may. Once it is acknowledged, reads see its effect.
+pub(crate) async fn run_command(api: &ConsulApi, caller: &Caller, command: RegistryCommand) -> Answer {
+    if let Err(denied) = authorize::registry::require(api, caller, &command) {
+        return denied.into();
+    }
+    match api.catalog.node().register(command).await {
+        Ok(()) => {
+            api.catalog.refresh();
+            Answer::done()
+        }
+        Err(Error::Command(CommandError::Registry(error))) => refusal(api, &error),
+        Err(error) => Answer::refused(error.to_string()),
+    }
+}
+
+pub(crate) fn refusal(api: &ConsulApi, error: &RegistryError) -> Answer {
+    match error {
+        // This status makes clients register again.
+        RegistryError::UnknownCheck(_) => {
+            Answer::error(api.config.rules.unknown_check_status(), error.to_string())
+        }
+        RegistryError::UnknownService(_) => Answer::error(StatusCode::NOT_FOUND, error.to_string()),
+        RegistryError::TooLarge { .. } => Answer::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+        RegistryError::Unusable { .. } => Answer::bad(error.to_string()),
+        _ => Answer::refused(error.to_string()),
+    }
+}
+
+pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
+    let registration::Registration { id, service, checks } =
+        registration::own_service(fields, api.registry.allowed)?;
+    let replace_checks = request.params.get("replace-existing-checks").is_some_and(is_on);
+    let warnings = warnings(&service);
+    let answer =
+        run_command(api, &request.caller, RegistryCommand::Register { id, service, checks, replace_checks })
+            .await;
+    Ok(warned(api, answer, warnings))
+}
+
+/// Adds warnings about a registration to the response, and logs them.
+pub(crate) fn warned(api: &ConsulApi, answer: Answer, warnings: Vec<String>) -> Answer {
+    if answer.status != StatusCode::OK {
+        return answer;
+    }
+    warnings.into_iter().fold(answer, |answer, warning| {
+        api.control.log().warn("agent", format_args!("{warning}"));
+        answer.with("x-tidings-warning", warning)
+    })
+}
+
+/// Whether a flag parameter, which needs no value, is true.
+fn is_on(text: &str) -> bool {
+    text.is_empty() || go::parse_bool(text) == Some(true)
+}
+
+pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
+    let spec = registration::lone_check(fields, api.registry.allowed)?;
+    Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec)).await)
+}
+
+pub(crate) async fn deregister_service(api: &ConsulApi, request: &Request) -> Answer {
+    let id = &request.argument;
+    if id.is_empty() {
+        return Answer::refused("ServiceID missing");
+    }
+    run_command(api, &request.caller, RegistryCommand::Deregister(id.as_str().into())).await
+}
+
+pub(crate) async fn deregister_check(api: &ConsulApi, request: &Request) -> Answer {
+    let id = &request.argument;
+    if id.is_empty() {
+        return Answer::refused("CheckID missing");
+    }
+    run_command(api, &request.caller, RegistryCommand::DeregisterCheck(id.as_str().into())).await
+}
+
+pub(crate) async fn pass_check(api: &ConsulApi, request: &Request) -> Answer {
+    report(api, request, Health::Passing).await
+}
+
+pub(crate) async fn warn_check(api: &ConsulApi, request: &Request) -> Answer {
+    report(api, request, Health::Warning).await
+}
+
+pub(crate) async fn fail_check(api: &ConsulApi, request: &Request) -> Answer {
+    report(api, request, Health::Critical).await
+}
+
+async fn report(api: &ConsulApi, request: &Request, status: Health) -> Answer {
+    let output = request.params.get("note").unwrap_or_default().to_owned();
+    update_status(api, request, status, output).await
+}
+
+/// Updates the status of a TTL check.
+async fn update_status(api: &ConsulApi, request: &Request, status: Health, output: String) -> Answer {
+    let id = request.argument.as_str();
+    run_command(api, &request.caller, RegistryCommand::Report { check: id.into(), status, output }).await
+}
+
+/// Parses the status and output of a check update.
+pub(crate) fn read_report(body: &[u8]) -> Result<(String, String), DecodeError> {
+    let mut fields = Fields::parse(body)?;
+    Ok((fields.text(&["Status"])?, fields.text(&["Output"])?))
+}
+
+pub(crate) async fn update_check(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (word, output) = read_report(&request.body).map_err(RegistrationError::Body)?;
+    let status =
+        Health::from_word(&word).ok_or_else(|| Answer::bad(format!("Invalid check status: '{word}'")))?;
+    Ok(update_status(api, request, status, output).await)
+}
+
+pub(crate) async fn maintain_service(api: &ConsulApi, request: &Request) -> Answer {
+    match request.argument.as_str() {
+        "" => Answer::bad("Missing service ID"),
+        id => maintain(api, request, Some(id)).await,
+    }
+}
+
+pub(crate) async fn maintain_node(api: &ConsulApi, request: &Request) -> Answer {
+    maintain(api, request, None).await
+}
+
+/// Maintenance of an instance; `None`: of the node.
+async fn maintain(api: &ConsulApi, request: &Request, service: Option<&str>) -> Answer {
+    let params = &request.params;
+    let Some(text) = params.non_empty("enable") else { return Answer::bad("Missing value for enable") };
+    let Some(enable) = go::parse_bool(text) else {
+        return Answer::bad(format!("Invalid value for enable: {text:?}"));
+    };
+    let reason = enable.then(|| params.get("reason").unwrap_or_default().to_owned());
+    run_command(api, &request.caller, RegistryCommand::Maintain { service: service.map(Into::into), reason })
+        .await
+}
+
+/// Reads the agent's own node under the catalog's lock.
+fn own<T>(api: &ConsulApi, reader: impl FnOnce(&Node) -> T) -> Option<T> {
+    api.catalog.catalog().node(api.name()).map(reader)
+}
+
+pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let filter = ListFilter::of(&request.params, selectors::SERVICE)?;
+    let all = own(api, |node| {
+        let services = node.services().filter_map(|shown| {
+            let id = &**shown.id();
+            let service = shown.record().service()?;
+            let value = json::own_service(id, service);
+            // Hide the store's own service: a client would take it for a foreign registration.
+            (!is_reserved(id)
+                && request.caller.sees(Resource::Service, &*service.name)
+                && filter.passes(&value))
+            .then_some((id, value))
+        });
+        answer::written(&services.collect::<BTreeMap<_, _>>())
+    });
+    Ok(Answer::written(all.unwrap_or_else(|| "{}".into())))
+}
+
+fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Denied> {
+    let found = own(api, |node| {
+        let service = node.service(id)?.record().service()?;
+        Some((service.name.clone(), json::value(&json::own_service(id, service))))
+    });
+    let (name, found) = found.flatten().unzip();
+    caller.require_by_id(Level::Read, Resource::Service, name.as_deref(), id).map(|()| found)
+}
+
+/// An instance with its content hash. With `hash`, blocks until the hash differs.
+pub(crate) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let Request { params, argument: id, .. } = request;
+    let waiting = params.waiting().map_err(Answer::bad)?.and_then(|waiting| match waiting.since {
+        Since::Hash(hash) => Some((hash, Instant::now() + waiting.wait)),
+        Since::Index(_) => None,
+    });
+    let mut changed = api.catalog.watch(Watch::Node(api.name().into()));
+    loop {
+        let Some(mut value) = one(api, &request.caller, id)? else {
+            return Err(Answer::error(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")));
+        };
+        let hash = content_hash(&value);
+        let over = match &waiting {
+            Some((known, end)) if *known == hash => {
+                !matches!(tokio::time::timeout_at(*end, changed.changed()).await, Ok(Ok(())))
+            }
+            _ => true,
+        };
+        if over {
+            value["ContentHash"] = json!(hash);
+            return Ok(Answer::json(value).with("x-consul-contenthash", hash));
+        }
+    }
+}
+
+/// A hash of an instance's JSON, stable within this process.
+fn content_hash(value: &Value) -> String {
+    let mut hasher = DefaultHasher::new();
+    value.to_string().hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
+}
+
+/// The current state of all local checks.
+async fn own_checks(api: &ConsulApi) -> Vec<consul::Check> {
+    let checks = api.catalog.node().inspect(|node| {
+        let owned = node.checks().map(|it| (it.spec.clone(), it.status, it.output.clone()));
+        owned.collect::<Vec<_>>()
+    });
+    let checks = checks.await.unwrap_or_default();
+    let known: HashMap<String, Check> = own(api, |node| {
+        let records =
+            node.checks().filter_map(|it| Some((it.id().to_string(), it.record().check()?.clone())));
+        records.collect()
+    })
+    .unwrap_or_default();
+    let shown = checks.into_iter().filter_map(|(spec, status, output)| {
+        let known = known.get(&*spec.id)?;
+        Some(json::own_check(api.name(), &spec, status, &output, known))
+    });
+    shown.collect()
+}
+
+pub(crate) async fn checks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let filter = ListFilter::of(&request.params, selectors::CHECK)?;
+    let sees = |check: &consul::Check| match &*check.service_name {
+        "" => request.caller.sees(Resource::Node, api.name()),
+        service => request.caller.sees(Resource::Service, service),
+    };
+    let all = own_checks(api).await.into_iter().filter(|check| sees(check) && filter.passes(check));
+    Ok(Answer::json(all.map(|check| (check.id.clone(), json::value(&check))).collect()))
+}
+
+/// The aggregated health of an instance, also as one word for load balancers without JSON.
+struct Aggregate {
+    word: &'static str,
+    entry: Value,
+}
+
+/// Checks by the ID of their instance, which is empty for those of the node.
+type ChecksByInstance<'a> = HashMap<&'a str, Vec<&'a consul::Check>>;
+
+fn by_instance(checks: &[consul::Check]) -> ChecksByInstance<'_> {
+    let mut groups = ChecksByInstance::new();
+    for check in checks {
+        groups.entry(&check.service_id).or_default().push(check);
+    }
+    groups
+}
+
+/// The checks of a hidden node count, but are not shown.
+fn aggregate(caller: &Caller, id: &str, service: Value, checks: &ChecksByInstance<'_>) -> Aggregate {
+    let mut of_it: Vec<_> = [id, ""].iter().filter_map(|id| checks.get(id)).flatten().copied().collect();
+    of_it.sort_by_key(|check| &check.id);
+    let in_maintenance =
+        of_it.iter().any(|it| it.id == NODE_MAINTENANCE || it.id.starts_with(SERVICE_MAINTENANCE));
+    let word = if in_maintenance { "maintenance" } else { consul::worst(of_it.iter().copied()).as_str() };
+    of_it.retain(|it| !it.service_id.is_empty() || caller.sees(Resource::Node, &it.node));
+    let shown: Vec<_> = of_it.into_iter().map(json::aggregated_check).collect();
+    let entry = json!({ "AggregatedStatus": word, "Service": service, "Checks": shown });
+    Aggregate { word, entry }
+}
+
+fn status_of(word: &str) -> StatusCode {
+    match word {
+        "passing" => StatusCode::OK,
+        "warning" => StatusCode::TOO_MANY_REQUESTS,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
+/// A health response with the reason in a header; with `as_text`, the body is only the status word.
+fn health_response(status: StatusCode, word: &str, reason: &str, body: Value, as_text: bool) -> Answer {
+    let text = || Answer::new(status, Body::Other("text/plain", word.to_owned().into()));
+    let answer = if as_text { text() } else { Answer { status, ..Answer::json(body) } };
+    answer.with("x-consul-reason", reason)
+}
+
+pub(crate) async fn health_by_id(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (id, as_text) = (&request.argument, request.as_text);
+    if id.is_empty() {
+        return Err(Answer::refused("Bad request: Missing serviceID"));
+    }
+    let Some(service) = one(api, &request.caller, id)? else {
+        let body = json!({ "AggregatedStatus": "critical", "Service": null, "Checks": null });
+        let reason = format!("ServiceId {id} not found");
+        return Ok(health_response(StatusCode::NOT_FOUND, "critical", &reason, body, as_text));
+    };
+    let Aggregate { word, entry } =
+        aggregate(&request.caller, id, service, &by_instance(&own_checks(api).await));
+    Ok(health_response(status_of(word), word, word, entry, as_text))
+}
+
+pub(crate) async fn health_by_name(api: &ConsulApi, request: &Request) -> Answer {
+    let (name, as_text) = (&request.argument, request.as_text);
+    if name.is_empty() {
+        return Answer::refused("Bad request: Missing service Name");
+    }
+    let named = own(api, |node| {
+        let named = node.services().filter_map(|shown| {
+            let service = shown.record().service()?;
+            (*service.name == *name)
+                .then(|| (shown.id().to_string(), json::value(&json::own_service(shown.id(), service))))
+        });
+        named.collect::<Vec<_>>()
+    });
+    let checks = own_checks(api).await;
+    let checks = by_instance(&checks);
+    let all: Vec<Aggregate> = named
+        .into_iter()
+        .flatten()
+        .map(|(id, service)| aggregate(&request.caller, &id, service, &checks))
+        .collect();
+    if all.is_empty() {
+        let reason = format!("ServiceName {name} Not Found");
+        return health_response(StatusCode::NOT_FOUND, "critical", &reason, json!([]), as_text);
+    }
+    let order = ["passing", "warning", "critical", "maintenance"];
+    let rank = |it: &Aggregate| order.iter().position(|word| *word == it.word);
+    let word = all.iter().max_by_key(|it| rank(it)).map_or("critical", |it| it.word);
+    let body = all.into_iter().map(|it| it.entry).collect();
+    health_response(status_of(word), word, word, body, as_text)
+}

@@ -1,0 +1,159 @@
+//! `/v1/coordinate/...` (`adapters/agent/docs/http.md#status-and-coordinates`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use http::StatusCode;
+use serde_json::{Value, json};
+use tidings_core::federation::datacenter_of;
+use tidings_core::{Coordinate, Member};
+use tokio::time::Instant;
+
+use super::reading;
+use crate::access::{Level, Resource};
+use crate::catalog::decode::Fields;
+use crate::catalog::json;
+use crate::catalog::registration::RegistrationError;
+use crate::consul::api::ConsulApi;
+use crate::lookup::external_coordinates::EXTERNAL_MAX;
+use crate::util::mutex::lock;
+use crate::web::answer::{Answer, Body};
+use crate::web::params::Params;
+use crate::web::request::Request;
+
+/// Interval at which blocking queries, together, poll the coordinates. These change with every probe, without notice.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Sets the coordinate of an external node; members measure their own.
+pub(crate) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (node, coordinate) = read(&request.body)?;
+    request.caller.require(Level::Write, Resource::Node, &node)?;
+    let external = |name: &str| {
+        let view = api.control.node().view();
+        api.catalog.catalog().node(name).is_some() && view.get(name).is_none()
+    };
+    // The coordinate of an unknown node is dropped.
+    if external(&node) {
+        api.lookups.external_coordinates.retain(external);
+        if !api.lookups.external_coordinates.put(node, coordinate) {
+            return Err(Answer::refused(format!(
+                "this agent stores the coordinates of {EXTERNAL_MAX} nodes at most"
+            )));
+        }
+    }
+    Ok(Answer::done())
+}
+
+pub(crate) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationError> {
+    let mut fields = Fields::parse(body)?;
+    let node = fields.text(&["Node"])?;
+    let mut reported = fields.object(&["Coord"])?.unwrap_or_default();
+    let number = |value: Option<Value>| value.as_ref().map_or(Some(0.0), Value::as_f64);
+    let vec = reported.take(&["Vec"]).unwrap_or_default();
+    let vec: Option<Vec<f64>> = vec.as_array().and_then(|list| list.iter().map(Value::as_f64).collect());
+    let incompatible = || RegistrationError::Refused("incompatible coordinate".to_owned());
+    let coordinate = Coordinate {
+        vec: vec.and_then(|vec| vec.try_into().ok()).ok_or_else(incompatible)?,
+        error: number(reported.take(&["Error"])).ok_or_else(incompatible)?,
+        adjustment: number(reported.take(&["Adjustment"])).ok_or_else(incompatible)?,
+        height: number(reported.take(&["Height"])).ok_or_else(incompatible)?,
+    };
+    Ok((node, coordinate))
+}
+
+/// The coordinates of these nodes, of those that have one.
+async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<(String, Coordinate)> {
+    let reported = api.lookups.external_coordinates.all();
+    let found = api.control.node().inspect(move |node| {
+        let of = |name: String| {
+            let known = node.coordinate(&name).or_else(|| reported.get(&name).copied());
+            Some((name, known?))
+        };
+        names.into_iter().filter_map(of).collect::<Vec<_>>()
+    });
+    found.await.unwrap_or_default()
+}
+
+fn entry((name, coordinate): &(String, Coordinate)) -> Value {
+    json!({ "Node": name, "Segment": "", "Coord": json::coordinate(coordinate) })
+}
+
+/// All coordinates and their index, cached for up to `max_age`.
+async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Arc<[(String, Coordinate)]>) {
+    let latest = || lock(&api.lookups.external_coordinates.latest);
+    {
+        let latest = latest();
+        if latest.at.is_some_and(|at| at.elapsed() < max_age) {
+            return (latest.index, latest.all.clone());
+        }
+    }
+    let view = api.control.node().view();
+    let members = view.iter().map(|it| it.name().to_owned());
+    let others = api.lookups.external_coordinates.all().into_keys().filter(|name| view.get(name).is_none());
+    let names: Vec<String> = members.chain(others).collect();
+    let all: Arc<[_]> = coordinates(api, names).await.into();
+    let mut latest = latest();
+    latest.at = Some(Instant::now());
+    if latest.all != all {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        latest.index = u64::try_from(now).unwrap_or(0).max(latest.index + 1);
+        latest.all = all.clone();
+    }
+    (latest.index, all)
+}
+
+/// The coordinates; a blocking query waits until they change.
+async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Arc<[(String, Coordinate)]>), Answer> {
+    let waiting = params.waiting().map_err(Answer::bad)?;
+    let mut max_age = Duration::ZERO;
+    let known = waiting.and_then(|waiting| Some((waiting.index()?, waiting.end())));
+    loop {
+        let (index, all) = current(api, max_age).await;
+        match known {
+            // A higher index is another agent's.
+            Some((known, end)) if known == index && Instant::now() < end => {
+                tokio::time::sleep_until(end.min(Instant::now() + POLL_INTERVAL)).await;
+                max_age = POLL_INTERVAL / 2;
+            }
+            _ => return Ok((index, all)),
+        }
+    }
+}
+
+pub(crate) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (index, all) = awaited(api, &request.params).await?;
+    let visible = all.iter().filter(|(name, _)| request.caller.sees(Resource::Node, name));
+    Ok(reading::state(index, Body::Json(visible.map(entry).collect())))
+}
+
+pub(crate) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let Request { params, argument: name, .. } = request;
+    let (index, _) = awaited(api, params).await?;
+    match coordinates(api, vec![api.lookups.canonical_name(name.as_str().into()).to_string()]).await {
+        found if found.is_empty() => Ok(Answer::new(StatusCode::NOT_FOUND, Body::Empty)),
+        found => Ok(reading::state(index, Body::Json(found.iter().map(entry).collect()))),
+    }
+}
+
+pub(crate) async fn datacenters(api: &ConsulApi, request: &Request) -> Answer {
+    let mut all = BTreeMap::<String, Vec<Value>>::new();
+    match api.federation.gateway() {
+        Some(gateway) => {
+            let pool = gateway.node().inspect(|node| {
+                let located = |it: &Member| Some((it.name().to_owned(), node.coordinate(it.name())?));
+                node.view().iter().filter_map(located).collect::<BTreeMap<_, _>>()
+            });
+            for (name, it) in pool.await.unwrap_or_default() {
+                let entries = all.entry(datacenter_of(&name).unwrap_or_default().to_owned()).or_default();
+                entries.extend(request.caller.sees_gateway(&name).then(|| entry(&(name, it))));
+            }
+        }
+        None => {
+            let own = coordinates(api, vec![api.name().to_owned()]).await;
+            all.insert(api.registry.datacenter.clone(), own.iter().map(entry).collect());
+        }
+    }
+    let entry = |(name, all)| json!({ "Datacenter": name, "AreaID": "wan", "Coordinates": all });
+    Answer::json(all.into_iter().map(entry).collect())
+}

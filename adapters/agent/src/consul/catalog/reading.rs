@@ -1,0 +1,175 @@
+//! Shared by all catalog reads: filters, sorting by distance, blocking queries and index headers
+//! (`adapters/agent/docs/http.md#blocking-queries`).
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::StatusCode;
+use serde::Serialize;
+use tidings_core::registry::catalog::{Catalog, Instance, Node};
+use tokio::time::Instant;
+
+use crate::catalog::{Watch, json};
+use crate::consul::api::ConsulApi;
+use crate::filter::{Filter, schema};
+use crate::lookup::remote::TRANSLATE;
+use crate::web::EncodedJson;
+use crate::web::answer::{Answer, Body, WRITABLE};
+use crate::web::params::Params;
+
+/// The header with the index of the last change to the result.
+const INDEX: &str = "x-consul-index";
+
+/// Delay for a request with another agent's index. Without it, a client behind a load balancer would busy-loop.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The index of the last change, and the JSON body.
+pub(crate) type Read = (u64, Bytes);
+
+/// Reads the catalog once.
+///
+/// # Errors
+/// The parameters contradict each other.
+pub(crate) fn read(
+    api: &ConsulApi,
+    params: &Params,
+    reader: impl FnOnce(&Catalog) -> Read,
+) -> Result<Answer, Answer> {
+    let consistency = params.consistency().map_err(Answer::bad)?;
+    Ok(with_headers(reader(&api.catalog.catalog()), consistency))
+}
+
+/// Runs a blocking query: reads again after each change of a part of the catalog, until the index passes the client's
+/// or the wait ends. An index that the catalog has not reached comes from another agent or an earlier run; such a query
+/// returns at once, since the client's state is unknown.
+pub(crate) async fn wait<F: Future<Output = Answer>>(
+    api: &ConsulApi,
+    watch: Watch,
+    mut since: u64,
+    end: Instant,
+    now: impl Fn() -> F,
+) -> Answer {
+    // Subscribe before the first read, so that no change is missed.
+    let mut changed = api.catalog.watch(watch);
+    if since > api.catalog.catalog().index() {
+        let _ = tokio::time::timeout_at(end.min(Instant::now() + PAUSE), changed.changed()).await;
+        return now().await;
+    }
+    loop {
+        let answer = now().await;
+        let index = index_of(&answer).filter(|index| *index <= since && answer.status == StatusCode::OK);
+        let Some(index) = index else { return answer };
+        since = index;
+        if !matches!(tokio::time::timeout_at(end, changed.changed()).await, Ok(Ok(()))) {
+            return now().await;
+        }
+    }
+}
+
+fn index_of(answer: &Answer) -> Option<u64> {
+    let (_, value) = answer.headers.iter().find(|(name, _)| name == INDEX)?;
+    value.to_str().ok()?.parse().ok()
+}
+
+/// A response with the index and consistency headers.
+pub(crate) fn with_headers((index, json): Read, consistency: &str) -> Answer {
+    state(index.max(1), Body::Written(EncodedJson::new(json)))
+        .with("x-consul-effective-consistency", consistency)
+}
+
+/// A response that carries the catalog's index.
+pub(crate) fn state(index: u64, body: Body) -> Answer {
+    Answer::new(StatusCode::OK, body)
+        .with(INDEX, index)
+        .with("x-consul-knownleader", "true")
+        .with("x-consul-lastcontact", "0")
+}
+
+/// A response body with the fields that Consul adds to the results of prepared queries and read-only transactions.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ReadMetadata<T> {
+    #[serde(flatten)]
+    body: T,
+    index: u64,
+    last_contact: u64,
+    known_leader: bool,
+    consistency_level: &'static str,
+}
+
+impl<T> ReadMetadata<T> {
+    pub(crate) const fn of(body: T, consistency_level: &'static str) -> Self {
+        ReadMetadata { body, index: 0, last_contact: 0, known_leader: true, consistency_level }
+    }
+}
+
+/// The client's criteria for list entries.
+pub(crate) struct ListFilter {
+    filter: Filter,
+    node_meta: Vec<(String, String)>,
+    tags: Vec<String>,
+    /// Entries get their WAN addresses, after the filter has seen the usual ones.
+    pub(crate) translates: bool,
+}
+
+impl ListFilter {
+    /// Parses the filter parameters.
+    ///
+    /// # Errors
+    /// The filter is invalid.
+    pub(crate) fn of(params: &Params, fields: schema::Fields) -> Result<Self, Answer> {
+        let text = params.get("filter").unwrap_or_default();
+        let filter = Filter::new(text, fields).map_err(|error| Answer::refused(error.to_string()))?;
+        let pair = |text: &str| match text.split_once(':') {
+            Some((key, value)) => (key.to_owned(), value.to_owned()),
+            None => (text.to_owned(), String::new()),
+        };
+        Ok(ListFilter {
+            filter,
+            node_meta: params.all("node-meta").map(pair).collect(),
+            tags: params.all("tag").filter(|tag| !tag.is_empty()).map(str::to_lowercase).collect(),
+            translates: params.has(TRANSLATE),
+        })
+    }
+
+    /// Whether a node has the requested meta data.
+    pub(crate) fn node(&self, node: &Node) -> bool {
+        let has = |key: &str, value: &str| json::meta(node).any(|entry| entry == (key, value));
+        self.node_meta.iter().all(|(key, value)| has(key, value))
+    }
+
+    /// Whether an instance has the requested tags, and its node the requested meta data.
+    pub(crate) fn instance(&self, instance: &Instance<'_>) -> bool {
+        let has = |required: &String| instance.service.tags.iter().any(|tag| tag.to_lowercase() == *required);
+        self.node(instance.node) && self.tags.iter().all(has)
+    }
+
+    /// Encodes the entries that pass the filter.
+    pub(crate) fn list<T: json::Entry>(&self, entries: impl IntoIterator<Item = T>) -> Bytes {
+        let mut out = Vec::with_capacity(1024);
+        for entry in entries.into_iter().filter(|entry| self.passes(entry)) {
+            out.push(if out.is_empty() { b'[' } else { b',' });
+            serde_json::to_writer(&mut out, &self.translate(entry)).expect(WRITABLE);
+        }
+        if out.is_empty() {
+            out.push(b'[');
+        }
+        out.push(b']');
+        out.into()
+    }
+
+    pub(crate) fn translate<T: json::Entry>(&self, mut entry: T) -> T {
+        if self.translates {
+            entry.use_wan_addresses();
+        }
+        entry
+    }
+
+    pub(crate) fn has_filter(&self) -> bool {
+        !self.filter.is_empty()
+    }
+
+    pub(crate) fn passes(&self, entry: &impl Serialize) -> bool {
+        !self.has_filter() || self.filter.matches(&json::value(entry))
+    }
+}

@@ -1,0 +1,240 @@
+//! `/v1/catalog/register` and `/v1/catalog/deregister` (`adapters/agent/docs/http.md#catalog`). This agent becomes the
+//! owner of external nodes; a write about another agent is forwarded to it.
+
+use serde_json::json;
+use tidings_core::Status;
+use tidings_core::registry::check::{Check, Definition, Health};
+use tidings_core::registry::command::{Erase, Erased, RegistryCommand, Write};
+use tidings_core::registry::node::NodeInfo;
+use tidings_core::registry::service::{Service, Text};
+
+use crate::access::{Level, Resource};
+use crate::catalog::decode::{DecodeError, Fields, positive};
+use crate::catalog::registration::{self, Allowed, RegistrationError};
+use crate::catalog::{warning_of, warnings};
+use crate::consul::agent::services::{run_command, warned};
+use crate::consul::api::ConsulApi;
+use crate::consul::remote_dc;
+use crate::web::answer::{Answer, Body};
+use crate::web::request::Request;
+
+fn refused(message: &str) -> RegistrationError {
+    RegistrationError::Refused(message.into())
+}
+
+pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (datacenter, write) = read_write(&request.body)?;
+    api.check_datacenter(&datacenter)?;
+    let write = Write { node: api.lookups.canonical_name(write.node), ..write };
+    let service = write.service.iter().flat_map(|(_, service)| warnings(service));
+    let warnings = write.info.iter().filter_map(|info| warning_of(&info.address)).chain(service).collect();
+    Ok(warned(
+        api,
+        true_on_success(run_command(api, &request.caller, RegistryCommand::Write(write)).await),
+        warnings,
+    ))
+}
+
+pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (datacenter, erase) = read_erase(&request.body)?;
+    api.check_datacenter(&datacenter)?;
+    let erase = Erase { node: api.lookups.canonical_name(erase.node), ..erase };
+    if erase.what != Erased::Node || !has_failed(api, &erase.node) {
+        return Ok(true_on_success(run_command(api, &request.caller, RegistryCommand::Erase(erase)).await));
+    }
+    request.caller.require(Level::Write, Resource::Node, &*erase.node)?;
+    // It cannot leave by itself any more.
+    let left = api.control.force_leave(erase.node.to_string(), false).await;
+    left.map(|()| Answer::json(json!(true))).map_err(|error| Answer::refused(error.to_string()))
+}
+
+fn has_failed(api: &ConsulApi, node: &str) -> bool {
+    api.control.node().view().get(node).is_some_and(|member| member.status() == Status::Failed)
+}
+
+/// These endpoints report success with the body `true`.
+fn true_on_success(answer: Answer) -> Answer {
+    match answer.body {
+        Body::Empty => Answer::json(json!(true)),
+        _ => answer,
+    }
+}
+
+/// Parses the data centre and the write.
+pub(crate) fn read_write(body: &[u8]) -> Result<(String, Write), RegistrationError> {
+    let mut fields = Fields::parse(body)?;
+    let (id, node, address) = (fields.text(&["ID"])?, fields.text(&["Node"])?, fields.text(&["Address"])?);
+    let datacenter = fields.text(&["Datacenter"])?;
+    let tagged = fields.pairs(&["TaggedAddresses", "tagged_addresses"])?;
+    let meta = fields.pairs(&["NodeMeta", "node_meta"])?;
+    let service = fields.object(&["Service"])?;
+    let skip = fields.boolean(&["SkipNodeUpdate"])?;
+    let mut checks = fields.objects(&["Check"])?;
+    checks.extend(fields.objects(&["Checks"])?);
+    for unused in [&["Token"], &["WriteRequest"], &["Entry"], &["EnterpriseMeta"]] {
+        fields.take(unused);
+    }
+    fields.done(&["Namespace", "Partition", "Locality", "PeerName"])?;
+    if node.is_empty() {
+        return Err(refused("Must provide node"));
+    }
+    if address.is_empty() && !skip {
+        return Err(refused("Must provide address if SkipNodeUpdate is not set"));
+    }
+    check_id(&id)?;
+    registration::check_meta(&meta)
+        .map_err(|what| RegistrationError::Refused(format!("Invalid node metadata: {what}")))?;
+    let info = (!skip || !address.is_empty()).then(|| NodeInfo {
+        id: id.as_str().into(),
+        address: address.as_str().into(),
+        tagged_addresses: registration::pairs(&tagged),
+        meta: registration::pairs(&meta),
+        datacenter: datacenter.as_str().into(),
+        ..NodeInfo::default()
+    });
+    let service = service.map(external_service).transpose()?;
+    let checks = checks.into_iter().map(external_check).collect::<Result<_, RegistrationError>>()?;
+    Ok((datacenter, Write { node: node.as_str().into(), info, service, checks }))
+}
+
+/// An ID of a node is a UUID or empty.
+fn check_id(id: &str) -> Result<(), RegistrationError> {
+    let wrong = |what: &str| Err(RegistrationError::Refused(format!("Bad node ID: {what}")));
+    if id.is_empty() {
+        return Ok(());
+    }
+    if id.len() != 36 {
+        return wrong("uuid string is wrong length");
+    }
+    let fits = |(index, byte): (usize, u8)| match index {
+        8 | 13 | 18 | 23 => byte == b'-',
+        _ => byte.is_ascii_hexdigit(),
+    };
+    if id.bytes().enumerate().all(fits) { Ok(()) } else { wrong("uuid is improperly formatted") }
+}
+
+/// Parses a service as for an agent, except that the name has another key, and zero weights (which clients send for
+/// none) mean the defaults.
+fn external_service(mut fields: Fields) -> Result<(Text, Service), RegistrationError> {
+    let name = fields.text(&["Service", "Name"])?;
+    let weights = fields.object(&["Weights"])?.filter(|weights| !weights.is_blank());
+    let mut map = fields.into_map();
+    map.extend(weights.map(|weights| ("Weights".into(), weights.into_map().into())));
+    map.insert("Name".into(), name.as_str().into());
+    for unused in ["CreateIndex", "ModifyIndex"] {
+        map.remove(unused);
+    }
+    if name.is_empty() {
+        return Err(refused("Must provide service name with ID"));
+    }
+    let read = registration::service(Fields::from_map(map), Allowed::default());
+    let read = read.map_err(|bad| match bad {
+        // Consul answers 500 to what it refuses here; ports it does not check.
+        RegistrationError::Invalid(message) => RegistrationError::Refused(message),
+        RegistrationError::Status => RegistrationError::Refused(bad.in_a_file()),
+        other => other,
+    })?;
+    let tagged = read.service.tagged_addresses;
+    // Only agents add the per-family tagged addresses.
+    let given = |name: &Text| !matches!(&**name, "lan_ipv4" | "wan_ipv4" | "lan_ipv6" | "wan_ipv6");
+    let tagged_addresses = tagged.into_iter().filter(|(name, _)| given(name)).collect();
+    Ok((read.id, Service { tagged_addresses, ..read.service }))
+}
+
+/// Parses a check. The owner fills in the name and tags of its instance.
+fn external_check(mut fields: Fields) -> Result<(Text, Check), RegistrationError> {
+    let (id, name) = (fields.text(&["CheckID", "ID", "check_id"])?, fields.text(&["Name"])?);
+    let id = if id.is_empty() { name.clone() } else { id };
+    let status = match &*fields.text(&["Status"])? {
+        "" => Health::Critical,
+        word => Health::from_word(word)
+            .ok_or_else(|| RegistrationError::Invalid(format!("Invalid check status: '{word}'")))?,
+    };
+    let service_id = fields.text(&["ServiceID", "service_id"])?;
+    let (notes, output) = (fields.text(&["Notes"])?, fields.text(&["Output"])?);
+    let given = fields.text(&["Type"])?;
+    let definition = fields.object(&["Definition"])?.map(definition).transpose()?;
+    let definition = definition.filter(|it| **it != Definition::default());
+    let kind = if given.is_empty() { definition.as_deref().map_or("", kind_of) } else { &given };
+    let service_name = fields.text(&["ServiceName", "service_name"])?;
+    let tags = fields.texts(&["ServiceTags", "service_tags"])?;
+    if id.is_empty() {
+        return Err(refused("Must provide check ID or name"));
+    }
+    let check = Check {
+        name: name.as_str().into(),
+        status,
+        notes: notes.as_str().into(),
+        output: output.as_str().into(),
+        service_id: service_id.as_str().into(),
+        service_name: service_name.as_str().into(),
+        service_tags: tags.iter().map(|tag| Text::from(tag.as_str())).collect(),
+        kind: kind.into(),
+        definition,
+    };
+    Ok((id.as_str().into(), check))
+}
+
+/// Infers a check's type from its definition.
+fn kind_of(definition: &Definition) -> &'static str {
+    match definition {
+        it if it.interval.is_zero() => "",
+        it if !it.http.is_empty() => "http",
+        it if !it.tcp.is_empty() => "tcp",
+        _ => "",
+    }
+}
+
+fn definition(mut fields: Fields) -> Result<Box<Definition>, DecodeError> {
+    let text = |text: String| Text::from(text.as_str());
+    let header = fields.lists(&["Header"])?;
+    let header =
+        header.into_iter().map(|(name, values)| (text(name), values.into_iter().map(text).collect()));
+    Ok(Box::new(Definition {
+        header: header.collect(),
+        http: text(fields.text(&["HTTP"])?),
+        method: text(fields.text(&["Method"])?),
+        body: text(fields.text(&["Body"])?),
+        tls_skip_verify: fields.boolean(&["TLSSkipVerify", "tls_skip_verify"])?,
+        tcp: text(fields.text(&["TCP"])?),
+        interval: positive(fields.nanos(&["Interval", "IntervalDuration", "interval"])?),
+        timeout: positive(fields.nanos(&["Timeout", "TimeoutDuration", "timeout"])?),
+        deregister_after: positive(fields.nanos(&[
+            "DeregisterCriticalServiceAfter",
+            "DeregisterCriticalServiceAfterDuration",
+            "deregister_critical_service_after",
+        ])?),
+    }))
+}
+
+/// Parses the data centre and the removal.
+pub(crate) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationError> {
+    let mut fields = Fields::parse(body)?;
+    let (datacenter, node) = (fields.text(&["Datacenter"])?, fields.text(&["Node"])?);
+    let (service, check) = (fields.text(&["ServiceID"])?, fields.text(&["CheckID"])?);
+    if node.is_empty() {
+        return Err(refused("Must provide node"));
+    }
+    let what = if !service.is_empty() {
+        Erased::Service(service.as_str().into())
+    } else if !check.is_empty() {
+        Erased::Check(check.as_str().into())
+    } else {
+        Erased::Node
+    };
+    Ok((datacenter, Erase { node: node.as_str().into(), what }))
+}
+
+impl ConsulApi {
+    /// Refuses a write whose body names another datacentre. An empty name means the local one.
+    fn check_datacenter(&self, datacenter: &str) -> Result<(), Answer> {
+        let name = datacenter.to_lowercase();
+        if name.is_empty() || name == self.registry.datacenter {
+            Ok(())
+        } else if self.federation.knows(&name) {
+            Err(remote_dc::stays_at_home("A change of the catalog", &name, None))
+        } else {
+            Err(remote_dc::no_path(self, &name))
+        }
+    }
+}

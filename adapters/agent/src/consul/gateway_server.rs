@@ -1,0 +1,113 @@
+//! A gateway answers the gateways of other datacentres, as its HTTP interface would.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
+use tidings_core::federation::{Fetch, Fetched, Mode, Outcome, digest};
+use tidings_tokio::MemberRequest;
+use tokio::time::{sleep, timeout};
+
+use super::api::ConsulApi;
+use super::forwarded::WaitLimits;
+use super::remote_dc::stays_at_home;
+use super::routes::{self, Crossing};
+use super::{dispatch, history};
+use crate::access;
+use crate::lookup::remote::ONLY_WITH_ACLS;
+use crate::store::forward::{read_request, write_answer};
+use crate::web::answer::Answer;
+use crate::web::params;
+use crate::web::request::Request;
+
+/// Headers that differ between two equal answers. The client's agent sets its own.
+const VOLATILE: [&str; 5] = [
+    "x-consul-index",
+    "x-consul-knownleader",
+    "x-consul-lastcontact",
+    "x-consul-effective-consistency",
+    "x-tidings-time",
+];
+
+pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request: MemberRequest) {
+    let MemberRequest { from, body, mut reply, .. } = request;
+    let _permit = match limits.border_permit() {
+        Ok(permit) => permit,
+        Err(reason) => return reply.refuse(reason),
+    };
+    let fetch = match Fetch::decode(&body) {
+        Ok(Some(fetch)) => fetch,
+        Ok(None) => return reply.refuse("the request names no datacenter"),
+        Err(error) => return reply.refuse(format!("the request cannot be read: {error}")),
+    };
+    let datacenter = api.registry.datacenter.as_str().into();
+    tokio::select! {
+        outcome = outcome(&api, &from, fetch) => reply.answer(Fetched { datacenter, outcome }.encode()),
+        () = reply.withdrawn() => {}
+    }
+}
+
+async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
+    let unavailable = |reason| Outcome::Unavailable { reason, age: Duration::ZERO };
+    let own = &api.registry.datacenter;
+    if *fetch.datacenter != **own {
+        return unavailable(format!("this gateway belongs to datacenter {own:?}"));
+    }
+    let mut request = match read_request(&fetch.question, from) {
+        Ok(request) => request,
+        Err(error) => return unavailable(format!("the question cannot be read: {error}")),
+    };
+    // A gateway answers for its own datacentre only, so that no question can circle.
+    request.params = request.params.without(&["dc"]);
+    let found = routes::find(&request.path);
+    let is_stored =
+        found.is_some_and(|(endpoint, _)| endpoint.stored && endpoint.crossing_of(&request).is_some());
+    if let Some(refusal) = refusal_without_rules(api, is_stored, request.params.has(ONLY_WITH_ACLS)) {
+        return Outcome::Transient(write_answer(refusal));
+    }
+    // The other datacentre has checked this, but may be of another version, or hostile.
+    match (found.and_then(|(endpoint, _)| endpoint.crossing_of(&request)), fetch.mode) {
+        (Some(Crossing::Copied(interval)), Mode::Current | Mode::Change(_)) => {
+            let watch = found.and_then(|(endpoint, rest)| Some(endpoint.watched?(&params::argument(rest))));
+            let mut changed = watch.map(|watch| api.catalog.watch(watch));
+            request.params = request.params.without(&["index", "wait", "hash"]);
+            loop {
+                match copy(api, request.clone()).await {
+                    Outcome::Answer(body) if fetch.mode == Mode::Change(digest(&body)) => {}
+                    outcome => return outcome,
+                }
+                match &mut changed {
+                    Some(changed) => drop(timeout(interval, changed.changed()).await),
+                    None => sleep(interval).await,
+                }
+            }
+        }
+        (Some(Crossing::Passed), Mode::Read | Mode::Wait | Mode::Write) => {
+            let answer = dispatch::answer(api, request).await;
+            Outcome::Transient(write_answer(answer.with("x-tidings-time", history::now())))
+        }
+        _ => Outcome::Transient(write_answer(stays_at_home("This request", own, None))),
+    }
+}
+
+/// Refuses what only a gateway that enforces rules may answer.
+fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) -> Option<Answer> {
+    let what = match (is_stored, is_restricted) {
+        _ if api.control.gate().mode() == access::Mode::Enforced => return None,
+        (true, _) => "keys are read and written across datacenters only with access control",
+        (_, true) => "this client may not read every node and service at home",
+        _ => return None,
+    };
+    let (name, datacenter) = (api.name(), &api.registry.datacenter);
+    let message =
+        format!("Permission denied: {what}, and gateway {name:?} of {datacenter} enforces no 'access' rules");
+    Some(Answer::error(StatusCode::FORBIDDEN, message))
+}
+
+/// The current answer, in a form that changes only with its content.
+async fn copy(api: &ConsulApi, request: Request) -> Outcome {
+    let mut answer = dispatch::answer(api, request).await;
+    answer.headers.retain(|(name, _)| !VOLATILE.contains(&name.as_str()));
+    let is_kept = matches!(answer, Answer { status: StatusCode::OK | StatusCode::NOT_FOUND, .. });
+    if is_kept { Outcome::Answer(write_answer(answer)) } else { Outcome::Transient(write_answer(answer)) }
+}

@@ -1,0 +1,80 @@
+//! `/v1/query/NAME/execute` (`adapters/agent/docs/http.md#prepared-queries`).
+
+use http::{Method, StatusCode};
+use tidings_client::consul::HealthEntry;
+
+use crate::consul::api::ConsulApi;
+use crate::consul::catalog::reading::{ReadMetadata, with_headers};
+use crate::consul::remote_dc;
+use crate::lookup::LookupError;
+use crate::lookup::execute::{Execution, Options};
+use crate::lookup::remote::{TRANSLATE, UNSHUFFLED};
+use crate::web::EncodedJson;
+use crate::web::answer::{self, Answer, Body};
+use crate::web::params::Params;
+use crate::web::request::Request;
+
+pub(crate) fn is_execution(request: &Request) -> bool {
+    request.method == Method::GET
+        && request.path.starts_with("/v1/query/")
+        && request.path.ends_with("/execute")
+}
+
+fn limit(params: &Params) -> Result<usize, Answer> {
+    let text = params.non_empty("limit").unwrap_or("0");
+    match text.parse() {
+        Ok(0) => Ok(usize::MAX),
+        Ok(limit) => Ok(limit),
+        Err(_) => Err(Answer::bad(format!("Invalid limit {text:?}: it must be a number"))),
+    }
+}
+
+impl From<LookupError> for Answer {
+    fn from(error: LookupError) -> Answer {
+        match error {
+            LookupError::Denied(denied) => denied.into(),
+            LookupError::UnknownQuery => Answer::error(StatusCode::NOT_FOUND, error.to_string()),
+            LookupError::Template(_) | LookupError::Unavailable => Answer::refused(error.to_string()),
+        }
+    }
+}
+
+pub(crate) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> Result<Answer, Answer> {
+    let Request { params, caller, credentials, .. } = request;
+    let limit = limit(params)?;
+    let (near, only_passing, is_unshuffled) =
+        (params.non_empty("near"), params.has("passing-only"), params.has(UNSHUFFLED));
+    let mut execution = api
+        .lookups
+        .execute(caller, *credentials, name, Options { near, only_passing, is_unshuffled })
+        .await?;
+    execution.nodes.truncate(limit);
+    if params.has(TRANSLATE) {
+        execution.nodes.iter_mut().for_each(use_wan_addresses);
+    }
+    Ok(with_headers((1, answer::written(&ReadMetadata::of(execution, "leader"))), "leader"))
+}
+
+fn use_wan_addresses(HealthEntry { node, service, .. }: &mut HealthEntry) {
+    if let Some(wan) =
+        node.tagged_addresses.as_ref().and_then(|all| all.get("wan")).filter(|it| !it.is_empty())
+    {
+        node.address = wan.clone();
+    }
+    if let Some(wan) = service.tagged_addresses.as_ref().and_then(|all| all.get("wan")) {
+        (service.address, service.port) = (wan.address.clone(), wan.port);
+    }
+}
+
+/// Executes a query of a remote datacenter, from the cached result.
+pub(crate) async fn across(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
+    let limit = limit(&request.params)?;
+    let params = request.params.clone().without(&["limit", "index", "wait", UNSHUFFLED]).with(UNSHUFFLED, "");
+    let answer = remote_dc::copied(api, &Request { params, ..request.clone() }, datacenter).await?;
+    let Answer { status: StatusCode::OK, body: Body::Written(json), .. } = &answer else { return Ok(answer) };
+    let Ok(mut execution) = serde_json::from_slice::<Execution>(json.plain()) else { return Ok(answer) };
+    api.lookups.shuffle(&mut execution.nodes);
+    execution.nodes.truncate(limit);
+    let json = answer::written(&ReadMetadata::of(execution, "leader"));
+    Ok(Answer { body: Body::Written(EncodedJson::new(json)), ..answer })
+}

@@ -1,0 +1,315 @@
+//! `/v1/kv/...`: keys and values, and locks on them (`adapters/agent/docs/http.md#store`).
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use percent_encoding::percent_decode_str;
+use serde::{Serialize, Serializer};
+use tidings_client::consul::KvEntry;
+use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, SessionId};
+
+use crate::access::{Caller, Level, Resource};
+use crate::consul::api::ConsulApi;
+use crate::consul::authorize::mark_hidden;
+use crate::consul::authorize::store::{self as judge, Visible};
+use crate::consul::catalog::reading;
+use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
+use crate::util::quote::Quoted;
+use crate::web::answer::{self, Answer, Body};
+use crate::web::params::Params;
+use crate::web::paths::{cleaned, moved, not_allowed};
+use crate::web::request::{Head, Request};
+use crate::web::{EncodedJson, Limits};
+
+/// The path prefix of all keys.
+pub(crate) const KEYS: &str = "/v1/kv/";
+/// The error for a session ID that is not a UUID.
+pub(crate) const NO_UUID: &str = "failed session lookup: index error: UUID must be 36 characters";
+
+/// Redirects `/v1/kv` to `/v1/kv/`.
+pub(crate) async fn keys(_: &ConsulApi, request: &Request) -> Answer {
+    moved(request, KEYS.into())
+}
+
+pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let path = request.path.strip_prefix(KEYS).unwrap_or_default();
+    if !is_escaped_well(path) {
+        return Err(Answer::bad("a percent sign in a path must have two hexadecimal digits behind it"));
+    }
+    if let Some(clean) = hidden(&request.path).and_then(|path| cleaned(&path)) {
+        return Ok(moved(request, clean));
+    }
+    let key: Bytes = percent_decode_str(path).collect::<Vec<u8>>().into();
+    match request.method {
+        Method::GET => get(api, request, key).await,
+        Method::PUT => put(api, request, key).await,
+        Method::DELETE => delete(api, request, key).await,
+        _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
+    }
+}
+
+/// The path with its slashes and dots unescaped, if any is escaped: they count like others.
+fn hidden(path: &str) -> Option<String> {
+    let found = |code: &str| path.contains(code);
+    let any = found("%2F") || found("%2f") || found("%2E") || found("%2e");
+    any.then(|| path.replace("%2F", "/").replace("%2f", "/").replace("%2E", ".").replace("%2e", "."))
+}
+
+fn is_escaped_well(path: &str) -> bool {
+    let digits = |after: &str| after.len() >= 2 && after.as_bytes()[..2].iter().all(u8::is_ascii_hexdigit);
+    path.split('%').skip(1).all(digits)
+}
+
+/// Refuses a body that is too large for the store, before it is read.
+pub(crate) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Answer> {
+    if !head.path.starts_with(KEYS) && head.path != "/v1/txn" {
+        return None;
+    }
+    let length: u64 = head.headers.get(http::header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
+    (length > limits.body_max as u64).then(|| {
+        let message = format!("Request body({length} bytes) too large, max size: {} bytes.", limits.body_max);
+        Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message).with("connection", "close")
+    })
+}
+
+/// An entry as the API shows it.
+pub(crate) fn entry_json(entry: &Entry) -> KvEntry {
+    KvEntry {
+        lock_index: entry.lock_index,
+        key: String::from_utf8_lossy(&entry.key).into_owned(),
+        key_base64: None,
+        flags: entry.flags,
+        value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
+        session: entry.session.map(|session| session.to_string()),
+        create_index: entry.create_index,
+        modify_index: entry.modify_index,
+    }
+}
+
+/// Whether an entry is a client's, and not one in which agents keep their own data.
+fn is_shown(entry: &Entry) -> bool {
+    !entry.key.starts_with(RESERVED)
+}
+
+/// Entries that are encoded one at a time, as they are written.
+struct Listing<'a> {
+    entries: &'a [Entry],
+    is_page: bool,
+}
+
+impl Serialize for Listing<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.entries.iter().filter(|entry| is_shown(entry)).map(|entry| {
+            let is_binary = self.is_page && str::from_utf8(&entry.key).is_err();
+            KvEntry { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry_json(entry) }
+        }))
+    }
+}
+
+impl From<StoreError> for Answer {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::TooLarge(_) => Answer::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+            StoreError::Busy(_) => Answer::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
+            _ => Answer::refused(error.to_string()),
+        }
+    }
+}
+
+/// Reads from the store, as a blocking query if the request has an index.
+pub(crate) async fn read_store(
+    api: &ConsulApi,
+    params: &Params,
+    what: ReadTarget,
+) -> Result<ReadResult, Answer> {
+    let stale = params.consistency().map_err(Answer::bad)? == "stale";
+    let waiting = params.waiting().map_err(Answer::bad)?;
+    let since = waiting.and_then(|waiting| Some(WaitOptions { index: waiting.index()?, end: waiting.end() }));
+    Ok(api.store_backend()?.read(what, since, stale).await?)
+}
+
+/// A JSON response with the index header.
+pub(crate) fn with_index(index: u64, list: &impl Serialize) -> Answer {
+    reading::state(index.max(1), Body::Written(EncodedJson::new(answer::written(list))))
+}
+
+async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+    let Request { params, caller, .. } = request;
+    let (keys, recurse) = (params.has("keys"), params.has("recurse"));
+    if key.is_empty() && !keys && !recurse {
+        return Err(Answer::bad("Missing key name"));
+    }
+    let visible = match keys || recurse {
+        true => Visible::below(caller, &key),
+        false => caller.require(Level::Read, Resource::Key, &key).map(|()| Visible::All)?,
+    };
+    let what = match params.get("page") {
+        _ if keys => ReadTarget::Names(key.clone()),
+        Some(cursor) if recurse => return page(api, request, visible, key, cursor).await,
+        _ if recurse => ReadTarget::Prefix(key.clone()),
+        _ => ReadTarget::Key(key.clone()),
+    };
+    let ReadResult { index, mut entries, .. } = read_store(api, params, visible.target(what)).await?;
+    entries.retain(is_shown);
+    visible.retain(caller, &mut entries);
+    if entries.is_empty() && !(keys && visible == Visible::Nothing) {
+        let answer = Answer { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) };
+        return Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer });
+    }
+    if keys {
+        let separator = params.get("separator").unwrap_or_default();
+        let answer = with_index(index, &names(&entries, key.len(), separator.as_bytes()));
+        return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
+    }
+    if params.has("raw") && !recurse {
+        let value = entries.into_iter().next().map(|entry| entry.value).unwrap_or_default();
+        let answer = reading::state(index.max(1), Body::Other("text/plain", value));
+        // A browser must not execute stored content.
+        return Ok(answer
+            .with("x-content-type-options", "nosniff")
+            .with("content-security-policy", "sandbox"));
+    }
+    Ok(with_index(index, &Listing { entries: &entries, is_page: false }))
+}
+
+/// One page of the entries below a prefix, and the cursor of the next one.
+async fn page(
+    api: &ConsulApi,
+    request: &Request,
+    visible: Visible,
+    prefix: Bytes,
+    cursor: &str,
+) -> Result<Answer, Answer> {
+    let invalid = |_| Answer::bad("page must be empty, or the header X-Tidings-Next-Page of the page before");
+    let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
+    let is_full = |entries: &[Entry]| entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
+    let target = |from| visible.target(ReadTarget::Page { prefix: prefix.clone(), from });
+    let ReadResult { index, entries: mut read, .. } = read_store(api, &request.params, target(from)).await?;
+    let mut entries = Vec::new();
+    // Hidden keys do not fill a page: the cursor would show the beginning of one.
+    loop {
+        let rest = read.last().filter(|_| is_full(&read)).map(|last| [&last.key[..], &[0]].concat());
+        visible.retain(&request.caller, &mut read);
+        entries.append(&mut read);
+        let Some(from) = rest.filter(|_| !is_full(&entries)) else { break };
+        read = api.store_backend()?.read(target(from.into()), None, false).await?.entries;
+    }
+    let (true, [.., last, next]) = (is_full(&entries), &entries[..]) else {
+        return Ok(with_index(index, &Listing { entries: &entries, is_page: true }));
+    };
+    // The shortest cursor between the two: a key may be longer than a URL.
+    let shared = last.key.iter().zip(&next.key).take_while(|(a, b)| a == b).count();
+    let answer = with_index(index, &Listing { entries: &entries[..entries.len() - 1], is_page: true });
+    Ok(answer.with("x-tidings-next-page", URL_SAFE_NO_PAD.encode(&next.key[..=shared])))
+}
+
+/// The keys, each cut after the first separator that follows the prefix.
+fn names<'a>(entries: &'a [Entry], prefix: usize, separator: &[u8]) -> Vec<Cow<'a, str>> {
+    let cut = |key: &'a Bytes| {
+        let behind = &key[prefix..];
+        let end = (!separator.is_empty())
+            .then(|| behind.windows(separator.len()).position(|part| part == separator))
+            .flatten();
+        end.map_or(&key[..], |end| &key[..prefix + end + separator.len()])
+    };
+    let mut names: Vec<&[u8]> = entries.iter().map(|entry| cut(&entry.key)).collect();
+    names.dedup();
+    names.into_iter().map(String::from_utf8_lossy).collect()
+}
+
+async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+    let params = &request.params;
+    if key.is_empty() {
+        return Err(Answer::bad("Missing key name"));
+    }
+    request.caller.require(Level::Write, Resource::Key, &key)?;
+    refuse_conflicts(params, &["cas", "acquire", "release"])?;
+    let flags = number(params, "flags")?.unwrap_or(0);
+    let condition = if let Some(index) = number(params, "cas")? {
+        Condition::Index(index)
+    } else if let Some(text) = params.get("acquire") {
+        Condition::Lock(session(text)?.ok_or_else(|| Answer::refused(NO_UUID))?)
+    } else if let Some(text) = params.get("release") {
+        match session(text)? {
+            Some(session) => Condition::Unlock(session),
+            // An unknown session holds no lock.
+            None => return Ok(Answer::json(false.into())),
+        }
+    } else {
+        Condition::Always
+    };
+    write(api, &request.caller, Operation::Put { key, value: request.body.clone().into(), flags, condition })
+        .await
+}
+
+async fn delete(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+    let Request { params, caller, .. } = request;
+    refuse_conflicts(params, &["recurse", "cas"])?;
+    if params.has("recurse") {
+        return write(api, caller, Operation::DeleteTree { prefix: key }).await;
+    }
+    if key.is_empty() {
+        return Err(Answer::bad("Missing key name"));
+    }
+    write(api, caller, Operation::Delete { key, index: number(params, "cas")? }).await
+}
+
+/// Writes, and reports whether the condition held.
+async fn write(api: &ConsulApi, caller: &Caller, operation: Operation) -> Result<Answer, Answer> {
+    judge::operation(caller, &operation)?;
+    let failed = api.store_backend()?.transact(vec![operation]).await?.err().unwrap_or_default();
+    match failed.into_iter().next().map(|failed| failed.failure) {
+        None => Ok(Answer::json(true.into())),
+        Some(
+            Failure::SetStale(_)
+            | Failure::DeleteStale(_)
+            | Failure::Held(_)
+            | Failure::NotHeld(_)
+            | Failure::LockDelay(_),
+        ) => Ok(Answer::json(false.into())),
+        Some(failure @ Failure::TooLarge { .. }) => {
+            Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()))
+        }
+        Some(failure) => Err(Answer::refused(failure.to_string())),
+    }
+}
+
+/// Parses a session parameter; `None` if no session can have this ID.
+fn session(text: &str) -> Result<Option<SessionId>, Answer> {
+    if text.is_empty() { Err(Answer::refused("missing session")) } else { Ok(text.parse().ok()) }
+}
+
+/// Parses an integer parameter.
+pub(crate) fn number(params: &Params, name: &str) -> Result<Option<u64>, Answer> {
+    let Some(text) = params.get(name) else { return Ok(None) };
+    let wrong = |why| Answer::refused(format!("strconv.ParseUint: parsing {}: {why}", Quoted(text)));
+    if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err(wrong("invalid syntax"));
+    }
+    text.parse().map(Some).map_err(|_| wrong("value out of range"))
+}
+
+/// Refuses a request with more than one of these parameters.
+fn refuse_conflicts(params: &Params, names: &[&str]) -> Result<(), Answer> {
+    if names.iter().filter(|name| params.has(name)).count() < 2 {
+        return Ok(());
+    }
+    Err(Answer::bad(format!("Conflicting flags: {}", params.clone().without(&["token"]).sorted())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percent_signs_stand_before_two_digits() {
+        for (path, well) in
+            [("", true), ("a%2fb%41", true), ("%", false), ("a%ZZ", false), ("a%4", false), ("%25%", false)]
+        {
+            assert_eq!(is_escaped_well(path), well, "{path}");
+        }
+    }
+}

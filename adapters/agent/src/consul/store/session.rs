@@ -1,0 +1,291 @@
+//! `/v1/session/...`: sessions, which hold locks (`adapters/agent/docs/http.md#store`).
+
+use std::time::Duration;
+
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+use tidings_client::consul::{self, SessionCheck};
+use tidings_core::registry::check::Health;
+use tidings_core::store::{Behavior, Session, SessionId};
+use tokio::time::Instant;
+
+use super::kv::{NO_UUID, read_store, with_index};
+use crate::access::{Level, Resource};
+use crate::catalog::SERF_HEALTH;
+use crate::catalog::decode::{self, DecodeError, Fields};
+use crate::catalog::registration::RegistrationError;
+use crate::consul::api::ConsulApi;
+use crate::consul::authorize::mark_hidden;
+use crate::consul::authorize::store::{change_session, node_of};
+use crate::lookup::node_named;
+use crate::store::ReadTarget;
+use crate::store::session_invalidation::health;
+use crate::util::{duration, uuid};
+use crate::web::answer::Answer;
+use crate::web::paths::not_allowed;
+use crate::web::request::Request;
+
+const TTL_MIN: Duration = Duration::from_secs(10);
+const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
+const LEASE_MIN: Duration = Duration::from_secs(1);
+/// Time allowed for a registration at another agent to arrive here.
+const PROPAGATION_DELAY: Duration = Duration::from_millis(300);
+/// The default lock delay.
+const LOCK_DELAY: Duration = Duration::from_secs(15);
+/// Numbers below this are seconds, others nanoseconds.
+const SECONDS_BELOW: i64 = 1000;
+
+pub(crate) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (verb, argument) = request.argument.split_once('/').unwrap_or((&request.argument, ""));
+    let (method, allow) = match verb {
+        "create" | "destroy" | "renew" => (Method::PUT, "OPTIONS,PUT"),
+        "info" | "node" | "list" => (Method::GET, "OPTIONS,GET"),
+        _ => return Err(Answer::new(StatusCode::NOT_FOUND, crate::web::Body::Empty)),
+    };
+    if request.method != method {
+        return Err(not_allowed(request, allow));
+    }
+    match verb {
+        "create" => create(api, request).await,
+        "destroy" => {
+            api.store_backend()?.destroy_session(change_session(api, request, id(argument)?).await?).await?;
+            Ok(Answer::json(true.into()))
+        }
+        "renew" => {
+            match api.store_backend()?.renew(change_session(api, request, id(argument)?).await?).await? {
+                Some(session) => {
+                    api.store_backend()?.record_agent(session.id, called_agent(api, request));
+                    Ok(Answer::json(json!([session_json(&session)])))
+                }
+                None => {
+                    Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found")))
+                }
+            }
+        }
+        "info" => list(api, request, ReadTarget::Session(id(argument)?), |_| true).await,
+        "node" if argument.is_empty() => Err(Answer::bad("Missing node name")),
+        "node" => {
+            let node = api.lookups.canonical_name(argument.into());
+            list(api, request, ReadTarget::Sessions, |session| *session.node == *node).await
+        }
+        _ => list(api, request, ReadTarget::Sessions, |_| true).await,
+    }
+}
+
+/// The agent to which the client sent its request.
+fn called_agent<'a>(api: &'a ConsulApi, request: &'a Request) -> &'a str {
+    request.forwarded_by.as_deref().unwrap_or(api.name())
+}
+
+fn id(text: &str) -> Result<SessionId, Answer> {
+    if text.is_empty() {
+        return Err(Answer::bad("Missing session"));
+    }
+    text.parse().map_err(|_| Answer::refused(NO_UUID))
+}
+
+async fn list(
+    api: &ConsulApi,
+    request: &Request,
+    what: ReadTarget,
+    is_selected: impl Fn(&Session) -> bool,
+) -> Result<Answer, Answer> {
+    request.caller.on_list(Resource::Session);
+    // A lease has no node. It is listed only for who may read all sessions, since its ID is enough to end it.
+    let is_by_id = matches!(what, ReadTarget::Session(_));
+    let sees = |it: &Session| {
+        request.caller.sees(Resource::Session, if is_by_id { node_of(api, request, it) } else { &it.node })
+    };
+    let found = read_store(api, &request.params, what).await?;
+    let sessions: Vec<_> =
+        found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(session_json).collect();
+    Ok(mark_hidden(&request.caller, &[Resource::Session], b"", with_index(found.index, &sessions)))
+}
+
+/// A session as the API shows it.
+fn session_json(it: &Session) -> consul::Session {
+    let of_services =
+        it.service_checks.iter().map(|id| SessionCheck { id: id.clone(), namespace: String::new() });
+    consul::Session {
+        id: it.id.to_string(),
+        name: it.name.clone(),
+        node: it.node.clone(),
+        lock_delay: it.lock_delay.as_nanos().try_into().unwrap_or(u64::MAX),
+        behavior: if it.behavior == Behavior::Delete { "delete" } else { "release" }.to_owned(),
+        ttl: it.ttl_text.clone(),
+        node_checks: Some(it.node_checks.clone()),
+        service_checks: (!it.service_checks.is_empty()).then(|| of_services.collect()),
+        checks: (!it.checks.is_empty()).then(|| it.checks.clone()),
+        create_index: it.create_index,
+        modify_index: it.modify_index,
+    }
+}
+
+async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let New { mut session, is_lease } = read(&request.body)?;
+    request.caller.require(Level::Write, Resource::Session, node_of(api, request, &session))?;
+    if is_lease {
+        let (id, store) = (session.id, api.store_backend()?);
+        store.create_session(session).await?;
+        store.record_agent(id, called_agent(api, request));
+        return Ok(Answer::json(json!({ "ID": id.to_string() })));
+    }
+    if session.node.is_empty() {
+        session.node = called_agent(api, request).to_owned();
+    }
+    api.catalog.synced().await;
+    // A registration that the client has just made at the forwarding agent arrives here a moment later.
+    let deadline =
+        Instant::now() + if request.forwarded_by.is_some() { PROPAGATION_DELAY } else { Duration::ZERO };
+    while let Err(refusal) = check(api, &mut session) {
+        if Instant::now() >= deadline {
+            return Err(refusal);
+        }
+        tokio::time::sleep(PROPAGATION_DELAY / 10).await;
+    }
+    let (id, node) = (session.id.to_string(), session.node.clone());
+    api.store_backend()?.create_session(session).await?;
+    // A check may have failed since it was validated.
+    api.catalog.touch(&node);
+    Ok(Answer::json(json!({ "ID": id })))
+}
+
+/// Validates a session's node and checks: all must exist, and none may be critical.
+fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Answer> {
+    let catalog = api.catalog.catalog();
+    let node = node_named(&catalog, &session.node);
+    let node = node.ok_or_else(|| Answer::refused("Missing node registration"))?;
+    session.node = node.name().to_string();
+    for id in session.all_checks() {
+        match health(node, id) {
+            None => return Err(Answer::refused(format!("Missing check '{id}' registration"))),
+            Some(Health::Critical) => {
+                return Err(Answer::refused(format!("Check '{id}' is in critical state")));
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// A session to be created.
+pub(crate) struct New {
+    pub(crate) session: Session,
+    /// The session ends only by expiry: see [`lease`].
+    pub(crate) is_lease: bool,
+}
+
+/// Makes a session a lease, as those of etcd and ZooKeeper are: its keys are free this long after its last renewal, not
+/// earlier, because it belongs to no node and has no checks, and not later, because there is no lock-delay. The
+/// request's other fields are meant for Consul, which has no leases.
+///
+/// # Errors
+/// The lease is shorter than a second or longer than a day, or the session has a node or checks.
+fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
+    let wrong = |message: String| Err(RegistrationError::Invalid(message));
+    let time = match duration::parse(&text) {
+        Ok(time) if (LEASE_MIN..=TTL_MAX).contains(&time) => time,
+        Ok(_) => return wrong(format!("Lease '{text}' must be between 1s and 24h")),
+        Err(error) => return wrong(format!("Lease '{text}' invalid: {error}")),
+    };
+    if !session.node.is_empty() || session.all_checks().any(|check| check != SERF_HEALTH) {
+        return wrong("a session with a Lease has neither a Node nor checks: only time ends it".to_owned());
+    }
+    // The store expires a session after twice its TTL.
+    let (ttl, ttl_text, lock_delay) = (time / 2, text, Duration::ZERO);
+    let (node_checks, service_checks, checks) = Checks::default();
+    Ok(Session { ttl, ttl_text, lock_delay, node_checks, service_checks, checks, ..session })
+}
+
+/// Parses a request to create a session.
+///
+/// # Errors
+/// The request is invalid. Messages are those that Consul clients expect.
+pub(crate) fn read(body: &[u8]) -> Result<New, RegistrationError> {
+    let mut fields = if body.is_empty() { Fields::default() } else { Fields::parse(body)? };
+    let (name, node) = (fields.text(&["Name"])?, fields.text(&["Node"])?);
+    let lock_delay = lock_delay(&mut fields)?;
+    let behavior = match &*fields.text(&["Behavior"])? {
+        "" | "release" => Behavior::Release,
+        "delete" => Behavior::Delete,
+        other => return Err(RegistrationError::Refused(format!("Invalid Behavior setting '{other}'"))),
+    };
+    let ttl_text = fields.text(&["TTL"])?;
+    let (node_checks, service_checks, checks) = checks(&mut fields)?;
+    let lease_text = fields.text(&["Lease"])?;
+    let id = uuid::random().map_err(|error| RegistrationError::Refused(error.to_string()))?;
+    let session = Session {
+        id: id.parse().map_err(|_| RegistrationError::Refused(NO_UUID.into()))?,
+        name,
+        node,
+        lock_delay,
+        behavior,
+        ttl: ttl(&ttl_text)?,
+        ttl_text,
+        node_checks,
+        service_checks,
+        checks,
+        create_index: 0,
+        modify_index: 0,
+    };
+    Ok(match lease_text {
+        text if text.is_empty() => New { session, is_lease: false },
+        text => New { session: lease(session, text)?, is_lease: true },
+    })
+}
+
+/// Text, or a number of seconds or of nanoseconds.
+fn lock_delay(fields: &mut Fields) -> Result<Duration, RegistrationError> {
+    const NAMES: decode::Names = &["LockDelay", "lock_delay"];
+    let wrong = |error| DecodeError::Duration { names: NAMES, error };
+    let nanos = match fields.take(NAMES) {
+        None => return Ok(LOCK_DELAY),
+        Some(Value::Number(number)) => match number.as_i64() {
+            Some(short) if short < SECONDS_BELOW => short.saturating_mul(1_000_000_000),
+            Some(long) => long,
+            None => return Err(wrong(format!("time: invalid duration \"{number}\"")).into()),
+        },
+        Some(Value::String(text)) => {
+            duration::parse_nanos(&text).map_err(|error| wrong(error.to_string()))?
+        }
+        Some(other) => return Err(wrong(format!("time: invalid duration {other}")).into()),
+    };
+    let nanos = u64::try_from(nanos);
+    nanos
+        .map(Duration::from_nanos)
+        .map_err(|_| RegistrationError::Invalid("LockDelay must not be negative".into()))
+}
+
+/// Parses a TTL; zero means no expiry.
+fn ttl(text: &str) -> Result<Duration, RegistrationError> {
+    if text.is_empty() {
+        return Ok(Duration::ZERO);
+    }
+    let nanos = duration::parse_nanos(text)
+        .map_err(|error| RegistrationError::Refused(format!("Session TTL '{text}' invalid: {error}")))?;
+    let ttl = u64::try_from(nanos).map(Duration::from_nanos).ok();
+    ttl.filter(|ttl| ttl.is_zero() || (TTL_MIN..=TTL_MAX).contains(ttl)).ok_or_else(|| {
+        RegistrationError::Refused(format!("Invalid Session TTL '{nanos}', must be between [10s=24h0m0s]"))
+    })
+}
+
+/// IDs of checks of the node, of services, and of both as older clients name them.
+type Checks = (Vec<String>, Vec<String>, Vec<String>);
+
+/// The default is `serfHealth`; an empty or `null` list disables it. If either the node list or the legacy list is
+/// empty, so is the other.
+fn checks(fields: &mut Fields) -> Result<Checks, DecodeError> {
+    let by_default = || vec![SERF_HEALTH.to_owned()];
+    let mut list = |names: decode::Names| {
+        if fields.has(names) { fields.texts(names) } else { Ok(by_default()) }
+    };
+    let (of_node, of_both) = (list(&["NodeChecks", "node_checks"])?, list(&["Checks"])?);
+    let of_services = fields.objects(&["ServiceChecks", "service_checks"])?;
+    let of_services = of_services.into_iter().map(|mut it| it.text(&["ID"])).collect::<Result<_, _>>()?;
+    Ok(match (of_node, of_both) {
+        (_, both) if both.is_empty() => (Vec::new(), of_services, both),
+        (node, _) if node.is_empty() => (node, of_services, Vec::new()),
+        (node, both) if both == by_default() => (node, of_services, Vec::new()),
+        (node, both) => (node, of_services, both),
+    })
+}

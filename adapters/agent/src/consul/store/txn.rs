@@ -1,0 +1,280 @@
+//! `/v1/txn`: several operations, all or none (`adapters/agent/docs/http.md#store`).
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tidings_core::store::{Condition, Operation, RESERVED};
+
+use super::kv::{NO_UUID, entry_json, number};
+use super::txn_registry::{self, Step};
+use crate::access::{Caller, Resource};
+use crate::catalog::decode::{self, DecodeError, Fields, Names};
+use crate::consul::api::ConsulApi;
+use crate::consul::catalog::reading::ReadMetadata;
+use crate::consul::{authorize, unsupported};
+use crate::store::INDEX_MAX;
+use crate::store::forward::ForwardResult;
+use crate::util::quote::Quoted;
+use crate::web::answer::{Answer, Body};
+use crate::web::paths::not_allowed;
+use crate::web::request::Request;
+
+const OPERATIONS_MAX: usize = 64;
+
+/// A parsed transaction.
+#[derive(Default)]
+pub(crate) struct TransactionRequest {
+    keys: Vec<Operation>,
+    /// The position of each operation in the request.
+    key_positions: Vec<usize>,
+    registry: Vec<(usize, Step)>,
+    /// At least one operation writes.
+    writes: bool,
+}
+
+pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    if request.method != Method::PUT {
+        return Err(not_allowed(request, "OPTIONS,PUT"));
+    }
+    request.params.consistency().map_err(Answer::bad)?;
+    let parsed = read(&request.body)?;
+    let TransactionRequest { mut keys, mut key_positions, mut registry, writes } = parsed;
+    let caller = &request.caller;
+    // Keys are judged where the store is.
+    let mut refused = if api.store_backend.is_some() {
+        judge_keys(caller, &mut keys, &mut key_positions)
+    } else {
+        Vec::new()
+    };
+    let has_registry = !registry.is_empty();
+    if has_registry {
+        api.catalog.synced().await;
+        registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
+        refused.append(&mut txn_registry::judge(api, caller, &mut registry));
+    }
+    if !refused.is_empty() {
+        refused.sort();
+        return Ok(failure(refused.into_iter(), writes));
+    }
+    if has_registry {
+        // Validate before any change.
+        let faults = txn_registry::faults(&api.catalog.catalog(), &registry);
+        if !faults.is_empty() {
+            return Ok(failure(faults.into_iter(), writes));
+        }
+        txn_registry::validate(api, &registry)?;
+    }
+    let reached = match number(&request.params, "above")? {
+        None => None,
+        Some(above) if above <= INDEX_MAX => {
+            authorize::store::raise(api, caller, above).await?;
+            Some(api.store_backend()?.raise(above).await?)
+        }
+        Some(above) => {
+            return Err(Answer::bad(format!("above={above} is too large, {INDEX_MAX} is the most")));
+        }
+    };
+    let mut results = Vec::new();
+    if !keys.is_empty() && api.store_backend.is_none() {
+        results = forward_keys(api, request, &key_positions).await?;
+    } else if !keys.is_empty() || !has_registry {
+        match api.store_backend()?.transact(keys).await? {
+            Ok(entries) => {
+                let visible = entries.iter().filter(|entry| caller.sees(Resource::Key, &entry.key));
+                results.extend(visible.map(|entry| json!({ "KV": entry_json(entry) })))
+            }
+            Err(failed) => {
+                let failed = failed.into_iter().map(|it| (key_positions[it.at], it.failure.to_string()));
+                return Ok(failure(failed, writes));
+            }
+        }
+    }
+    results.append(&mut txn_registry::carry_out(api, caller, registry).await?);
+    let answer = done(results, writes);
+    Ok(match reached {
+        Some(index) => answer.with("x-consul-index", index),
+        None => answer,
+    })
+}
+
+/// Leaves out the reads of hidden keys. Returns the position and reason of each operation that is refused.
+fn judge_keys(
+    caller: &Caller,
+    keys: &mut Vec<Operation>,
+    positions: &mut Vec<usize>,
+) -> Vec<(usize, String)> {
+    let mut refused = Vec::new();
+    for (operation, at) in std::mem::take(keys).into_iter().zip(std::mem::take(positions)) {
+        match authorize::store::operation(caller, &operation) {
+            Ok(true) => {
+                keys.push(operation);
+                positions.push(at);
+            }
+            Ok(false) => {}
+            Err(denied) => refused.push((at, denied.to_string())),
+        }
+    }
+    refused
+}
+
+/// Whether a request is a transaction on nodes, services or checks. It is not forwarded as a whole: each agent has its own
+/// indexes of the catalog, and the client has read those of this one.
+pub(crate) fn uses_catalog(request: &Request) -> bool {
+    request.path == "/v1/txn" && read(&request.body).is_ok_and(|parsed| !parsed.registry.is_empty())
+}
+
+/// Forwards the key operations, which are at these positions, to the agent with the store. Returns their results.
+async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -> Result<Vec<Value>, Answer> {
+    let mut body = decode::body(&request.body).map_err(|error| Answer::bad(error.to_string()))?;
+    for (at, operation) in body.as_array_mut().into_iter().flatten().enumerate() {
+        // Empty operations keep the positions that errors name.
+        if !positions.contains(&at) {
+            *operation = json!({});
+        }
+    }
+    let keys = Request { body: body.to_string().into(), ..request.clone() };
+    let mut result = api.forwarder.answer(false, &keys).await;
+    if let ForwardResult::Forwarded(answer) = &mut result {
+        authorize::adopt_filtered(&request.caller, answer);
+    }
+    match result {
+        ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+            let outcome: Outcome =
+                serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))?;
+            Ok(outcome.results.unwrap_or_default())
+        }
+        ForwardResult::Forwarded(refusal) => Err(refusal),
+        ForwardResult::Here | ForwardResult::NoStore => Err(unsupported::store()),
+    }
+}
+
+/// The body of the response to a transaction.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Outcome {
+    results: Option<Vec<Value>>,
+    errors: Option<Vec<Value>>,
+}
+
+impl Outcome {
+    fn into_response(self, writes: bool) -> Answer {
+        Answer::json(if writes { json!(self) } else { json!(ReadMetadata::of(self, "")) })
+    }
+}
+
+/// The response to a committed transaction.
+pub(crate) fn done(results: Vec<Value>, writes: bool) -> Answer {
+    Outcome { results: Some(results), errors: None }.into_response(writes)
+}
+
+/// The response to a failed transaction, with the position and reason of each failed operation.
+pub(crate) fn failure(failed: impl Iterator<Item = (usize, String)>, writes: bool) -> Answer {
+    let errors = Some(failed.map(|(at, what)| json!({ "OpIndex": at, "What": what })).collect());
+    Answer { status: StatusCode::CONFLICT, ..Outcome { results: None, errors }.into_response(writes) }
+}
+
+/// Reads a body.
+///
+/// # Errors
+/// The body is malformed.
+pub(crate) fn read(body: &[u8]) -> Result<TransactionRequest, Answer> {
+    let wrong = |error: DecodeError| Answer::bad(format!("Failed to parse body: {error}"));
+    let list = match decode::body(body).map_err(wrong)? {
+        Value::Array(list) => list,
+        Value::Null => Vec::new(),
+        other => {
+            let kind = if other.is_object() { "object" } else { "value" };
+            let message = format!("json: cannot unmarshal {kind} into Go value of type api.TxnOps");
+            return Err(wrong(DecodeError::Json(message)));
+        }
+    };
+    let mut parsed = TransactionRequest::default();
+    let count = list.len();
+    for (at, value) in list.into_iter().enumerate() {
+        step(at, value, &mut parsed).map_err(wrong)?;
+    }
+    if count > OPERATIONS_MAX {
+        let message = format!("Transaction contains too many operations ({count} > {OPERATIONS_MAX})");
+        return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message));
+    }
+    Ok(parsed)
+}
+
+/// Of several kinds in one step, the first counts.
+fn step(at: usize, value: Value, parsed: &mut TransactionRequest) -> Result<(), DecodeError> {
+    let mut fields = Fields::of(value, &[])?;
+    let key = fields.object(&["KV"])?;
+    let others = txn_registry::read(&mut fields)?;
+    fields.done(&[])?;
+    if let Some(fields) = key {
+        let (operation, writes) = operation(fields)?;
+        parsed.keys.push(operation);
+        parsed.key_positions.push(at);
+        parsed.writes |= writes;
+    } else if let Some(step) = others {
+        parsed.writes |= step.writes();
+        parsed.registry.push((at, step));
+    }
+    Ok(())
+}
+
+/// An operation on keys, and whether its verb is one that writes.
+fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
+    let (verb, text) = (fields.text(&["Verb"])?, fields.text(&["Key"])?);
+    let key = Bytes::from(text.clone());
+    let value = value(&fields.text(&["Value"])?)?;
+    let flags = unsigned(&mut fields, &["Flags"])?;
+    let index = unsigned(&mut fields, &["Index"])?;
+    let session = fields.text(&["Session"])?;
+    fields.done(&["Namespace", "Partition", "LockIndex", "CreateIndex", "ModifyIndex"])?;
+    let put = |key, condition| Operation::Put { key, value, flags, condition };
+    let holder = session.parse();
+    let no_uuid = |_| Operation::Invalid(NO_UUID.into());
+    let operation = match &*verb {
+        _ if key.starts_with(RESERVED) => Operation::Invalid(format!("key {} is reserved", Quoted(&text))),
+        "set" => put(key, Condition::Always),
+        "cas" => put(key, Condition::Index(index)),
+        "lock" | "unlock" if session.is_empty() => Operation::Invalid("missing session".into()),
+        "lock" => holder.map_or_else(no_uuid, |session| put(key, Condition::Lock(session))),
+        "unlock" => holder.map_or_else(no_uuid, |session| put(key, Condition::Unlock(session))),
+        "get" => Operation::Get { key },
+        "get-tree" => Operation::GetTree { prefix: key },
+        "check-index" => Operation::CheckIndex { key, index },
+        "check-session" => holder.map_or_else(no_uuid, |session| Operation::CheckSession { key, session }),
+        "check-not-exists" => Operation::CheckNotExists { key },
+        "delete" => Operation::Delete { key, index: None },
+        "delete-cas" => Operation::Delete { key, index: Some(index) },
+        "delete-tree" => Operation::DeleteTree { prefix: key },
+        other => Operation::Invalid(format!("unknown KV verb {}", Quoted(other))),
+    };
+    let writes =
+        matches!(&*verb, "set" | "cas" | "lock" | "unlock" | "delete" | "delete-cas" | "delete-tree");
+    Ok((operation, writes))
+}
+
+fn value(text: &str) -> Result<Bytes, DecodeError> {
+    let read = STANDARD.decode(text);
+    read.map(Bytes::from).map_err(|error| {
+        use base64::DecodeError::{InvalidByte, InvalidLastSymbol};
+        let position = match error {
+            InvalidByte(position, _) | InvalidLastSymbol { offset: position, .. } => position,
+            _ => text.len(),
+        };
+        DecodeError::Json(format!("illegal base64 data at input byte {position}"))
+    })
+}
+
+/// An unsigned 64-bit integer; 0 if absent.
+fn unsigned(fields: &mut Fields, names: Names) -> Result<u64, DecodeError> {
+    match fields.take(names) {
+        None => Ok(0),
+        Some(value) => value.as_u64().ok_or_else(|| DecodeError::Type {
+            names,
+            found: if value.is_number() { format!("number {value}") } else { "value".into() },
+            expected_type: "uint64",
+        }),
+    }
+}

@@ -1,0 +1,286 @@
+//! Operations of `/v1/txn` on nodes, services and checks. Each record is written by its owner, not by the store. So all
+//! operations are validated first, then applied in order; if an owner refuses one, earlier ones are not rolled back.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+use tidings_core::registry::catalog::Catalog;
+use tidings_core::registry::command::{RegistryCommand, RegistryError};
+
+use crate::access::{Caller, Level, Resource};
+use crate::catalog::decode::{DecodeError, Fields};
+use crate::catalog::{RegistrationError, json as shown};
+use crate::consul::agent::services::{refusal, run_command};
+use crate::consul::api::ConsulApi;
+use crate::consul::authorize::registry::RegistryJudge;
+use crate::consul::catalog::registration::{read_erase, read_write};
+use crate::util::quote::Quoted;
+use crate::web::answer::{Answer, Body};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Node,
+    Service,
+    Check,
+}
+
+#[derive(Clone)]
+pub(crate) struct Step {
+    kind: Kind,
+    verb: String,
+    node: String,
+    /// The ID of the service or check.
+    id: String,
+    /// The record to write.
+    object: Map<String, Value>,
+    /// For `cas` and `delete-cas`: the expected modify index; 0: the record must not exist.
+    index: u64,
+}
+
+/// Parses a step's node, service or check operation.
+pub(crate) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
+    let (node, service) = (fields.object(&["Node"])?, fields.object(&["Service"])?);
+    let (kind, mut outer) = match (node, service, fields.object(&["Check"])?) {
+        (Some(outer), ..) => (Kind::Node, outer),
+        (None, Some(outer), _) => (Kind::Service, outer),
+        (None, None, Some(outer)) => (Kind::Check, outer),
+        (None, None, None) => return Ok(None),
+    };
+    let verb = outer.text(&["Verb"])?;
+    let of_service = if kind == Kind::Service { outer.text(&["Node"])? } else { String::new() };
+    let object = outer.object(match kind {
+        Kind::Node => &["Node"],
+        Kind::Service => &["Service"],
+        Kind::Check => &["Check"],
+    })?;
+    let object = object.unwrap_or_default().into_map();
+    let mut names = Fields::from_map(object.clone());
+    let index = names.number(&["ModifyIndex"])?.unwrap_or(0).max(0).unsigned_abs();
+    let node = if kind == Kind::Service { of_service } else { names.text(&["Node"])? };
+    let id = match kind {
+        Kind::Node => String::new(),
+        Kind::Service => names.text(&["ID"])?,
+        Kind::Check => names.text(&["CheckID"])?,
+    };
+    Ok(Some(Step { kind, verb, node, id, object, index }))
+}
+
+impl Step {
+    /// Adopts the catalog's letter case of the node's name.
+    pub(crate) fn resolve_node(&mut self, api: &ConsulApi) {
+        self.node = api.lookups.canonical_name(self.node.as_str().into()).to_string();
+    }
+
+    pub(crate) fn writes(&self) -> bool {
+        self.verb != "get"
+    }
+
+    /// The record's name for error messages.
+    fn shown(&self) -> String {
+        let (node, id) = (Quoted(&self.node), Quoted(&self.id));
+        match self.kind {
+            Kind::Node => format!("node {node}"),
+            Kind::Service => format!("service {id} on node {node}"),
+            Kind::Check => format!("check {id} on node {node}"),
+        }
+    }
+
+    /// Why the operation would fail, as far as is known in advance.
+    fn fault(&self, catalog: &Catalog) -> Option<String> {
+        let there = record(catalog, self, "").map(|record| record.modify_index);
+        let stale = there.unwrap_or(0) != self.index;
+        match &*self.verb {
+            "get" if there.is_none() => Some(format!("{} doesn't exist", self.shown())),
+            "cas" if stale => Some(format!("failed to set {}, index is stale", self.shown())),
+            "delete-cas" if stale && there.is_some() => {
+                Some(format!("failed to delete {}, index is stale", self.shown()))
+            }
+            "get" | "set" | "cas" | "delete" | "delete-cas" => None,
+            other => {
+                let kind = ["Node", "Service", "Check"][self.kind as usize];
+                Some(format!("unknown {kind} verb {}", Quoted(other)))
+            }
+        }
+    }
+}
+
+/// Leaves out the reads of hidden records. Returns the position and reason of each operation that is refused.
+pub(crate) fn judge(
+    api: &ConsulApi,
+    caller: &Caller,
+    steps: &mut Vec<(usize, Step)>,
+) -> Vec<(usize, String)> {
+    let catalog = api.catalog.catalog();
+    steps.retain(|(_, step)| step.writes() || sees(caller, &catalog, step));
+    let mut judge = RegistryJudge::new(caller, &catalog, api.name());
+    let refused = steps.iter().filter(|(_, step)| step.writes()).filter_map(|(at, step)| {
+        let judged = match command(&[(*at, step.clone())]) {
+            Ok(Some(command)) if step.kind != Kind::Node => judge.command(&command),
+            // The result shows the node, even if it does not change.
+            Ok(Some(command)) => caller
+                .require(Level::Write, Resource::Node, &step.node)
+                .and_then(|()| judge.command(&command)),
+            // An invalid operation is reported after its index is compared, which takes a right as well.
+            _ => caller.require(Level::Write, Resource::Node, &step.node),
+        };
+        judged.err().map(|denied| (*at, denied.to_string()))
+    });
+    refused.collect()
+}
+
+/// Whether a client may read a record. That there is none is reported only to who would have seen it.
+fn sees(caller: &Caller, catalog: &Catalog, step: &Step) -> bool {
+    let service = match (step.kind, record(catalog, step, "")) {
+        (Kind::Node, _) => Some(""),
+        (_, Some(record)) => Some(record.service),
+        (_, None) => caller.may_all(Level::Read, Resource::Service, "").then_some(""),
+    };
+    service.map_or_else(|| !caller.hide(), |service| caller.sees_on(&step.node, service))
+}
+
+/// The error of each invalid operation, by position.
+pub(crate) fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, String)> {
+    steps.iter().filter_map(|(at, step)| Some((*at, step.fault(catalog)?))).collect()
+}
+
+/// Applies validated operations, and returns the records that they read or wrote.
+///
+/// # Errors
+/// An owner refuses an operation. Earlier ones stay applied.
+pub(crate) async fn carry_out(
+    api: &ConsulApi,
+    caller: &Caller,
+    steps: Vec<(usize, Step)>,
+) -> Result<Vec<Value>, Answer> {
+    let mut results = Vec::new();
+    for now in batches(&steps) {
+        if let Some(command) = command(now)? {
+            let answer = run_command(api, caller, command).await;
+            if !matches!(answer.body, Body::Empty) {
+                return Err(answer);
+            }
+        }
+        let catalog = api.catalog.catalog();
+        let remaining = now.iter().filter(|(_, step)| !step.verb.starts_with("delete"));
+        // A write at another agent may not have been replicated here yet; then return what was sent.
+        results.extend(remaining.map(|(_, step)| {
+            let name = ["Node", "Service", "Check"][step.kind as usize];
+            let found = record(&catalog, step, &api.registry.datacenter);
+            json!({ name: found.map_or_else(|| json!(step.object), |record| record.json) })
+        }));
+    }
+    Ok(results)
+}
+
+/// The operations in groups, each of which is one command.
+fn batches(mut left: &[(usize, Step)]) -> impl Iterator<Item = &[(usize, Step)]> {
+    std::iter::from_fn(move || left.split_off(..together(left).max(1)))
+}
+
+/// The command for a group of operations; `None`: it only reads.
+fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, RegistrationError> {
+    let first = &batch[0].1;
+    Ok(match &*first.verb {
+        "set" | "cas" => {
+            Some(RegistryCommand::Write(read_write(json!(written(batch)).to_string().as_bytes())?.1))
+        }
+        "delete" | "delete-cas" => {
+            let id_name = if first.kind == Kind::Service { "ServiceID" } else { "CheckID" };
+            let body = json!({ "Node": first.node, id_name: first.id }).to_string();
+            Some(RegistryCommand::Erase(read_erase(body.as_bytes())?.1))
+        }
+        _ => None,
+    })
+}
+
+/// Checks the content of the operations, and that the nodes and instances exist which they refer to.
+///
+/// # Errors
+/// The response that the first invalid operation would get.
+pub(crate) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Answer> {
+    let catalog = api.catalog.catalog();
+    let (mut new_nodes, mut new_services) = (BTreeSet::new(), BTreeSet::new());
+    for batch in batches(steps) {
+        let Some(command) = command(batch)? else { continue };
+        command.validate(api.catalog.node().config()).map_err(|error| refusal(api, &error))?;
+        let RegistryCommand::Write(write) = command else { continue };
+        new_nodes.extend(write.info.map(|_| write.node.clone()));
+        new_services.extend(write.service.map(|(id, _)| (write.node.clone(), id)));
+        let node = catalog.node(&write.node);
+        if node.is_none() && !new_nodes.contains(&write.node) {
+            return Err(refusal(api, &RegistryError::NoAddress));
+        }
+        // Another agent may have an instance that is not known here yet.
+        if node.is_some_and(|node| **node.owner() != *api.name()) {
+            continue;
+        }
+        for id in write.checks.iter().map(|(_, check)| &check.service_id).filter(|id| !id.is_empty()) {
+            let is_new = new_services.contains(&(write.node.clone(), id.clone()));
+            if !is_new && node.and_then(|node| node.service(id)).is_none() {
+                return Err(refusal(api, &RegistryError::NoService(id.to_string())));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// How many writes one owner can apply atomically: those of one node, with at most one service.
+fn together(steps: &[(usize, Step)]) -> usize {
+    let mut count = [0; 3];
+    let fits = |(_, step): &&(usize, Step)| {
+        count[step.kind as usize] += 1;
+        matches!(&*step.verb, "set" | "cas") && step.node == steps[0].1.node && count[0] <= 1 && count[1] <= 1
+    };
+    steps.iter().take_while(fits).count()
+}
+
+/// The steps as one registration, as `/v1/catalog/register` takes it.
+fn written(steps: &[(usize, Step)]) -> Map<String, Value> {
+    let mut all = Map::new();
+    let mut checks = Vec::new();
+    for (_, step) in steps {
+        match step.kind {
+            Kind::Node => {
+                for (name, value) in &step.object {
+                    let name = if name.eq_ignore_ascii_case("Meta") { "NodeMeta" } else { name };
+                    all.insert(name.to_owned(), value.clone());
+                }
+            }
+            Kind::Service => drop(all.insert("Service".into(), json!(step.object))),
+            Kind::Check => checks.push(json!(step.object)),
+        }
+    }
+    let has_node = steps.iter().any(|(_, step)| step.kind == Kind::Node);
+    all.insert("Node".into(), json!(steps[0].1.node));
+    all.insert("SkipNodeUpdate".into(), json!(!has_node));
+    all.insert("Checks".into(), json!(checks));
+    for index in ["CreateIndex", "ModifyIndex"] {
+        all.remove(index);
+    }
+    all
+}
+
+/// The node, service or check that a step refers to.
+struct Record<'a> {
+    /// The name of the service that it belongs to, if any.
+    service: &'a str,
+    modify_index: u64,
+    json: Value,
+}
+
+fn record<'a>(catalog: &'a Catalog, step: &Step, datacenter: &str) -> Option<Record<'a>> {
+    let node = catalog.node(&step.node)?;
+    let (service, modify_index, json) = match step.kind {
+        Kind::Node => ("", node.modified, shown::value(&shown::node(node, datacenter))),
+        Kind::Service => {
+            let found = node.service(&step.id)?;
+            let service = found.record().service()?;
+            (&*service.name, found.modified, shown::value(&shown::service(found, service)))
+        }
+        Kind::Check => {
+            let check = shown::all_checks(node).into_iter().find(|check| check.id == step.id)?;
+            (check.service_name, check.modify_index, shown::value(&check))
+        }
+    };
+    Some(Record { service, modify_index, json })
+}

@@ -1,0 +1,68 @@
+//! Spawns child processes, and reaps orphans when the agent is PID 1 of a container: it inherits them, and each stays a
+//! zombie until it is waited for.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
+use tokio::process::{Child, Command};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::mutex::lock;
+
+/// Retry delay when a child that another task awaits blocks the reaping.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The children that other tasks wait for.
+static AWAITED: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
+
+/// Protects a child from the orphan reaper while a task awaits it.
+pub(crate) struct ChildGuard(Option<u32>);
+
+impl Drop for ChildGuard {
+    fn drop(&mut self) {
+        if let Some(id) = self.0 {
+            lock(&AWAITED).remove(&id);
+        }
+    }
+}
+
+/// Spawns a child. The caller must hold the guard until the child has exited.
+///
+/// # Errors
+/// The process cannot be spawned.
+pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
+    // Locked across the spawn: the child may exit before its ID is recorded.
+    let mut awaited = lock(&AWAITED);
+    let child = command.spawn()?;
+    let id = child.id();
+    awaited.extend(id);
+    Ok((child, ChildGuard(id)))
+}
+
+/// Reaps orphaned processes until dropped. Only PID 1 needs to.
+pub(crate) async fn reap_orphans() {
+    let Ok(mut ended) = signal(SignalKind::child()) else { return };
+    loop {
+        while !reap() {
+            tokio::time::sleep(PAUSE).await;
+        }
+        ended.recv().await;
+    }
+}
+
+/// Reaps the current zombies. Returns `false` if an awaited child blocks the rest.
+fn reap() -> bool {
+    let awaited = lock(&AWAITED);
+    let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    while let Ok(Some(process)) = waitid(Id::All, flags).map(|status| status.pid()) {
+        if awaited.contains(&process.as_raw().cast_unsigned()) {
+            return false;
+        }
+        // It may have been reaped in the meantime.
+        let _ = waitpid(process, Some(WaitPidFlag::WNOHANG));
+    }
+    true
+}

@@ -1,0 +1,20 @@
+//! Small utilities that have no knowledge of the agent.
+
+pub(crate) mod append_file;
+pub(crate) mod child_process;
+pub(crate) mod clients;
+pub mod duration;
+pub mod errors;
+pub(crate) mod files;
+pub(crate) mod go;
+pub(crate) mod hostname;
+pub(crate) mod listen;
+pub(crate) mod mutex;
+pub(crate) mod output;
+pub mod quote;
+pub(crate) mod rng;
+pub(crate) mod socket;
+pub(crate) mod spelling;
+pub(crate) mod text;
+pub(crate) mod uuid;
+pub(crate) mod version;

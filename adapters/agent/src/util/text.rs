@@ -1,0 +1,228 @@
+//! Decodes external text (files, bodies, environment variables) as editors, other systems and secret stores save it.
+
+use std::fmt;
+
+use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::{Map, Value};
+use tidings_core::serf::filter;
+pub(crate) use tidings_net::text::{decode, decode_lossy, trimmed};
+
+use super::quote::Quoted;
+
+/// Checks a regular expression.
+///
+/// # Errors
+/// What is wrong with it, in one line.
+pub(crate) fn check_expression(expression: &str) -> Result<(), String> {
+    filter::check_expression(expression).map_err(|error| {
+        // The last line has the reason; those before show the position.
+        let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+        format!("{} is no regular expression: {reason}", Quoted(expression))
+    })
+}
+
+/// Parses strict JSON: exactly one value, and no duplicate keys.
+///
+/// # Errors
+/// What is wrong, and where.
+pub(crate) fn json(text: &str) -> Result<Value, serde_json::Error> {
+    serde_json::from_str(text).map(|Unique(value)| value)
+}
+
+/// What is wrong with a text in JSON, with the cause if it is a common one.
+pub(crate) fn explained(text: &str, error: &serde_json::Error) -> String {
+    cause(text, error).map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+/// The cause of a syntax error in JSON, and what to write instead. It quotes nothing, since the text may be secret.
+pub(crate) fn cause(text: &str, error: &serde_json::Error) -> Option<String> {
+    if text.trim().is_empty() {
+        return Some("it is empty".to_owned());
+    }
+    let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
+    let at = error.column().saturating_sub(1);
+    let found = line.char_indices().find(|(start, c)| (*start..start + c.len_utf8()).contains(&at));
+    let rest = &line[found.filter(|_| error.is_syntax())?.0..];
+    let starts_with = |starts: &[&str]| starts.iter().any(|start| rest.starts_with(start));
+    let cause = if error.to_string().starts_with("invalid escape") {
+        r"a backslash is written \\"
+    } else if starts_with(&["//", "/*", "#"]) {
+        "JSON has no comments; remove this one"
+    } else if starts_with(&["'"]) {
+        "JSON has strings in double quotes"
+    } else if starts_with(&["NaN", "Infinity"]) {
+        "JSON has no NaN or Infinity; write a number"
+    } else if starts_with(&["True", "TRUE", "False", "FALSE", "None"]) {
+        "write true, false or null"
+    } else {
+        return pasted(rest);
+    };
+    Some(cause.to_owned())
+}
+
+/// Names what copying from a page, a chat or a terminal has left at the start of a text.
+pub(crate) fn pasted(rest: &str) -> Option<String> {
+    match rest.chars().next()? {
+        '`' if rest.starts_with("```") => {
+            Some("this is a code fence of Markdown; remove the lines with ```".to_owned())
+        }
+        '\u{1b}' => Some("this is a colour code of a terminal; remove it".to_owned()),
+        c => meant(c),
+    }
+}
+
+/// The replacement to suggest for a look-alike of a syntax character.
+pub(crate) fn meant(c: char) -> Option<String> {
+    let (name, meant) = match c {
+        '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' | '\u{2033}' => ("a typographic quote", "'\"'"),
+        '\u{2018}'..='\u{201b}' | '\u{2032}' => ("a typographic quote", "'\"'"),
+        '\u{a0}' | '\u{202f}' => ("a no-break space", "' '"),
+        '\u{2000}'..='\u{200b}' | '\u{3000}' | '\u{feff}' => ("no plain space", "' '"),
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "'-'"),
+        _ => return None,
+    };
+    Some(format!("the character U+{:04X} there is {name}; write {meant}", u32::from(c)))
+}
+
+/// An integer, also as `8080.0`, which spreadsheets and template engines write.
+pub(crate) fn integer(number: &serde_json::Number) -> Option<i64> {
+    number.as_i64().or_else(|| {
+        let float = number.as_f64()?;
+        (float.fract() == 0.0 && float.abs() < 9e15).then_some(float as i64)
+    })
+}
+
+/// A JSON value that rejects duplicate keys, whose first value would be lost.
+pub(crate) struct Unique(pub(crate) Value);
+
+impl<'de> Deserialize<'de> for Unique {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Unique, D::Error> {
+        deserializer.deserialize_any(Values).map(Unique)
+    }
+}
+
+struct Values;
+
+impl<'de> Visitor<'de> for Values {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_bool<E>(self, flag: bool) -> Result<Value, E> {
+        Ok(flag.into())
+    }
+
+    fn visit_i64<E>(self, number: i64) -> Result<Value, E> {
+        Ok(number.into())
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<Value, E> {
+        Ok(number.into())
+    }
+
+    fn visit_f64<E>(self, number: f64) -> Result<Value, E> {
+        Ok(number.into())
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
+        Ok(text.into())
+    }
+
+    fn visit_string<E>(self, text: String) -> Result<Value, E> {
+        Ok(text.into())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        let mut list = Vec::new();
+        while let Some(Unique(item)) = items.next_element()? {
+            list.push(item);
+        }
+        Ok(list.into())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        let mut map = Map::new();
+        while let Some(key) = entries.next_key::<String>()? {
+            if map.contains_key(&key) {
+                return Err(de::Error::custom(format_args!("the key '{key}' stands there twice")));
+            }
+            let Unique(value) = entries.next_value()?;
+            map.insert(key, value);
+        }
+        Ok(map.into())
+    }
+}
+
+/// Compares secrets in a time that does not reveal where they differ.
+pub(crate) fn constant_time_eq(a: &str, b: &str) -> bool {
+    a.len() == b.len() && a.bytes().zip(b.bytes()).fold(0, |all, (a, b)| all | (a ^ b)) == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn characters_that_only_look_right_are_named() {
+        for (text, expected) in [
+            ("{\n\u{a0}\"a\": 1}", Some("a no-break space; write ' '")),
+            ("{\"a\": \u{201c}x\u{201d}}", Some("U+201C there is a typographic quote")),
+            ("{\"a\": \u{2212}1}", Some("a typographic dash")),
+            ("{\"a\": x}", None),
+        ] {
+            let explanation = explained(text, &json(text).unwrap_err());
+            assert!(
+                expected.map_or(!explanation.contains("U+"), |expected| explanation.contains(expected)),
+                "{explanation}"
+            );
+        }
+    }
+
+    #[test]
+    fn nothing_of_a_json_text_is_lost() {
+        let text = r#"{"a": [1, -2, 3.5, null, true, {"b": "c"}], "d": 18446744073709551615}"#;
+        assert_eq!(json(text).unwrap(), json!({"a": [1, -2, 3.5, null, true, {"b": "c"}], "d": u64::MAX}));
+        for (text, expected) in [
+            (r#"{"a": {"b": 1, "b": 2}}"#, "the key 'b' stands there twice at line 1 column 18"),
+            ("{} {}", "trailing characters at line 1 column 4"),
+        ] {
+            assert_eq!(json(text).unwrap_err().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn habits_of_other_languages_are_named() {
+        for (text, expected) in [
+            ("// ours\n{}", "line 1 column 1: JSON has no comments"),
+            ("{\r\n\"ü\": 1 # one\r\n}", "no comments"),
+            ("{} /* end */", "no comments"),
+            ("```json\n{}\n```", "code fence"),
+            ("{'a': 1}", "double quotes"),
+            (r#"{"a": -Infinity}"#, "no NaN or Infinity"),
+            (r#"{"a": True}"#, "write true"),
+            (r#"{"a": "C:\data"}"#, "a backslash"),
+            ("\u{1b}[1m{}", "colour code"),
+            ("\r\n", "it is empty"),
+        ] {
+            let message = explained(text, &json(text).unwrap_err());
+            assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
+
+    #[test]
+    fn only_the_exact_secret_matches() {
+        assert!(constant_time_eq("s3cret", "s3cret"));
+        assert!(constant_time_eq("", ""));
+        for wrong in ["", "s3cre", "s3crets", "S3cret"] {
+            assert!(!constant_time_eq(wrong, "s3cret"), "{wrong}");
+        }
+    }
+}

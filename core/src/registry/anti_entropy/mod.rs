@@ -1,0 +1,5 @@
+//! Repairs what gossip has missed, by comparing records with one member at a time.
+
+pub(crate) mod baseline;
+pub(crate) mod frames;
+pub(crate) mod sync;

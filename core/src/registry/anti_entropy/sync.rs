@@ -1,0 +1,261 @@
+//! Anti-entropy of the registry: schedules sessions, selects peers and manages the streams.
+
+use alloc::format;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use bytes::BytesMut;
+
+use super::frames::Frame;
+use crate::context::Context;
+use crate::event::Event;
+use crate::input::StreamId;
+use crate::output::StreamAction;
+use crate::registry::service::Text;
+use crate::registry::state::Registry;
+use crate::registry::sync_session::SyncSession;
+use crate::registry::table::{FULL_KEY, SHARED_KEY};
+use crate::swim::Swim;
+use crate::swim::joining::streams::Purpose;
+use crate::swim::packets::new_nonce;
+use crate::timers::{Key, Tick};
+use crate::trie::Record as _;
+use crate::wire::frame;
+
+/// Maximum concurrent sessions that peers have opened; more are refused.
+const ACCEPTED_MAX: usize = 8;
+/// Maximum duration of a session, in stream time-outs.
+const SESSION_TIMEOUT_FACTOR: u32 = 60;
+/// Delay before a session that has become necessary; jitter adds up to as much again.
+const SOON: Duration = Duration::from_secs(1);
+/// Sessions that follow one with many new records, at doubling intervals: the peer may itself have lacked records of
+/// members that it had just discovered.
+const FOLLOW_UPS: u32 = 4;
+/// About this many members compare all records with one that returns after a long absence.
+const FULL_SESSIONS: usize = 4;
+/// Bytes of a digest.
+const DIGEST: usize = 8;
+
+impl Registry {
+    /// The digest of all records, as push/pulls carry it.
+    pub(crate) fn digest(&self) -> [u8; DIGEST] {
+        self.table.digest().to_be_bytes()
+    }
+
+    /// Whether this node has compared its records with those of another member, if others have a registry.
+    pub(crate) const fn has_compared(&self) -> bool {
+        self.sync.compared
+    }
+
+    /// A peer has answered a push/pull. If its records differ, they are compared. `digest` is empty if the peer
+    /// has no registry.
+    pub(crate) fn on_peer_digest(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        peer: SocketAddr,
+        digest: &[u8],
+    ) {
+        if digest == self.digest() {
+            // An equal digest proves nothing if the node has joined itself.
+            self.sync.compared |= self.table.records().len() > self.own.len();
+        } else if digest.len() == DIGEST {
+            self.sync_with(cx, swim, peer);
+        } else if !self.sync.compared {
+            // If other members have a registry, sync with one of them.
+            self.sync.compared = swim.others_with_registry() == 0;
+            self.on_sync_tick(cx, swim);
+        }
+    }
+
+    /// This node was accused, so it may have been cut off: it may have missed gossip, and the others its updates.
+    pub(crate) fn on_refuted(&mut self, cx: &mut Context) {
+        self.own.regossip_node(&self.table);
+        plan_sync(cx);
+    }
+
+    /// Schedules further sessions after one that brought many records.
+    pub(crate) fn plan_follow_ups(&mut self, cx: &mut Context) {
+        self.sync.follow_ups = FOLLOW_UPS;
+        self.plan_next_follow_up(cx);
+    }
+
+    fn plan_next_follow_up(&mut self, cx: &mut Context) {
+        let Some(left) = self.sync.follow_ups.checked_sub(1) else { return };
+        self.sync.follow_ups = left;
+        plan_sync_after(cx, SOON * (1 << (FOLLOW_UPS - 1 - left)));
+    }
+
+    /// A member has returned whose records were hidden. After a partition, the two sides may hold different records of
+    /// departed members, which ordinary sessions omit. So a few members compare everything with it, needlessly if it
+    /// only restarted.
+    pub(crate) fn on_owner_returned(&mut self, cx: &mut Context, swim: &Swim, name: &Text) {
+        if cx.rng.index(swim.members.trie().marked().max(1)) < FULL_SESSIONS {
+            self.sync.returned = Some(name.clone());
+            plan_sync(cx);
+        }
+    }
+
+    /// It is time to compare with some member.
+    pub(crate) fn on_sync_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
+        if self.sync.current.is_some() {
+            return plan_sync(cx);
+        }
+        let returned = self.sync.returned.take().and_then(|name| swim.members.get(&name));
+        if let Some(addr) = returned.filter(|member| member.marked()).map(|member| member.addr()) {
+            return self.dial_session(cx, swim, addr, FULL_KEY);
+        }
+        let me = swim.me.clone();
+        let peer = swim.members.random_marked(&mut cx.rng, 1, |member| *member.name() != *me);
+        if let Some(peer) = peer.first() {
+            self.sync_with(cx, swim, peer.addr());
+        }
+    }
+
+    fn sync_with(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr) {
+        // Records that collide under one key, by chance or by design, differ under another.
+        let key = if self.sync.failed { cx.rng.u64() as u32 } else { SHARED_KEY };
+        self.dial_session(cx, swim, peer, key);
+    }
+
+    fn dial_session(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr, key: u32) {
+        if swim.leaving {
+            return;
+        }
+        if self.sync.current.is_some() {
+            return plan_sync(cx);
+        }
+        // While the table of streams is full, the session has to wait.
+        let Ok(id) = swim.dial(cx, peer, Purpose::Registry) else { return plan_sync(cx) };
+        self.held_back.forget_missed();
+        self.sync.sessions.insert(id, SyncSession::compare(&mut self.table, key));
+        self.sync.current = Some(id);
+        cx.metrics.registry_syncs += 1;
+    }
+
+    /// A stream that this node dialled is connected: it sends the first message.
+    pub(crate) fn on_connected(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+        let opening = match self.remote.sent.get_mut(&id) {
+            Some(write) => write.request.take(),
+            None => self.sync.sessions.get_mut(&id).and_then(SyncSession::take_opening),
+        };
+        if let Some(opening) = opening {
+            send(cx, swim, id, &opening, true);
+        }
+    }
+
+    /// A peer has opened a stream, and this is its first message.
+    pub(crate) fn on_hello(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+        if let Ok(Frame::Write(updates)) = Frame::decode(message) {
+            return self.on_remote_write(cx, swim, id, updates);
+        }
+        let accepted = self.sync.sessions.keys().filter(|id| id.is_accepted()).count();
+        if accepted >= ACCEPTED_MAX {
+            // The peer tries another member.
+            return swim.drop_stream(cx, id);
+        }
+        swim.streams.set_purpose(id, Purpose::Registry);
+        self.sync.sessions.insert(id, SyncSession::accept());
+        self.on_frame(cx, swim, id, message);
+    }
+
+    /// A further message has arrived on a stream of the registry.
+    pub(crate) fn on_frame(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+        if self.remote.sent.contains_key(&id) {
+            return self.on_written(cx, swim, id, message);
+        }
+        let Some(peer) = swim.streams.get_mut(id).map(|stream| stream.peer) else { return };
+        // There is none on the stream of a write that waits for this node's disk: nothing more is expected there.
+        let Some(mut session) = self.sync.sessions.remove(&id) else { return };
+        let until = *session
+            .until
+            .get_or_insert(cx.now + cx.config.stream.timeout.saturating_mul(SESSION_TIMEOUT_FACTOR));
+        cx.timers.set(Key::Stream(id), (cx.now + cx.config.stream.timeout).min(until));
+        let mut out = Vec::new();
+        let updates = match session.on_frame(message, &mut self.table, &mut self.texts, &mut out) {
+            Ok(updates) => updates,
+            Err(refusal) => {
+                self.sync.sessions.insert(id, session);
+                return swim.refuse_stream(cx, id, refusal);
+            }
+        };
+        self.on_session_updates(cx, swim, peer, &updates, &mut session);
+        let close = session.advance(&self.table, &mut out);
+        self.sync.sessions.insert(id, session);
+        out.iter().for_each(|message| send(cx, swim, id, message, false));
+        if close {
+            swim.drop_stream(cx, id);
+            self.on_session_ended(cx, swim, id, true);
+        }
+    }
+
+    /// The peer has closed a stream of the registry.
+    pub(crate) fn on_closed(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+        let complete = self.sync.sessions.get(&id).is_some_and(SyncSession::is_over);
+        if complete || id.is_accepted() {
+            swim.drop_stream(cx, id);
+            self.remote_write_ended(cx, id, "the stream was closed");
+            self.on_session_ended(cx, swim, id, complete);
+        } else {
+            // This is reported back to `on_stream_failed`.
+            swim.stream_failed(cx, id, "the peer closed the stream without an answer");
+        }
+    }
+
+    fn on_session_ended(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, complete: bool) {
+        let session = self.sync.sessions.remove(&id);
+        // Records flow both ways, so it does not matter which side opened the session.
+        self.sync.compared |= complete && session.is_some_and(|it| it.has_accepted_comparison);
+        if self.sync.current == Some(id) {
+            self.sync.current = None;
+            self.sync.failed = !complete;
+            self.sync.compared |= complete;
+            if complete {
+                self.plan_next_follow_up(cx);
+            } else {
+                plan_sync(cx);
+            }
+        }
+        self.on_fetch_ended(cx, swim, id);
+    }
+
+    /// A stream of the registry has failed.
+    pub(crate) fn on_stream_failed(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        id: StreamId,
+        peer: SocketAddr,
+        reason: &str,
+    ) {
+        if self.sync.current == Some(id) {
+            cx.event(Event::SyncFailed { peer, reason: format!("registry: {reason}") });
+        }
+        self.remote_write_ended(cx, id, reason);
+        self.on_session_ended(cx, swim, id, false);
+    }
+}
+
+/// Schedules a session with some member.
+pub(crate) fn plan_sync(cx: &mut Context) {
+    plan_sync_after(cx, SOON);
+}
+
+/// Schedules a session after one to two times `time`, unless an earlier one is planned.
+fn plan_sync_after(cx: &mut Context, time: Duration) {
+    let planned = cx.timers.tick(Tick::RegistrySync);
+    let earliest = cx.now + time;
+    if planned > earliest {
+        let at = planned.min(earliest + cx.rng.part_of(time));
+        cx.timers.set_tick(Tick::RegistrySync, at);
+    }
+}
+
+/// Sends a message on a stream of the registry. The first one of a dialled stream carries the cluster's label.
+pub(crate) fn send(cx: &mut Context, swim: &Swim, id: StreamId, message: &[u8], first: bool) {
+    let mut out = BytesMut::new();
+    let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
+    frame::close_registry(message, first, &config, keyring, || new_nonce(&mut cx.rng), &mut out);
+    cx.stream(id, StreamAction::Send(out.freeze()));
+}

@@ -1,0 +1,105 @@
+//! Merges updates from other members, and resolves competing claims to external nodes.
+
+use core::time::Duration;
+
+use crate::context::Context;
+use crate::event::Event;
+use crate::lamport::LamportTime;
+use crate::registry::record::{Key, Kind, Record, Update};
+use crate::registry::service::Text;
+use crate::registry::state::Registry;
+use crate::registry::table::MergeResult;
+
+impl Registry {
+    /// Merges an update that another member sent.
+    pub(crate) fn merge(&mut self, cx: &mut Context, update: Update) -> MergeResult {
+        self.table.expire(cx.now);
+        // A forged generation at the end of the range would make all later writes of that owner look old.
+        if !cx.witness(&mut self.generations, LamportTime(update.stamp().generation)) {
+            return MergeResult::Known;
+        }
+        if update.key().owner == self.own.me || bug!(cx, SpeaksForOthers) {
+            self.own.reassert(cx, &mut self.table, &update);
+            return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
+        }
+        // A node record about a node other than its owner claims that external node.
+        let claim = match &update {
+            Update::Put(record) if record.key().node != record.key().owner => {
+                record.node().map(|info| (record.key().clone(), info.claimed))
+            }
+            _ => None,
+        };
+        let retention =
+            if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { cx.config.registry.tombstone_for };
+        if bug!(cx, TakesOlderRecords) && matches!(update, Update::Put(_)) {
+            self.table.take_out(update.key());
+        }
+        let merged = self.table.merge(update, cx.now + retention);
+        if let (MergeResult::Applied(_), Some((key, time))) = (&merged, claim) {
+            self.on_claim(cx, &key, time);
+        }
+        merged
+    }
+
+    /// Another agent claims an external node. If this one does too, the later claim wins; a tie goes to the greater
+    /// name.
+    fn on_claim(&mut self, cx: &mut Context, claim: &Key, time: LamportTime) {
+        if time.is_credible() {
+            self.clock.witness(time);
+        }
+        let key = Key::new(&self.own.me, &claim.node, Kind::Node, &"".into());
+        let mine = self.table.get(&key).and_then(Record::node).map(|info| info.claimed);
+        if mine.is_some_and(|mine| (mine, &self.own.me) < (time, &claim.owner))
+            && self.own.release_node(cx, &mut self.table, &claim.node)
+        {
+            cx.event(Event::NodeClaimLost { node: claim.node.clone(), to: claim.owner.clone() });
+        }
+    }
+
+    /// Releases an external node that has become a member.
+    pub(crate) fn on_agent(&mut self, cx: &mut Context, name: &Text) {
+        if self.own.release_node(cx, &mut self.table, name) {
+            cx.event(Event::NodeClaimLost { node: name.clone(), to: name.clone() });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+    use core::net::SocketAddr;
+
+    use super::*;
+    use crate::config::Config;
+    use crate::registry::command::RegistryCommand;
+    use crate::registry::record::Body;
+    use crate::registry::service::Service;
+    use crate::time::Time;
+
+    #[test]
+    fn the_owner_resolves_two_versions_with_one_stamp() {
+        let mut config = Config::lan("a", SocketAddr::from(([10, 0, 0, 1], 7946)));
+        config.registry.enabled = true;
+        let mut cx = Context::new(config.into(), [1; 32], Time::ZERO);
+        let mut registry = Registry::new(&mut cx, "a".into(), 3, &[]);
+        let service = Service { name: "web".into(), port: 80, ..Service::default() };
+        let (id, checks, body) = ("web".into(), Vec::new(), service.clone());
+        let command = RegistryCommand::Register { id, service: body, checks, replace_checks: false };
+        registry.execute(&mut cx, command).unwrap();
+        let key = registry.own.key(Kind::Service, "web");
+        let written = registry.table.get(&key).cloned().unwrap();
+        registry.take_outbox();
+
+        // Received unchanged: nothing to correct.
+        registry.merge(&mut cx, Update::Put(written.clone()));
+        assert!(registry.take_outbox().is_empty());
+        // A bit was flipped in transit.
+        let damaged = Body::Service(Service { port: 81, ..service.clone() });
+        let damaged = Record::of(3, key.clone(), written.stamp(), damaged);
+        registry.merge(&mut cx, Update::Put(damaged));
+        let corrected = registry.table.get(&key).unwrap();
+        assert!(corrected.stamp() > written.stamp());
+        assert_eq!(corrected.service(), Some(&service));
+        assert_eq!(registry.take_outbox().len(), 1);
+    }
+}

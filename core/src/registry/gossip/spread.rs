@@ -1,0 +1,209 @@
+//! How changes reach the other members: by gossip, or, if a record is too large for that, by notices of where
+//! it can be fetched.
+
+use alloc::boxed::Box;
+use core::net::SocketAddr;
+
+use smallvec::SmallVec;
+
+use super::messages::{self, Item, Notice};
+use crate::context::Context;
+use crate::error::Refusal;
+use crate::input::StreamId;
+use crate::registry::anti_entropy::sync::plan_sync;
+use crate::registry::record::Update;
+use crate::registry::service::Text;
+use crate::registry::state::Registry;
+use crate::registry::sync_session::SyncSession;
+use crate::registry::table::MergeResult;
+use crate::swim::Swim;
+use crate::swim::joining::streams::Purpose;
+use crate::swim::spreading::rings::id_of_message;
+use crate::swim::table::member::Status;
+use crate::trace::Decision;
+use crate::trie::Record as _;
+use crate::wire::message::malformed;
+
+/// Maximum records of a session that are gossiped on. The rest spread by further sessions.
+const FORWARDED_MAX: usize = 64;
+
+impl Registry {
+    /// Persists and gossips this node's own changes, and answers the agents that forwarded them.
+    pub(crate) fn publish(&mut self, cx: &mut Context, swim: &mut Swim) {
+        self.save_changes(cx);
+        for update in self.take_outbox() {
+            cx.trace(|| written(&update));
+            self.broadcast(cx, swim, &update, true);
+        }
+        self.send_results(cx, swim);
+    }
+
+    /// Gossips an update to the members with a registry; `first`: this node is the originator.
+    fn broadcast(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update, first: bool) {
+        if swim.others_with_registry() == 0 {
+            return;
+        }
+        let max = swim.message_max(cx);
+        let mut bytes = swim.packets.encode(|out| messages::encode_update(update, out));
+        // A notice names the member that sends it; the update is the same.
+        let id = id_of_message(&bytes);
+        if bytes.len() > max {
+            let (me, size) = (swim.me.clone(), bytes.len());
+            bytes = swim.packets.encode(|out| messages::encode_notice(&me, update, size, out));
+        }
+        let topic = update.key().topic(self.table.seed());
+        if bytes.len() > max || swim.spread_change(cx, topic, id, bytes, first) > 0 {
+            // Some members will miss this update, or one that it displaced.
+            plan_sync(cx);
+        }
+    }
+
+    pub(crate) fn on_gossip(&mut self, cx: &mut Context, swim: &mut Swim, from: SocketAddr, body: &[u8]) {
+        let mut items: SmallVec<[Item; 2]> = SmallVec::new();
+        let read = messages::decode(body, &self.table, &mut self.texts, |item| items.push(item));
+        if let Err(error) = read {
+            cx.refuse(from, malformed("registry gossip", error));
+        }
+        for item in items {
+            match item {
+                Item::Update(update) => {
+                    if let MergeResult::Applied(_) = self.on_update(cx, swim, from, &update) {
+                        self.broadcast(cx, swim, &update, false);
+                    }
+                }
+                Item::Notice(notice) => self.on_notice(cx, swim, notice),
+            }
+        }
+        self.fetch(cx, swim);
+        self.publish(cx, swim);
+    }
+
+    /// Merges a received update, or holds it back until its owner is known.
+    fn on_update(&mut self, cx: &mut Context, swim: &Swim, from: SocketAddr, update: &Update) -> MergeResult {
+        let owner = &update.key().owner;
+        // Of a name that is claimed at two addresses, these may be records of either host.
+        if !is_member(swim, owner) || swim.conflicts.is_open(owner) {
+            self.held_back.push(cx.now, update.clone());
+            return MergeResult::Known;
+        }
+        let merged = self.merge(cx, update.clone());
+        if merged == MergeResult::Full {
+            cx.refuse(from, Refusal::Full("the registry"));
+        }
+        self.fetches.arrived(update.key(), update.stamp());
+        merged
+    }
+
+    /// A member advertises a record that is too large to gossip.
+    fn on_notice(&mut self, cx: &mut Context, swim: &Swim, notice: Notice) {
+        let known = self.table.latest(&notice.key).is_some_and(|latest| latest.stamp() >= notice.stamp);
+        let of_others = notice.key.owner != swim.me && notice.holder != swim.me;
+        let holder = swim.members.get(&notice.holder);
+        if known || !of_others || !holder.is_some_and(|member| member.marked()) {
+            return;
+        }
+        if !is_member(swim, &notice.key.owner) || !self.fetches.add(notice) {
+            plan_sync(cx);
+        }
+    }
+
+    /// Opens streams for records to be fetched, as far as there may be more.
+    fn fetch(&mut self, cx: &mut Context, swim: &mut Swim) {
+        while let Some(request) = self.fetches.next() {
+            let holder = swim.members.get(&request.holder).map(|member| member.addr());
+            let Some(id) = holder.and_then(|addr| swim.dial(cx, addr, Purpose::Registry).ok()) else {
+                // Other holders are tried. Anti-entropy finds the records that have none.
+                if self.fetches.not_opened(&request) {
+                    plan_sync(cx);
+                }
+                continue;
+            };
+            self.fetches.opened(id, &request);
+            self.sync.sessions.insert(id, SyncSession::fetch(&request.pending));
+        }
+    }
+
+    /// A stream has ended on which records may have been fetched.
+    pub(crate) fn on_fetch_ended(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+        if self.fetches.ended(id) {
+            plan_sync(cx);
+        }
+        self.fetch(cx, swim);
+    }
+
+    /// Merges a session's updates, and gossips the first of them. The session counts those that were new,
+    /// and replies to the stale ones with newer versions.
+    pub(crate) fn on_session_updates(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        from: SocketAddr,
+        updates: &[Update],
+        session: &mut SyncSession,
+    ) {
+        // Of hundreds of updates at once, no state between them is worth sharing.
+        let pool = self.table.pool.take();
+        for update in updates {
+            match self.on_update(cx, swim, from, update) {
+                MergeResult::Applied(_) => {
+                    session.applied += 1;
+                    if session.applied <= FORWARDED_MAX {
+                        self.broadcast(cx, swim, update, false);
+                    } else if session.applied == FORWARDED_MAX + 1 {
+                        self.plan_follow_ups(cx);
+                    }
+                }
+                MergeResult::Stale(latest) => session.reply(latest),
+                MergeResult::Known | MergeResult::Full => {}
+            }
+        }
+        self.table.share(pool);
+        self.publish(cx, swim);
+    }
+
+    /// Merges the held-back updates of a live member, and releases an external node with its name.
+    pub(crate) fn on_member_alive(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
+        if *name != self.own.me {
+            self.on_agent(cx, name);
+        }
+        if self.table.restore_owner(name) {
+            self.on_owner_returned(cx, swim, name);
+        }
+        self.on_name_settled(cx, swim, name);
+    }
+
+    /// What was held back of a member may be merged.
+    pub(crate) fn on_name_settled(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
+        let (released, missed) = self.held_back.release(cx.now, name);
+        if missed {
+            plan_sync(cx);
+        }
+        for update in released {
+            let from = swim.members.get(name).map(|member| member.addr());
+            if let MergeResult::Applied(_) = self.on_update(cx, swim, from.unwrap_or(swim.addr), &update) {
+                self.broadcast(cx, swim, &update, false);
+            }
+        }
+    }
+
+    /// A member departed so long ago that new members do not learn of it.
+    pub(crate) fn on_member_forgotten(&mut self, name: Text) {
+        self.table.hide_owner(name);
+    }
+
+    /// Drops the records of a reaped member.
+    pub(crate) fn on_member_erased(&mut self, name: &str) {
+        self.table.forget(name);
+        self.fetches.forget(name);
+    }
+}
+
+/// Whether records of this owner are merged.
+fn is_member(swim: &Swim, owner: &str) -> bool {
+    swim.members.get(owner).is_some_and(|member| member.status != Status::None)
+}
+
+fn written(update: &Update) -> Decision {
+    let digest = if let Update::Put(record) = update { Some(record.digest()) } else { None };
+    Decision::RecordWritten { key: Box::new(update.key().clone()), stamp: update.stamp(), digest }
+}

@@ -1,0 +1,6 @@
+//! Data structures that the checkers share.
+
+pub(crate) mod claim;
+pub(crate) mod expiring_map;
+pub(crate) mod names;
+pub(crate) mod sliding_max;

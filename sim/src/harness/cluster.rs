@@ -1,0 +1,390 @@
+//! A running cluster, with the API for tests.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_core::{Command, Config, QueryParams, Time, Token};
+
+use super::action_log::ActionLog;
+use crate::faults::{Fault, FaultKind, LinkPick, Pick, RestartMode, Shape};
+use crate::net::HostId;
+use crate::rider::Rider;
+use crate::watch::Violation;
+use crate::workload::{Task, Work};
+use crate::world::{Start, World};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A cluster in virtual time.
+///
+/// ```
+/// use std::time::Duration;
+/// use tidings_core::Status;
+/// use tidings_sim::Cluster;
+///
+/// let secs = Duration::from_secs;
+/// let mut cluster = Cluster::lan(5).seed(7).start();
+/// cluster.run(secs(2));
+/// cluster.crash(3);
+/// cluster.eventually(secs(60), |c| c.all_hold(3, Some(Status::Failed)));
+/// cluster.restart(3);
+/// cluster.eventually(secs(30), |c| c.converged());
+/// ```
+///
+/// Every call takes effect at the current virtual time; time passes only in [`run`](Self::run) and
+/// [`eventually`](Self::eventually). The same plan and the same calls give the same run, byte for byte, and
+/// so the same [`digest`](World::digest).
+pub struct Cluster<R: Rider = ()> {
+    pub(crate) world: World<R>,
+    pub(crate) invariants: Vec<Invariant<R>>,
+    /// Partitions and cuts made by the test.
+    cuts: Vec<usize>,
+    /// Pauses made by the test, by host.
+    holds: BTreeMap<HostId, Vec<usize>>,
+    /// The test's actions, for export as a script.
+    pub(crate) action_log: ActionLog,
+    /// Runs never go past this time.
+    pub(crate) end: Option<Time>,
+    /// The test's calls to actors so far.
+    pub(crate) calls: u64,
+}
+
+/// A named check of the cluster, which returns a description of any violation.
+pub(crate) struct Invariant<R: Rider> {
+    name: String,
+    check: Box<dyn Check<R>>,
+}
+
+impl<R: Rider> Invariant<R> {
+    pub(crate) fn new(
+        name: String,
+        check: impl FnMut(&Cluster<R>) -> Option<String> + Clone + 'static,
+    ) -> Self {
+        Invariant { name, check: Box::new(check) }
+    }
+}
+
+/// A predicate that can be cloned into a fork.
+trait Check<R: Rider>: FnMut(&Cluster<R>) -> Option<String> {
+    fn fork(&self) -> Box<dyn Check<R>>;
+}
+
+impl<R: Rider, F: FnMut(&Cluster<R>) -> Option<String> + Clone + 'static> Check<R> for F {
+    fn fork(&self) -> Box<dyn Check<R>> {
+        Box::new(self.clone())
+    }
+}
+
+impl<R: Rider> std::ops::Deref for Cluster<R> {
+    type Target = World<R>;
+
+    fn deref(&self) -> &World<R> {
+        &self.world
+    }
+}
+
+impl<R: Rider> std::ops::DerefMut for Cluster<R> {
+    fn deref_mut(&mut self) -> &mut World<R> {
+        &mut self.world
+    }
+}
+
+impl<R: Rider> Cluster<R> {
+    pub(crate) fn of(world: World<R>) -> Self {
+        Cluster {
+            world,
+            invariants: Vec::new(),
+            cuts: Vec::new(),
+            holds: BTreeMap::new(),
+            action_log: ActionLog::default(),
+            end: None,
+            calls: 0,
+        }
+    }
+
+    /// Advances virtual time.
+    ///
+    /// # Panics
+    /// If a watcher or an invariant finds a violation. The message describes it.
+    #[track_caller]
+    pub fn run(&mut self, time: Duration) -> &mut Self {
+        if let Err(violation) = self.try_run(time) {
+            panic!("{}", self.failure(&violation.to_string(), violation.at, &violation.members));
+        }
+        self
+    }
+
+    /// Advances virtual time, and stops at a violation. The invariants of [`Cluster::invariant`] are checked
+    /// after each input of a node or a rider.
+    ///
+    /// # Errors
+    /// The violation.
+    pub fn try_run(&mut self, time: Duration) -> Result<(), Violation> {
+        let requested = self.now() + time;
+        let until = self.end.map_or(requested, |end| end.min(requested));
+        if self.invariants.is_empty() {
+            self.world.run_until(until);
+        } else {
+            let handled = |world: &World<R>| world.tally().inputs + world.riders.inputs;
+            let mut inputs = handled(&self.world);
+            while self.violations().is_empty() && self.world.step(until) {
+                if std::mem::replace(&mut inputs, handled(&self.world)) != inputs {
+                    self.check_invariants();
+                }
+            }
+            self.world.pass(until);
+        }
+        match self.violations().first() {
+            Some(violation) => Err(violation.clone()),
+            None if until < requested => Err(Violation::end(until)),
+            None => Ok(()),
+        }
+    }
+
+    /// Adds a predicate that is checked at every event from now on. It returns a description of any violation.
+    pub fn invariant(
+        &mut self,
+        name: impl Into<String>,
+        check: impl FnMut(&Cluster<R>) -> Option<String> + Clone + 'static,
+    ) -> &mut Self {
+        self.invariants.push(Invariant::new(name.into(), check));
+        self
+    }
+
+    pub(crate) fn check_invariants(&mut self) {
+        let mut invariants = std::mem::take(&mut self.invariants);
+        for Invariant { name, check } in &mut invariants {
+            if let Some(what) = check(self) {
+                let violation =
+                    Violation { invariant: name.clone(), at: self.now(), members: Vec::new(), what };
+                self.world.report(violation);
+            }
+        }
+        self.invariants = invariants;
+    }
+
+    /// Asserts a condition on the current state.
+    ///
+    /// # Panics
+    /// If it does not hold.
+    #[track_caller]
+    pub fn assert(&mut self, holds: impl FnOnce(&Cluster<R>) -> bool) -> &mut Self {
+        assert!(holds(self), "{}", self.failure_now("it does not hold"));
+        self
+    }
+
+    /// Runs until a condition holds, polling every 10 ms; returns how long it took.
+    ///
+    /// # Panics
+    /// If it does not hold in time.
+    #[track_caller]
+    pub fn eventually(&mut self, within: Duration, mut holds: impl FnMut(&Cluster<R>) -> bool) -> Duration {
+        let start = self.now();
+        while !holds(self) {
+            let passed = self.now().since(start);
+            assert!(passed < within, "{}", self.failure_now(&format!("not within {within:?}")));
+            self.run(POLL_INTERVAL);
+        }
+        self.now().since(start)
+    }
+
+    // Host faults.
+
+    /// Kills a host's process; its machine stays up.
+    pub fn crash(&mut self, host: HostId) -> &mut Self {
+        let now = self.now();
+        self.action_log.crashes(self.world.script_clock.time_after_hosts(now), host);
+        self.world.stop(host, true);
+        self
+    }
+
+    /// Restarts a crashed host without state; it joins through all running hosts.
+    pub fn restart(&mut self, host: HostId) -> &mut Self {
+        let remembers = self.host(host).disk.remembers();
+        let only_snapshot = remembers && self.host(host).disk.registrations().is_empty();
+        self.world.start(host, if remembers { Start::Restored } else { Start::Fresh });
+        let mut via = self.living();
+        via.truncate(4);
+        self.action_log.restarts(self.script_time(), host, &via, only_snapshot);
+        self.world.join(host, &via);
+        self
+    }
+
+    /// Changes the configuration that a host's next process is started with.
+    pub fn reconfigure(&mut self, host: HostId, edit: impl FnOnce(&mut Config)) -> &mut Self {
+        edit(Arc::make_mut(&mut self.world.host_mut(host).config));
+        self
+    }
+
+    /// Pauses a host's process; its inputs queue up until it resumes.
+    pub fn freeze(&mut self, host: HostId) -> &mut Self {
+        self.hold(host, FaultKind::Freeze { members: Pick::These(vec![host]) })
+    }
+
+    /// Blocks a host's network I/O while its timers run.
+    pub fn block_io(&mut self, host: HostId) -> &mut Self {
+        self.hold(host, FaultKind::BlockIo { members: Pick::These(vec![host]) })
+    }
+
+    /// Ends what [`freeze`](Self::freeze) and [`block_io`](Self::block_io) did to a host.
+    pub fn thaw(&mut self, host: HostId) -> &mut Self {
+        for fault in self.holds.remove(&host).unwrap_or_default() {
+            self.world.end_fault(fault);
+        }
+        self
+    }
+
+    fn hold(&mut self, host: HostId, what: FaultKind) -> &mut Self {
+        let fault = self.world.begin(what);
+        self.holds.entry(host).or_default().push(fault);
+        self
+    }
+
+    /// Plans a fault, its times counted from the start of the run.
+    pub fn fault(&mut self, fault: Fault) -> &mut Self {
+        self.world.plan(fault);
+        self
+    }
+
+    /// Plans work, its times counted from the start of the run.
+    pub fn work(&mut self, work: Work) -> &mut Self {
+        self.world.plan_work(work);
+        self
+    }
+
+    /// Starts a fault now, for the given time.
+    pub fn trouble(&mut self, lasts: Duration, what: FaultKind) -> &mut Self {
+        let at = self.now().since(Time::ZERO);
+        self.fault(Fault::new(at, lasts, what))
+    }
+
+    // Network faults.
+
+    /// Splits the network: these hosts against the rest.
+    pub fn partition(&mut self, side: &[HostId]) -> &mut Self {
+        let cut = self.world.begin(FaultKind::Partition { shape: Shape::Apart(Pick::These(side.to_vec())) });
+        self.cuts.push(cut);
+        self
+    }
+
+    /// Blocks the link from one host to another, in that direction only.
+    pub fn cut(&mut self, from: HostId, to: HostId) -> &mut Self {
+        let links = LinkPick { from: Pick::These(vec![from]), to: Pick::These(vec![to]), both: false };
+        let cut = self.world.begin(FaultKind::Block { datagrams: true, streams: true, links });
+        self.cuts.push(cut);
+        self
+    }
+
+    /// From now on partitions and cuts refuse new connections, as a firewall that rejects does, instead of dropping them.
+    pub fn reject_connections(&mut self) -> &mut Self {
+        self.action_log.beyond.insert("that cut links refuse connections");
+        self.world.net_mut().rejects = true;
+        self
+    }
+
+    /// This share of the packets is lost from now on.
+    pub fn loss(&mut self, rate: f64) -> &mut Self {
+        let cut = self.world.begin(FaultKind::Loss { rate, links: LinkPick::default() });
+        self.cuts.push(cut);
+        self
+    }
+
+    /// Ends every partition, cut and loss that the test made.
+    pub fn heal(&mut self) -> &mut Self {
+        for fault in std::mem::take(&mut self.cuts) {
+            self.world.end_fault(fault);
+        }
+        self
+    }
+
+    // Application actions.
+
+    /// All others join through one host.
+    pub fn join_all(&mut self, through: HostId) -> &mut Self {
+        self.action_log.joins(self.script_time(), through);
+        for host in 0..self.hosts().len() {
+            if host != through {
+                self.world.join(host, &[through]);
+            }
+        }
+        self
+    }
+
+    /// A host leaves.
+    pub fn leave(&mut self, host: HostId) -> Token {
+        self.action_log.does(self.script_time(), Task::Leave { members: Pick::These(vec![host]) });
+        self.world.command(host, Command::Leave)
+    }
+
+    /// A host sends a user event.
+    pub fn event(&mut self, host: HostId, name: &str, payload: &[u8]) -> Token {
+        let (members, bytes) = (Pick::These(vec![host]), payload.len());
+        self.action_log.does(self.script_time(), Task::Event { members, name: name.into(), bytes });
+        let payload = Bytes::copy_from_slice(payload);
+        self.world.command(host, Command::UserEvent { name: name.into(), payload, coalesce: false })
+    }
+
+    /// A host sends a query.
+    pub fn query(&mut self, host: HostId, params: QueryParams) -> Token {
+        let (members, name, relay) = (Pick::These(vec![host]), params.name.clone(), params.relay_factor);
+        self.action_log.does(self.script_time(), Task::Query { members, name, relay, to: None });
+        self.world.command(host, Command::Query(Box::new(params)))
+    }
+
+    /// A host changes its tags.
+    pub fn set_tags(&mut self, host: HostId, tags: &[(&str, &str)]) -> Token {
+        for (key, _) in tags {
+            let members = Pick::These(vec![host]);
+            self.action_log.does(self.script_time(), Task::Tags { members, key: (*key).into() });
+        }
+        let set = tags.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+        self.world.command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
+    }
+
+    /// Crashes a host, and schedules its restart in the given mode.
+    pub fn crash_for(&mut self, host: HostId, time: Duration, comes_back: RestartMode) -> &mut Self {
+        let members = Pick::These(vec![host]);
+        self.trouble(time, FaultKind::Crash { members, comes_back, rolling: false })
+    }
+}
+
+impl<R: Rider + Clone> Cluster<R> {
+    /// An independent copy of the cluster in its current state.
+    ///
+    /// Given the same calls, both behave the same, byte for byte; given different ones, they show the effect
+    /// of the difference. Everything is copied: nodes, packets in flight, clocks, disks, faults, riders,
+    /// invariants and watchers. Member views, by far the largest part, are copy-on-write, so a fork costs a
+    /// few kilobytes per node.
+    ///
+    /// Invariants and watchers are cloned; what a closure shares through an `Rc` stays shared.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use tidings_core::Status;
+    /// use tidings_sim::Cluster;
+    ///
+    /// let secs = Duration::from_secs;
+    /// let mut calm = Cluster::lan(5).seed(7).start();
+    /// calm.run(secs(10));
+    /// let mut troubled = calm.fork();
+    /// troubled.crash(3).run(secs(30));
+    /// calm.run(secs(30));
+    /// assert_eq!(troubled.status(0, 3), Some(Status::Failed));
+    /// assert_eq!(calm.status(0, 3), Some(Status::Alive));
+    /// ```
+    #[must_use]
+    pub fn fork(&self) -> Self {
+        let again = |known: &Invariant<R>| Invariant { name: known.name.clone(), check: known.check.fork() };
+        Cluster {
+            world: self.world.fork(),
+            invariants: self.invariants.iter().map(again).collect(),
+            cuts: self.cuts.clone(),
+            holds: self.holds.clone(),
+            action_log: self.action_log.clone(),
+            end: self.end,
+            calls: self.calls,
+        }
+    }
+}

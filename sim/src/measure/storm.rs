@@ -1,0 +1,47 @@
+//! Join storms.
+
+use std::time::Duration;
+
+use crate::harness::cluster::Cluster;
+use crate::rider::Rider;
+use crate::rng::{Purpose, SeededRng};
+use crate::world::World;
+
+/// The RNG stream of the join times; distinct from those of jobs.
+const MOMENTS: u64 = u64::MAX;
+
+impl<R: Rider> Cluster<R> {
+    /// All others join through the first host, each at a random moment of the time that passes
+    /// meanwhile.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use tidings_sim::Cluster;
+    ///
+    /// let secs = Duration::from_secs;
+    /// let mut cluster = Cluster::lan(50).alone().start();
+    /// cluster.join_storm(secs(1)).eventually(secs(60), |c| c.missing() == 0);
+    /// ```
+    pub fn join_storm(&mut self, time: Duration) -> &mut Self {
+        let mut draw = SeededRng::of(self.world.seed(), Purpose::Work, MOMENTS);
+        let mut moments: Vec<Duration> =
+            (1..self.hosts().len()).map(|_| draw.between(Duration::ZERO, time)).collect();
+        moments.sort_unstable();
+        let start = self.now();
+        for (host, moment) in (1..).zip(moments) {
+            self.run((start + moment).since(self.now()));
+            self.world.join(host, &[0]);
+        }
+        self.run((start + time).since(self.now()))
+    }
+}
+
+impl<R: Rider> World<R> {
+    /// How many running hosts are unknown to others, summed over all nodes that should know them.
+    #[must_use]
+    pub fn missing(&self) -> usize {
+        let living = self.living();
+        let known = |host: &usize| self.host(*host).node().map_or(0, |node| node.members().len());
+        living.iter().map(|host| living.len().saturating_sub(known(host))).sum()
+    }
+}

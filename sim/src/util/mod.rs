@@ -1,0 +1,6 @@
+//! Small utilities.
+
+pub(crate) mod defaults;
+pub(crate) mod files;
+pub(crate) mod hash;
+pub(crate) mod xml;
