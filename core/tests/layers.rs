@@ -176,6 +176,88 @@ fn the_agent_imports_only_downwards() {
     assert_layered("adapters/agent/src", &AGENT);
 }
 
+/// The files that each file imports from. A `mod` declaration is not an import, but a path through a submodule is.
+fn import_graph(sources: &Sources) -> BTreeMap<&str, BTreeSet<&str>> {
+    let module = |file: &str| file.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
+    let files: BTreeMap<String, &str> = sources.keys().map(|file| (module(file), &**file)).collect();
+    let mut graph = BTreeMap::new();
+    for (me, file) in &files {
+        // Imports within an inline module start at another level.
+        let lines = sources[*file].lines().filter(|line| !line.starts_with("    use super::"));
+        let text = lines.collect::<Vec<_>>().join("\n").replace("pub(in crate::", "pub(in ");
+        let parent = me.rsplit_once("::").map_or(String::new(), |(parent, _)| format!("{parent}::"));
+        let mut paths: Vec<String> = paths_after(&["crate::"], &text).into_iter().collect();
+        paths.extend(paths_after(&["self::"], &text).iter().map(|path| format!("{me}::{path}")));
+        for path in paths_after(&[" super::", "(super::"], &text) {
+            let grandparent = parent.trim_end_matches(':').rsplit_once("::").map_or("", |(above, _)| above);
+            paths.push(match path.strip_prefix("super::") {
+                Some(path) => format!("{grandparent}::{path}").trim_start_matches(':').to_owned(),
+                None => format!("{parent}{path}"),
+            });
+        }
+        let children =
+            files.keys().filter_map(|other| Some((other, other.strip_prefix(me)?.strip_prefix("::")?)));
+        let code = product_code(&text);
+        paths.extend(
+            children.filter(|(_, child)| code.contains(&format!(" {child}::"))).map(|it| it.0.clone()),
+        );
+        let file_of = |mut path: &str| loop {
+            match files.get(path) {
+                Some(file) => break Some(*file),
+                None => path = path.rsplit_once("::")?.0,
+            }
+        };
+        graph.insert(*file, paths.iter().filter_map(|path| file_of(path)).collect());
+    }
+    graph
+}
+
+/// The files of the largest import cycle.
+fn largest_cycle(sources: &Sources) -> Vec<&str> {
+    let graph = import_graph(sources);
+    let reachable = |from| {
+        let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
+        while let Some(file) = next.pop() {
+            next.extend(graph[file].iter().filter(|to| seen.insert(**to)));
+        }
+        (from, seen)
+    };
+    let reach: BTreeMap<&str, BTreeSet<&str>> = graph.keys().copied().map(reachable).collect();
+    let cycles =
+        reach.iter().map(|(file, to)| to.iter().copied().filter(|it| reach[it].contains(file)).collect());
+    cycles.max_by_key(Vec::len).unwrap_or_default()
+}
+
+#[test]
+fn no_import_cycle_in_the_agent_has_more_than_four_files() {
+    let example =
+        [("a/mod.rs", "use self::b::B;"), ("a/b.rs", "use super::c::C;"), ("a/c.rs", "use crate::a::A;")];
+    assert_eq!(largest_cycle(&example.map(|(file, text)| (file.into(), text.into())).into()).len(), 3);
+
+    let mut sources = Sources::new();
+    read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src"), "", &mut sources);
+    let cycle = largest_cycle(&sources);
+    assert!(cycle.len() <= 4, "these files import each other: {cycle:?}");
+}
+
+#[test]
+fn no_folder_has_more_than_25_source_files() {
+    for package in ["core", "sim", "adapters/agent", "adapters/client", "adapters/net", "adapters/tokio"] {
+        let mut sources = Sources::new();
+        read_sources(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(package).join("src"),
+            "",
+            &mut sources,
+        );
+        let mut folders = BTreeMap::<&str, usize>::new();
+        for file in sources.keys() {
+            *folders.entry(file.rsplit_once('/').map_or("", |(folder, _)| folder)).or_default() += 1;
+        }
+        folders.retain(|_, files| *files > 25);
+        assert!(folders.is_empty(), "group these files of {package} by feature: {folders:?}");
+    }
+}
+
 /// The layers allow it, since `web` is below `lookup`. But DNS must get its results as types, not as HTTP responses.
 #[test]
 fn dns_imports_nothing_from_the_http_layer() {
