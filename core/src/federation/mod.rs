@@ -14,12 +14,14 @@
 //! |---|---|
 //! | `pool` | the WAN pool: its configuration, the names of its members, and which of them may be asked |
 //! | `routes` | the gateways and the distance of each datacentre, and how gateways announce them at home |
+//! | `gateway` | the tag, seeds and routes that a gateway publishes |
 //! | `message` | requests and responses on both hops |
 //! | `border`, `reading` | the copies, their readers and their renewal; its inputs and outputs |
 //! | `attempt` | the choice of a gateway, and when the next one is asked |
 
 mod attempt;
 mod border;
+mod gateway;
 mod message;
 mod pool;
 mod reading;
@@ -28,6 +30,7 @@ mod routes;
 mod tests;
 
 pub use self::border::Border;
+pub use self::gateway::GatewayPolicy;
 pub use self::message::{Fetch, Fetched, Mode, Outcome, digest};
 pub use self::pool::{PEERS_TAG, datacenter_of, peers_tag, strangers, wan_config, wan_name};
 pub use self::reading::{BorderError, BorderOutput, BorderStats, Limits, Read, ReaderId, Reading, SendId};

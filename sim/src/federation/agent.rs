@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::federation::{
-    Border, BorderError, BorderOutput, Fetch, Limits, ReaderId, Reading, Routes, SendId,
+    Border, BorderError, BorderOutput, Fetch, GatewayPolicy, Limits, ReaderId, Reading, Routes, SendId,
 };
 use tidings_core::registry::RegistryView;
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::requests::{RequestCommand, RequestError, RequestEvent, RequestId};
 use tidings_core::{Command, CommandError, Node, Reply, Seeds, Time, Token, View};
 
-use super::gateway::{Gateway, SEEK_INTERVAL};
+use super::gateway::Gateway;
 use super::layout::Layout;
 use super::mailbox::Notice;
 use crate::net::HostId;
@@ -89,7 +89,7 @@ impl Agent {
         let gateway = layout.wan_host(agent).map(|_| Gateway::new(layout, agent, now));
         let mut commands = Commands::default();
         if layout.control == Some(Control::AllDial) {
-            commands.push(Pool::Lan, Command::Seek(Seeds::new(layout.seeds(), SEEK_INTERVAL)));
+            commands.push(Pool::Lan, Command::Seek(Seeds::new(layout.seeds(), GatewayPolicy::SEEK_INTERVAL)));
         }
         Agent {
             border: Border::new(if gateway.is_some() { Limits::GATEWAY } else { Limits::AGENT }, 1),

@@ -2,25 +2,20 @@
 //! datacentres.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::federation::{
-    Fetch, Fetched, GATEWAY_SERVICE, Mode, Outcome, PEERS_TAG, Routes, digest, peers_tag,
+    Fetch, Fetched, GatewayPolicy, Mode, Outcome, PEERS_TAG, Routes, digest, peers_tag,
 };
 use tidings_core::registry::catalog::Catalog;
-use tidings_core::registry::command::RegistryCommand;
 use tidings_core::requests::{RequestCommand, RequestId};
-use tidings_core::{Command, Node, Seeds, Status, Time, View};
+use tidings_core::{Command, Node, Time, View};
 
 use super::agent::{Commands, Pool};
 use super::layout::{ClusterId, Layout};
 use crate::net::HostId;
 use crate::script::federation::Control;
 
-pub(super) const SEEK_INTERVAL: Duration = Duration::from_secs(5);
-/// How often routes are derived without a change of the pool: coordinates move.
-const TICK: Duration = Duration::from_secs(1);
 /// The service that all questions are about. The highest port of its instances is its version.
 pub(super) const SERVICE: &str = "web";
 
@@ -49,10 +44,11 @@ pub(super) struct Gateway {
     answer: Answer,
     /// The requests that wait for an answer with another digest.
     watches: BTreeMap<RequestId, u64>,
-    /// The addresses to join; taken once the tag is set.
-    seeds: Option<Vec<String>>,
+    policy: GatewayPolicy,
+    /// Under `NoReconnect`: whether the only join has been made.
+    has_joined: bool,
+    /// Under `NamesAlone`: the tag that replaces the policy's.
     tag: String,
-    announced: Option<Routes>,
     /// The pool that the routes were derived from.
     pool: Option<View>,
     tick: Time,
@@ -66,9 +62,9 @@ impl Gateway {
             datacenter: layout.clusters[cluster].name.clone(),
             answer: Answer { cluster, version: 0 },
             watches: BTreeMap::new(),
-            seeds: Some(layout.seeds()),
+            policy: GatewayPolicy::new(&layout.clusters[cluster].name, layout.seeds()),
+            has_joined: false,
             tag: String::new(),
-            announced: None,
             pool: None,
             tick: now,
             control: layout.control,
@@ -81,10 +77,10 @@ impl Gateway {
 
     /// The members or the records at home have changed.
     pub(super) fn on_catalog(&mut self, lan: &View, catalog: &Catalog, commands: &mut Commands) {
-        if self.control != Some(Control::NamesAlone) {
-            let live =
-                Routes::announced(lan, catalog).into_iter().filter(|(it, _)| it.status() == Status::Alive);
-            self.list(live.map(|(member, _)| member.name()).chain([lan.local_name()]), commands);
+        for command in self.policy.wan_commands(lan, catalog) {
+            if let Some(command) = self.apply_control(command) {
+                commands.push(Pool::Wan, command);
+            }
         }
         let versions = catalog.service(SERVICE).map(|instance| instance.service.port as usize);
         self.answer.version = versions.max().unwrap_or(0);
@@ -98,39 +94,39 @@ impl Gateway {
         if now < self.tick && self.pool.as_ref().is_some_and(|pool| wan.shows(pool)) {
             return None;
         }
-        (self.tick, self.pool) = (now + TICK, Some(wan.view()));
+        (self.tick, self.pool) = (now + GatewayPolicy::REFRESH_INTERVAL, Some(wan.view()));
         if self.control == Some(Control::NamesAlone) {
-            let suffix = format!(".{}", self.datacenter);
-            self.list(wan.members().iter().filter_map(|it| it.name().strip_suffix(&suffix)), commands);
+            self.tag_by_names(wan, commands);
         }
         self.answer_watches(commands);
         let routes = Routes::of_pool(wan);
-        // The first one is due even without routes: by it the other gateways at home learn of this one.
-        if self.announced.as_ref().is_none_or(|announced| routes.differ_from(announced)) {
-            let announce = RegistryCommand::Announce {
-                id: GATEWAY_SERVICE.into(),
-                service: Some(routes.announcement()),
-            };
-            commands.push(Pool::Lan, Command::Registry(Box::new(announce)));
-            self.announced = Some(routes.clone());
+        if let Some(announcement) = self.policy.announcement(wan.advertised(), &routes) {
+            commands.push(Pool::Lan, Command::Registry(Box::new(announcement)));
         }
         Some(routes)
     }
 
-    /// Lists these gateways in the tag, and then begins to seek the pool.
-    fn list<'a>(&mut self, gateways: impl Iterator<Item = &'a str>, commands: &mut Commands) {
-        let tag = peers_tag(&self.datacenter, gateways);
+    /// Changes or drops a command of the policy, if the run has a deliberate flaw that calls for it.
+    fn apply_control(&mut self, command: Command) -> Option<Command> {
+        match (self.control, command) {
+            (Some(Control::NamesAlone), Command::UpdateTags { .. }) => None,
+            (Some(Control::NoReconnect), Command::Seek(seeds)) => {
+                let is_first = !std::mem::replace(&mut self.has_joined, true);
+                is_first.then_some(Command::Join { addresses: seeds.addresses, replay: false })
+            }
+            (_, command) => Some(command),
+        }
+    }
+
+    /// Vouches for every member of the pool that claims this datacenter's name, even one from another cluster.
+    fn tag_by_names(&mut self, wan: &Node, commands: &mut Commands) {
+        let suffix = format!(".{}", self.datacenter);
+        let names = wan.members().iter().filter_map(|it| it.name().strip_suffix(&suffix));
+        let tag = peers_tag(&self.datacenter, names);
         if tag != self.tag {
             let set = vec![(PEERS_TAG.into(), tag.clone())];
             commands.push(Pool::Wan, Command::UpdateTags { delete: Vec::new(), set, replace: false });
             self.tag = tag;
-        }
-        if let Some(addresses) = self.seeds.take() {
-            let join = match self.control {
-                Some(Control::NoReconnect) => Command::Join { addresses, replay: false },
-                _ => Command::Seek(Seeds::new(addresses, SEEK_INTERVAL)),
-            };
-            commands.push(Pool::Wan, join);
         }
     }
 

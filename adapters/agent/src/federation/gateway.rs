@@ -1,14 +1,12 @@
 //! A gateway's second node, a member of the WAN pool.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use tidings_core::federation::{GATEWAY_SERVICE, PEERS_TAG, Routes, peers_tag, strangers};
+use tidings_core::federation::{GATEWAY_SERVICE, GatewayPolicy, Routes, strangers};
 use tidings_core::registry::command::RegistryCommand;
-use tidings_core::registry::service::Service;
-use tidings_core::{Command, Config, Event, JoinFailure, MemberEventKind, Seeds, SeedsTried, Status};
+use tidings_core::{Config, Event, JoinFailure, MemberEventKind, SeedsTried, Status};
 use tidings_tokio::{Handle, MemberRequest, Notice, Options, SpawnError};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
@@ -20,10 +18,6 @@ use crate::control::Control;
 use crate::log::{ConditionLog, Log};
 use crate::util::mutex::lock;
 
-/// Pause between attempts to join while this gateway is alone.
-const SEEK_INTERVAL: Duration = Duration::from_secs(5);
-/// Coordinates change without an event, so the routes are read at this interval, too.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after the start for which questions about unknown datacentres wait for the first join.
 const JOIN_TIME: Duration = Duration::from_secs(3);
 /// Time for the other gateways to learn of a leave.
@@ -40,12 +34,10 @@ pub(crate) struct Gateway {
     join_failures: Mutex<Vec<JoinFailure>>,
 }
 
-/// What the node and the cluster at home were last given.
+/// What the log has already reported.
 #[derive(Default)]
-struct Published {
-    peers: String,
-    seeds: Vec<String>,
-    routes: Option<Routes>,
+struct Logged {
+    routes: Routes,
     strangers: Vec<String>,
 }
 
@@ -101,14 +93,15 @@ impl Gateway {
         let conditions = ConditionLog::new(self.log.clone(), "wan");
         // Other datacentres must not be answered from an empty catalog.
         catalog.synced().await;
-        let (mut published, mut is_joined, began) = (Published::default(), false, Instant::now());
-        let mut ticks = interval(REFRESH_INTERVAL);
+        let mut policy = GatewayPolicy::new(federation.datacenter(), self.seeds.clone());
+        let (mut logged, mut is_joined, began) = (Logged::default(), false, Instant::now());
+        let mut ticks = interval(GatewayPolicy::REFRESH_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            if self.refresh(federation, catalog, &mut published).await.is_err() {
+            if self.refresh(federation, catalog, &mut policy, &mut logged).await.is_err() {
                 return federation.settle();
             }
-            if is_joined || published.seeds.is_empty() || began.elapsed() >= JOIN_TIME {
+            if is_joined || !policy.has_seeds() || began.elapsed() >= JOIN_TIME {
                 federation.settle();
             }
             tokio::select! {
@@ -129,43 +122,31 @@ impl Gateway {
         &self,
         federation: &Federation,
         catalog: &LiveCatalog,
-        published: &mut Published,
+        policy: &mut GatewayPolicy,
+        logged: &mut Logged,
     ) -> Result<(), tidings_tokio::Error> {
         let routes = self.node.inspect(Routes::of_pool).await?;
         federation.0.driver.set_routes(routes.clone());
         federation.read_home(catalog);
-        let (me, datacenter) = (&*catalog.node().config().name, federation.datacenter());
-        let home = federation.home_gateways();
-        let peers =
-            peers_tag(datacenter, home.iter().filter(|it| it.is_alive).map(|it| &*it.name).chain([me]));
-        if peers != published.peers {
-            let set = vec![(PEERS_TAG.to_owned(), peers.clone())];
-            let (node, command) =
-                (self.node.clone(), Command::UpdateTags { delete: Vec::new(), set, replace: false });
-            // The reply waits for the broadcast, which the routes must not.
+        let commands = policy.wan_commands(&catalog.node().view(), &catalog.catalog());
+        for command in commands {
+            // A tag update is acknowledged only after its broadcast, and the routes must not wait for that. Yielding
+            // keeps the commands in order.
+            let node = self.node.clone();
             tokio::spawn(async move { node.command(command).await });
             tokio::task::yield_now().await;
-            published.peers = peers;
         }
-        let seeds: Vec<String> = self.seeds.iter().cloned().chain(addresses_at_home(catalog)).collect();
-        // A node that has left refuses seeds.
-        if seeds != published.seeds && self.node.seek(Seeds::new(&seeds, SEEK_INTERVAL)).await.is_ok() {
-            published.seeds = seeds;
-        }
-        self.warn_of_strangers(catalog, datacenter, &mut published.strangers);
-        if published.routes.as_ref().is_none_or(|before| routes.differ_from(before)) {
-            self.log_changes(&published.routes.take().unwrap_or_default(), &routes);
-            self.announce(catalog.node(), &routes).await;
-            published.routes = Some(routes);
+        self.warn_of_strangers(catalog, federation.datacenter(), &mut logged.strangers);
+        if let Some(announcement) = policy.announcement(self.node.advertised(), &routes) {
+            self.log_changes(&logged.routes, &routes);
+            self.announce(catalog.node(), announcement).await;
+            logged.routes = routes;
         }
         Ok(())
     }
 
-    async fn announce(&self, lan: &Handle, routes: &Routes) {
-        let addr = self.node.advertised();
-        let (address, port) = (addr.ip().to_string().into(), addr.port().into());
-        let service = Some(Service { address, port, ..routes.announcement() });
-        let announced = lan.register(RegistryCommand::Announce { id: GATEWAY_SERVICE.into(), service }).await;
+    async fn announce(&self, lan: &Handle, announcement: RegistryCommand) {
+        let announced = lan.register(announcement).await;
         let is_member = || lan.view().local().is_some_and(|it| it.status() == Status::Alive);
         if let Err(error) = announced
             && is_member()
@@ -240,16 +221,4 @@ impl Gateway {
         }
         known.clone_from(&round.failures);
     }
-}
-
-/// The WAN addresses of this cluster's other live gateways. Through them a gateway finds the pool without `-wan-join`.
-fn addresses_at_home(catalog: &LiveCatalog) -> Vec<String> {
-    let (view, catalog) = (catalog.node().view(), catalog.catalog());
-    let others = Routes::announced(&view, &catalog).into_iter().map(|(member, _)| member);
-    let address = |name: &str| {
-        let service = catalog.node(name)?.service(GATEWAY_SERVICE)?.record().service()?;
-        Some(SocketAddr::new(service.address.parse().ok()?, service.port.try_into().ok()?).to_string())
-    };
-    let others = others.filter(|it| it.status() == Status::Alive && it.name() != view.local_name());
-    others.filter_map(|member| address(member.name())).collect()
 }
