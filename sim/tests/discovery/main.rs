@@ -3,15 +3,7 @@
 //!
 //! `TIDINGS_SIM_SEEDS=0..10000 cargo test -p tidings-sim-tests --test discovery` tries more seeds.
 
-// The client library's code waits by `tokio::time`. Here that is the module `time`.
-extern crate self as tokio;
-
 mod clock;
-#[path = "../../../adapters/client/src/consul.rs"]
-#[allow(dead_code, unreachable_pub, reason = "only elections are tried")]
-mod consul;
-#[path = "client/mod.rs"]
-mod discovery;
 #[path = "../support/durable.rs"]
 #[allow(dead_code, reason = "its mistakes are for the tests of the store")]
 mod durable;

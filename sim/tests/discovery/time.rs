@@ -1,16 +1,16 @@
 //! The time that futures see: that of the host that polls them.
-//!
-//! It stands in for `tokio::time` in the parts of the client library that are tried here.
 
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidings_core::Time;
 
 thread_local! {
+    /// An arbitrary moment that stands for `Time::ZERO`.
+    static ORIGIN: Instant = Instant::now();
     static NOW: Cell<Time> = const { Cell::new(Time::ZERO) };
     /// The earliest moment for which a future has waited since the clock was last set.
     static NEXT: Cell<Option<Time>> = const { Cell::new(None) };
@@ -20,6 +20,11 @@ thread_local! {
 pub(crate) fn set(now: Time) {
     NOW.set(now);
     NEXT.set(None);
+}
+
+/// The virtual time, for code that only takes differences.
+pub(crate) fn instant() -> Instant {
+    ORIGIN.with(|origin| *origin + Duration::from_nanos(NOW.get().as_nanos()))
 }
 
 /// When a future that was polled since has to be polled again, unless something comes for it earlier.

@@ -56,7 +56,9 @@ impl Error {
     }
 
     /// The error as an input of the core's state machines.
-    pub(super) fn outcome(&self) -> Outcome {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
         match self {
             Error::Gone => Outcome::Gone,
             error if error.is_final() => Outcome::Refused,

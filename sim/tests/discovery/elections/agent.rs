@@ -12,10 +12,10 @@ use tidings_sim::{Rider, RiderInput, RiderOutput, RiderStream, SeededRng};
 
 use super::Setup;
 use super::api::{self, Call, SessionFields, answer};
+use super::connection::{Answer, Request};
 use super::etcd::{self, Etcd};
 use super::history::{Shared, Stage};
 use crate::clock::Clock;
-use crate::discovery::store::agent::{Answer, Request};
 use crate::durable::DurableStore;
 
 /// How long a reader waits for a change.

@@ -9,8 +9,7 @@ use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use tidings_core::store::{Behavior, Condition, Entry, Operation, SessionId, Store};
 
-use crate::discovery::store::Version;
-use crate::discovery::store::agent::{Answer, Request};
+use super::connection::{Answer, Request};
 
 /// What a client requests.
 pub(super) enum Call {
@@ -57,8 +56,7 @@ impl SessionFields {
 }
 
 fn time(text: &str) -> Duration {
-    let millis = text.strip_suffix("ms").and_then(|millis| millis.parse().ok());
-    Duration::from_millis(millis.expect("a time in milliseconds"))
+    tidings_sim::span::parse(text).expect("a duration")
 }
 
 impl Call {
@@ -130,9 +128,9 @@ pub(super) fn read(store: &Store, key: &[u8], is_prefix: bool) -> Answer {
     let entries: Vec<EntryJson<'_>> = entries.map(EntryJson::from).collect();
     let status = if entries.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
     let body = serde_json::to_vec(&entries).expect("entries can be written").into();
-    Answer { status, version: Version(index(store, key, is_prefix).max(1)), body }
+    Answer { status, index: index(store, key, is_prefix).max(1), body }
 }
 
 pub(super) fn answer(status: StatusCode, body: impl Into<Bytes>) -> Answer {
-    Answer { status, version: Version(0), body: body.into() }
+    Answer { status, index: 0, body: body.into() }
 }

@@ -6,17 +6,16 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
+use tidings_client::discovery::Error;
+use tidings_client::discovery::store::{Elections, Lease, lock_with_transport};
 use tidings_core::discovery::{Candidate, ElectionRequest, ElectionState, Outcome};
 use tidings_core::{Node, Time};
 use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng, address};
 
+use super::connection::Connection;
 use super::history::{Shared, Stage};
 use super::{Setup, relay_of};
 use crate::clock::Clock;
-use crate::discovery::error::Error;
-use crate::discovery::outcome;
-use crate::discovery::store::agent::{Agent, Connection};
-use crate::discovery::store::{Elections as _, Lease};
 use crate::time;
 
 /// What a contender may do wrong on purpose, to prove that it is found.
@@ -58,8 +57,8 @@ pub(super) struct Contender {
     history: Shared,
     draw: SeededRng,
     clock: Clock,
-    connection: Rc<Connection>,
-    agent: Rc<Agent>,
+    connection: Connection,
+    agent: Rc<dyn Elections>,
     candidate: Candidate,
     seat: Option<Lease>,
     /// When it requested the seat.
@@ -100,8 +99,10 @@ impl Contender {
     pub(super) fn new(host: usize, setup: Setup, history: Shared, mut draw: SeededRng) -> Self {
         let clock = Clock::of(&mut draw);
         let draw = draw.part(history.borrow_mut().number());
-        let connection = Rc::new(Connection::new(address(relay_of(host))));
-        let agent = Rc::new(Agent::new(Rc::clone(&connection), "job", setup.holders));
+        let addr = address(relay_of(host));
+        let connection = Connection::new(addr);
+        let agent =
+            lock_with_transport(addr.to_string(), Box::new(connection.clone()), "job", setup.holders).into();
         let candidate = Candidate::new(setup.ttl, [0; 32], Time::ZERO);
         let (seat, stood, request, turn, work, wake) = (None, Time::ZERO, None, None, None, None);
         Contender {
@@ -136,7 +137,7 @@ impl Contender {
             && let Poll::Ready(token) = time::poll(turn.as_mut())
         {
             self.turn = None;
-            self.candidate.handle_turn(time, token.as_ref().copied().map_err(outcome));
+            self.candidate.handle_turn(time, token.as_ref().copied().map_err(Error::outcome));
             self.check_error(token.err());
             return true;
         }
@@ -147,7 +148,7 @@ impl Contender {
             self.candidate = before;
             self.candidate.poll_request(time);
         }
-        self.candidate.handle_outcome(time, answer.as_ref().map_or_else(outcome, |_| Outcome::Done));
+        self.candidate.handle_outcome(time, answer.as_ref().map_or_else(Error::outcome, |_| Outcome::Done));
         match answer {
             Ok(seat) => {
                 self.seat = seat.or(self.seat.take());

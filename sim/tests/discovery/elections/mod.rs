@@ -6,6 +6,7 @@
 
 mod agent;
 mod api;
+mod connection;
 mod contender;
 mod etcd;
 mod faults;

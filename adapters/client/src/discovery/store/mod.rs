@@ -18,6 +18,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::agent::lock_with_transport;
+pub use self::agent::transport::{BoxFuture, Transport};
 use super::error::Error;
 use super::instance::Instance;
 

@@ -11,7 +11,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use serde_json::json;
-use tokio::time::sleep;
 
 use super::super::{Boxed, Elections, Leader, Lease, Version};
 use super::records::written;
@@ -195,7 +194,7 @@ impl Agent {
                     };
                     let acquire = Condition::Acquire(&seat.session);
                     if !is_free || !self.write(&seat.key, FLAGS, acquire, &seat.proposal).await? {
-                        sleep(RETRY).await;
+                        self.hosts.sleep(RETRY).await;
                     }
                     None
                 }

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::uri::Authority;
@@ -14,9 +14,9 @@ use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use tidings_net::http::{Client, HttpError, Reply};
 use tidings_net::tls::Security;
-use tokio::time::{Instant, sleep};
 
 use super::super::Version;
+use super::transport::{Http, Transport};
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 use crate::socket_path;
@@ -45,7 +45,9 @@ const FAILOVER_AFTER: Duration = Duration::from_millis(400);
 /// One or more agents, and the token for them.
 pub(super) struct AgentPool {
     scheme: String,
-    clients: Vec<Client>,
+    /// `host:port` or socket file of each agent.
+    addrs: Vec<String>,
+    transport: Box<dyn Transport>,
     /// Index of the agent in use.
     current: AtomicUsize,
     /// Redacted from errors, even if an agent echoes it.
@@ -85,24 +87,36 @@ impl AgentPool {
         let token = address.take("token");
         let shown = token.as_deref().map(HeaderValue::from_str).transpose();
         let shown = shown.map_err(|_| wrong("has a token with characters that no token has"))?;
-        let client = |host: &String| {
-            let client = Client::new(with_port(host)?, security.clone(), ANSWER_MAX);
-            Ok(match &shown {
+        let addrs: Vec<String> =
+            address.hosts.iter().map(|host| with_port(host)).collect::<Result<_, _>>()?;
+        let client = |addr: &String| {
+            let client = Client::new(addr, security.clone(), ANSWER_MAX);
+            match &shown {
                 Some(token) => client.with_header(HeaderName::from_static("x-consul-token"), token.clone()),
                 None => client,
-            })
+            }
         };
-        let clients = address.hosts.iter().map(client).collect::<Result<_, Error>>()?;
-        Ok(AgentPool { scheme, clients, current: AtomicUsize::new(0), token })
+        let transport = Box::new(Http(addrs.iter().map(client).collect()));
+        Ok(AgentPool { scheme, addrs, transport, current: AtomicUsize::new(0), token })
+    }
+
+    /// A pool of one agent, which is reached through `transport`.
+    pub(super) fn with_transport(addr: String, transport: Box<dyn Transport>) -> AgentPool {
+        let (scheme, addrs) = ("tidings".to_owned(), vec![addr]);
+        AgentPool { scheme, addrs, transport, current: AtomicUsize::new(0), token: None }
+    }
+
+    pub(super) async fn sleep(&self, duration: Duration) {
+        self.transport.sleep(duration).await;
     }
 
     /// `host:port` of the agent in use.
     pub(super) fn addr(&self) -> &str {
-        self.clients[self.current()].addr()
+        &self.addrs[self.current()]
     }
 
     fn current(&self) -> usize {
-        self.current.load(Ordering::Relaxed) % self.clients.len()
+        self.current.load(Ordering::Relaxed) % self.addrs.len()
     }
 
     /// Sends a non-blocking request. `path` includes the query.
@@ -112,13 +126,13 @@ impl AgentPool {
         path: &str,
         body: impl Into<Bytes>,
     ) -> Result<Answer, Error> {
-        let (first, body, end) = (self.current(), body.into(), Instant::now() + REQUEST_TIMEOUT);
-        let mut others = (0..self.clients.len()).map(|step| (first + step) % self.clients.len()).peekable();
+        let (first, body, end) = (self.current(), body.into(), self.transport.now() + REQUEST_TIMEOUT);
+        let mut others = (0..self.addrs.len()).map(|step| (first + step) % self.addrs.len()).peekable();
         let (mut in_flight, mut reasons) = (Vec::new(), Vec::new());
         loop {
             let next = others.next();
             if let Some(at) = next {
-                let time_limit = end.saturating_duration_since(Instant::now());
+                let time_limit = end.saturating_duration_since(self.transport.now());
                 in_flight.push(Box::pin(self.request_one(
                     at,
                     method.clone(),
@@ -128,8 +142,9 @@ impl AgentPool {
                 )));
             }
             let is_last = others.peek().is_none();
-            let is_slow = async { if is_last { pending().await } else { sleep(HEAD_START).await } };
+            let is_slow = async { if is_last { pending().await } else { self.sleep(HEAD_START).await } };
             tokio::select! {
+                biased;
                 answer = any(&mut in_flight) => match answer {
                     Ok(answer) => return Ok(answer),
                     Err(reason) => reasons.push(reason),
@@ -152,7 +167,7 @@ impl AgentPool {
         let index = after.0 / HOSTS_MAX as u64;
         if index == 0 {
             // A proxy drops the index, so blocking queries do not work: poll.
-            sleep(Duration::from_secs(1)).await;
+            self.sleep(Duration::from_secs(1)).await;
         }
         let joint = if path.contains('?') { '&' } else { '?' };
         let path = format!("{path}{joint}index={index}&wait={}s", WAIT.as_secs());
@@ -169,23 +184,23 @@ impl AgentPool {
         time_limit: Duration,
     ) -> Result<Answer, String> {
         let is_short = time_limit <= REQUEST_TIMEOUT;
-        let mut guard = FailoverGuard { hosts: self, at, since: is_short.then(Instant::now) };
+        let mut guard = FailoverGuard { hosts: self, at, since: is_short.then(|| self.transport.now()) };
         let datacenter = path.split(['?', '&']).find_map(|part| part.strip_prefix("dc="));
         let datacenter = datacenter.map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
-        let reply = self.clients[at].send(method, path, body, time_limit).await;
+        let reply = self.transport.send(at, method, path, body, time_limit).await;
         guard.since = None;
         match reply {
             // From a gateway that could not reach the agent.
             Ok(Reply { status, .. }) if matches!(status.as_u16(), 502..=504) => {
                 self.fail_over(at);
-                Err(format!("{} answers {status}", self.clients[at].addr()))
+                Err(format!("{} answers {status}", self.addrs[at]))
             }
             // Nothing was done. Another agent may be in the leader's partition.
             Ok(Reply { status: StatusCode::INTERNAL_SERVER_ERROR, body, .. })
                 if body.starts_with(NO_LEADER) =>
             {
                 self.fail_over(at);
-                Err(format!("{} answers \"{}\"", self.clients[at].addr(), String::from_utf8_lossy(&body)))
+                Err(format!("{} answers \"{}\"", self.addrs[at], String::from_utf8_lossy(&body)))
             }
             Ok(Reply { status, headers, body }) => {
                 let index = headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
@@ -208,13 +223,13 @@ impl AgentPool {
 
     /// Fails over to the next agent, unless another request has already done so.
     fn fail_over(&self, at: usize) {
-        let next = (at + 1) % self.clients.len();
+        let next = (at + 1) % self.addrs.len();
         let _ = self.current.compare_exchange(at, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     fn url(&self, at: usize) -> String {
-        let addr = self.clients[at].addr();
-        if socket_path(addr).is_some() { addr.to_owned() } else { format!("{}://{addr}", self.scheme) }
+        let addr = &self.addrs[at];
+        if socket_path(addr).is_some() { addr.clone() } else { format!("{}://{addr}", self.scheme) }
     }
 
     /// The URL of the responding agent, for errors.
@@ -293,7 +308,7 @@ struct FailoverGuard<'a> {
 
 impl Drop for FailoverGuard<'_> {
     fn drop(&mut self) {
-        if self.since.is_some_and(|since| since.elapsed() >= FAILOVER_AFTER) {
+        if self.since.is_some_and(|since| self.hosts.transport.now() - since >= FAILOVER_AFTER) {
             self.hosts.fail_over(self.at);
         }
     }

@@ -5,6 +5,7 @@ mod hosts;
 pub(crate) mod instance_key;
 mod records;
 mod semaphore;
+pub(super) mod transport;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,6 +20,7 @@ use serde_json::json;
 pub(crate) use self::elections::Lock;
 use self::hosts::{AgentPool, Answer};
 use self::instance_key::InstanceKey;
+use self::transport::Transport;
 use super::{Boxed, Elections, Lease, Store, Version};
 use crate::consul::{self, Check, HealthEntry, Node, Service};
 use crate::discovery::address::Address;
@@ -224,6 +226,19 @@ impl Agent {
         };
         Ok(services.into_values().map(of).collect())
     }
+}
+
+/// The lock under `prefix`, with up to `holders` holders, at the agent that `transport` reaches.
+#[doc(hidden)]
+#[must_use]
+pub fn lock_with_transport(
+    addr: String,
+    transport: Box<dyn Transport>,
+    prefix: &str,
+    holders: usize,
+) -> Box<dyn Elections> {
+    let agent = Agent::of(Arc::new(AgentPool::with_transport(addr, transport)), None, String::new());
+    Box::new(agent.locking(prefix, Lock { holders, session: "lock".to_owned() }))
 }
 
 impl Store for Agent {

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 
 use super::Agent;
 use super::elections::{Condition, RETRY, Seat, is_lock};
@@ -103,7 +102,7 @@ impl Agent {
             } else if others.living && list.limit != limit {
                 return Err(self.differs(list.limit, limit));
             } else if others.ending {
-                sleep(RETRY).await;
+                self.hosts.sleep(RETRY).await;
                 after = None;
             } else {
                 after = Some(version);
@@ -161,7 +160,7 @@ impl Agent {
             return Err(self.no_lock(&seat.key));
         }
         if !self.write(&seat.key, FLAGS, Condition::Acquire(&seat.session), b"").await? {
-            sleep(RETRY).await;
+            self.hosts.sleep(RETRY).await;
             return Ok(());
         }
         let empty = written(&List::default(), limit)?;
