@@ -1,14 +1,14 @@
-//! Flags in Go's grammar, parsed by clap.
+//! The flags of client commands: Go's syntax, with values parsed by clap.
 //!
-//! `-x=v`, `-x v` and the same with two dashes; booleans take a value only with `=`. `--` ends the flags, and in Serf's
-//! commands so does the first positional argument. Arguments are normalised to `--x=v ... -- word ...`, which clap
-//! cannot misread; clap then parses the values and renders the help.
+//! In Serf's commands, the first positional argument ends the flags. Arguments are normalized to `--x=v ... -- word ...`,
+//! which clap cannot misread; clap then parses the values and renders the help.
 
 use std::ffi::{OsStr, OsString};
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
+use crate::util::flag_syntax::{self, Argument, SyntaxError, is_dash};
 use crate::util::go::{self, NoInteger};
 use crate::util::quote::Quoted;
 use crate::util::spelling::did_you_mean;
@@ -33,10 +33,11 @@ pub(crate) fn late(command: Command, words: &[OsString]) -> Vec<String> {
         return Vec::new();
     }
     let rest = normal.iter().skip_while(|word| *word != "--").skip(2);
-    let is_known = |name: &str| command.get_arguments().any(|arg| arg.get_long() == Some(name));
-    rest.filter(|word| flag(word).is_some_and(|(name, _)| is_known(&name)))
-        .map(|word| word.to_string_lossy().into_owned())
-        .collect()
+    let is_flag = |word: &String| {
+        let argument = flag_syntax::read(word, |name| find(&command, name), || Some(""));
+        matches!(argument, Ok(Argument::Flag(..)))
+    };
+    rest.map(|word| word.to_string_lossy().into_owned()).filter(is_flag).collect()
 }
 
 /// Parses the arguments after a command's name.
@@ -80,44 +81,31 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
     let mut words = words.iter();
     let mut rest = Vec::new();
     while let Some(word) = words.next() {
-        let Some((name, value)) = flag(word) else {
-            if let Some(meant) = mistyped(command, word) {
-                let word = word.to_string_lossy();
-                return Err(error(format!(
-                    "{word:?} begins with a typographic dash; the flag is written {meant}"
-                )));
+        // Invalid UTF-8 becomes an unknown name, or a value that is rejected below.
+        let text = word.to_string_lossy();
+        let argument = flag_syntax::read(&text, |name| find(command, name), || words.next().cloned());
+        match argument.map_err(|error| syntax_error(command, &text, &error))? {
+            Argument::Flag(name, _) if word.to_str().is_none() => {
+                return Err(error(format!("the value of -{name} is not valid UTF-8")));
             }
-            // A lone `--` ends the flags and is no word itself.
-            rest.extend((word != "--").then(|| word.clone()));
-            if word == "--" || order == Order::First {
-                break;
+            Argument::Flag(name, value) => {
+                let mut flag = OsString::from(format!("--{name}="));
+                flag.push(value.unwrap_or_else(|| "true".into()));
+                normal.push(flag);
             }
-            continue;
-        };
-        if name.is_empty() || name.starts_with('-') {
-            return Err(error(format!("bad flag syntax: {}", word.display())));
-        }
-        let Some(known) = command.get_arguments().find(|arg| arg.get_long() == Some(name.as_str())) else {
-            return Err(match name.as_str() {
-                "h" | "help" => FlagError(None),
-                _ => {
-                    let meant = did_you_mean(&name, "-", command.get_arguments().filter_map(Arg::get_long));
-                    error(format!("flag provided but not defined: -{name}{meant}"))
+            Argument::EndOfFlags => break,
+            Argument::Positional => {
+                if let Some(meant) = mistyped(command, word) {
+                    return Err(error(format!(
+                        "{text:?} begins with a typographic dash; the flag is written {meant}"
+                    )));
                 }
-            });
-        };
-        if word.to_str().is_none() {
-            return Err(error(format!("the value of -{name} is not valid UTF-8")));
+                rest.push(word.clone());
+                if order == Order::First {
+                    break;
+                }
+            }
         }
-        let needs_none = known.get_num_args().is_some_and(|values| values.min_values() == 0);
-        let value = match value {
-            Some(value) => value,
-            None if needs_none => "true".into(),
-            None => words.next().ok_or_else(|| error(format!("flag needs an argument: -{name}")))?.clone(),
-        };
-        let mut flag = OsString::from(format!("--{name}="));
-        flag.push(value);
-        normal.push(flag);
     }
     rest.extend(words.cloned());
     normal.push("--".into());
@@ -128,23 +116,28 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
 /// The intended flag, if an argument was pasted with typographic dashes.
 fn mistyped(command: &Command, word: &OsStr) -> Option<String> {
     let text = word.to_str()?;
-    let rest =
-        text.trim_start_matches(|c: char| c == '-' || matches!(c, '\u{2010}'..='\u{2015}' | '\u{2212}'));
+    let rest = text.trim_start_matches(is_dash);
     let name = rest.split('=').next()?;
-    let is_flag = command.get_arguments().any(|arg| arg.get_long() == Some(name));
+    let is_flag = find(command, name).is_some();
     (is_flag && !text.starts_with('-') && rest.len() < text.len()).then(|| format!("-{rest}"))
 }
 
-/// Splits a flag into its name and its value after `=`; `None` if it is not a flag.
-fn flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
-    // Flags are texts; other bytes become an unknown name, or a value that is refused.
-    let text = word.to_string_lossy();
-    let text = text.strip_prefix('-').filter(|text| !text.is_empty() && *text != "-")?;
-    let text = text.strip_prefix('-').unwrap_or(text);
-    Some(match text.split_once('=') {
-        Some((name, value)) => (name.to_owned(), Some(value.into())),
-        None => (text.to_owned(), None),
-    })
+/// The flag with this name, and whether it is a switch.
+fn find<'a>(command: &'a Command, name: &str) -> Option<(&'a str, bool)> {
+    let arg = command.get_arguments().find(|arg| arg.get_long() == Some(name))?;
+    Some((arg.get_long()?, arg.get_num_args().is_some_and(|values| values.min_values() == 0)))
+}
+
+fn syntax_error(command: &Command, word: &str, error: &SyntaxError<'_>) -> FlagError {
+    FlagError(Some(match error {
+        SyntaxError::Help => return FlagError(None),
+        SyntaxError::Malformed => format!("bad flag syntax: {word}"),
+        SyntaxError::Unknown(name) => {
+            let meant = did_you_mean(name, "-", command.get_arguments().filter_map(Arg::get_long));
+            format!("flag provided but not defined: -{name}{meant}")
+        }
+        SyntaxError::MissingValue(name) => format!("flag needs an argument: -{name}"),
+    }))
 }
 
 /// Translates clap's error into Go's text. Only values can be invalid at this point.

@@ -6,6 +6,7 @@ pub(crate) mod clients;
 pub mod duration;
 pub mod errors;
 pub(crate) mod files;
+pub(crate) mod flag_syntax;
 pub(crate) mod go;
 pub(crate) mod hostname;
 pub(crate) mod listen;

@@ -1,5 +1,4 @@
-//! The flags of `agent`, in Go's grammar: `-x=v`, `-x v`, `--x`; booleans take a value only with `=`. Other words
-//! are refused.
+//! The flags of `agent`. It takes no positional arguments.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -10,6 +9,7 @@ use crate::config::error::ConfigError;
 use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
 use crate::config::tags::parse_tag;
+use crate::util::flag_syntax::{self, Argument, SyntaxError, is_dash};
 use crate::util::quote::{Quoted, may_hold_secret, redacted};
 use crate::util::{duration, go, text};
 
@@ -64,7 +64,6 @@ pub enum FlagError {
 /// The error for a positional argument. Serf silently ignores all flags after one. `previous` is the flag before it, and
 /// whether that is a switch without a value.
 fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
-    let is_dash = |c| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
     let follows_secret = previous.is_some_and(|(flag, _)| row::is_secret(flag.key));
     let shown = match word.starts_with(is_dash) {
         true => &without_value(word),
@@ -81,6 +80,19 @@ fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
             format!("{what}: write -{}={shown}", flag.name)
         }
         _ => format!("{what}: the agent takes flags alone"),
+    })
+}
+
+fn syntax_error(word: &str, error: &SyntaxError<'_>) -> FlagError {
+    FlagError::Usage(match error {
+        SyntaxError::Help => return FlagError::Help,
+        SyntaxError::Malformed => format!("bad flag syntax: {}", without_value(word)),
+        // A flag and its value were passed as one argument.
+        SyntaxError::Unknown(name) if name.contains([' ', ':']) => {
+            unknown::flag_error(&without_value(word.trim_start_matches('-')))
+        }
+        SyntaxError::Unknown(name) => unknown::flag_error(name),
+        SyntaxError::MissingValue(name) => format!("flag needs an argument: -{name}"),
     })
 }
 
@@ -107,43 +119,20 @@ impl Flags {
                 // A quoted shell variable that is unset.
                 continue;
             }
-            if word == "--" {
-                match words.find(|word| !word.as_ref().is_empty()) {
+            let find =
+                |name: &str| known.iter().find(|it| it.name == name).map(|it| (it, it.value.is_empty()));
+            let next = || words.next().map(|value| value.as_ref().to_owned());
+            match flag_syntax::read(word, find, next).map_err(|error| syntax_error(word, &error))? {
+                Argument::Flag(flag, value) => {
+                    previous = Some((flag, value.is_none()));
+                    flags.set(flag, value.unwrap_or_else(|| "true".to_owned()))?;
+                }
+                Argument::EndOfFlags => match words.find(|word| !word.as_ref().is_empty()) {
                     Some(word) => return Err(surplus(word.as_ref(), None)),
                     None => break,
-                }
-            }
-            let Some(rest) = word.strip_prefix('-').filter(|rest| !rest.is_empty()) else {
-                return Err(surplus(word, previous));
-            };
-            let rest = rest.strip_prefix('-').unwrap_or(rest);
-            let (name, value) = match rest.split_once('=') {
-                Some((name, value)) => (name, Some(value.to_owned())),
-                None => (rest, None),
-            };
-            if name.is_empty() || name.starts_with('-') {
-                return Err(FlagError::Usage(format!("bad flag syntax: {}", without_value(word))));
-            }
-            let Some(flag) = known.iter().find(|flag| flag.name == name) else {
-                return Err(match name {
-                    "h" | "help" => FlagError::Help,
-                    // A flag and its value were passed as one argument.
-                    _ if name.contains([' ', ':']) => {
-                        FlagError::Usage(unknown::flag_error(&without_value(rest)))
-                    }
-                    _ => FlagError::Usage(unknown::flag_error(name)),
-                });
-            };
-            previous = Some((flag, flag.value.is_empty() && value.is_none()));
-            let value = match value {
-                Some(value) => value,
-                None if flag.value.is_empty() => "true".to_owned(),
-                None => match words.next() {
-                    Some(value) => value.as_ref().to_owned(),
-                    None => return Err(FlagError::Usage(format!("flag needs an argument: -{name}"))),
                 },
-            };
-            flags.set(flag, value)?;
+                Argument::Positional => return Err(surplus(word, previous)),
+            }
         }
         Ok(flags)
     }

@@ -1,0 +1,52 @@
+//! The syntax of Go's flags, which both the agent and the client commands accept.
+//!
+//! A flag is `-x=v` or `-x v`, with one dash or two. A switch takes a value only with `=`, and `--` ends the flags.
+
+/// One argument, together with the next one if that is its value.
+pub(crate) enum Argument<Flag, Value> {
+    /// The value is `None` for a switch without `=`.
+    Flag(Flag, Option<Value>),
+    /// A lone `--`.
+    EndOfFlags,
+    Positional,
+}
+
+pub(crate) enum SyntaxError<'a> {
+    /// The name is empty, or there are more than two dashes.
+    Malformed,
+    /// `-h` or `-help`, if the command does not define it.
+    Help,
+    /// No flag has this name.
+    Unknown(&'a str),
+    /// The flag with this name needs a value, but is the last argument.
+    MissingValue(&'a str),
+}
+
+/// Reads the argument `word`. `find` looks up a flag by name and tells whether it is a switch. `next` takes the following
+/// argument, and is called only if the flag needs it as its value.
+pub(crate) fn read<'a, Flag, Value: From<&'a str>>(
+    word: &'a str,
+    find: impl FnOnce(&str) -> Option<(Flag, bool)>,
+    next: impl FnOnce() -> Option<Value>,
+) -> Result<Argument<Flag, Value>, SyntaxError<'a>> {
+    let rest = match word.strip_prefix('-') {
+        None | Some("") => return Ok(Argument::Positional),
+        Some("-") => return Ok(Argument::EndOfFlags),
+        Some(rest) => rest.strip_prefix('-').unwrap_or(rest),
+    };
+    let (name, value) = rest.split_once('=').map_or((rest, None), |(name, value)| (name, Some(value.into())));
+    if name.is_empty() || name.starts_with('-') {
+        return Err(SyntaxError::Malformed);
+    }
+    match find(name) {
+        Some((flag, is_switch)) if is_switch || value.is_some() => Ok(Argument::Flag(flag, value)),
+        Some((flag, _)) => Ok(Argument::Flag(flag, Some(next().ok_or(SyntaxError::MissingValue(name))?))),
+        None if matches!(name, "h" | "help") => Err(SyntaxError::Help),
+        None => Err(SyntaxError::Unknown(name)),
+    }
+}
+
+/// Whether `c` is a hyphen, or one of the typographic dashes that word processors put in its place.
+pub(crate) const fn is_dash(c: char) -> bool {
+    matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}')
+}
