@@ -9,6 +9,7 @@ use tidings_tokio::Error;
 use super::operator::{OperationError, Operator};
 use super::serf::Nothing;
 use crate::config::decode_key;
+use crate::control::Control;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -48,8 +49,12 @@ impl From<KeyReport> for Report {
     }
 }
 
-async fn run(operator: Operator, command: KeyCommand) -> Result<Report, OperationError> {
-    match operator.control.keys(command).await {
+/// Runs a keyring command on all members. `command` is an error if the client's key could not be decoded.
+pub(crate) async fn run(
+    control: &Control,
+    command: Result<KeyCommand, String>,
+) -> Result<Report, OperationError> {
+    match control.keys(command.map_err(OperationError::Invalid)?).await {
         Ok(report) => Ok(report.into()),
         Err(Error::Command(CommandError::Keys(report))) => Ok((*report).into()),
         Err(error) => Err(error.into()),
@@ -57,17 +62,17 @@ async fn run(operator: Operator, command: KeyCommand) -> Result<Report, Operatio
 }
 
 pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Report, OperationError> {
-    run(operator, KeyCommand::List).await
+    run(&operator.control, Ok(KeyCommand::List)).await
 }
 
 pub(super) async fn install(operator: Operator, request: Request) -> Result<Report, OperationError> {
-    run(operator, KeyCommand::Install(decode_key(&request.key).map_err(OperationError::Invalid)?)).await
+    run(&operator.control, decode_key(&request.key).map(KeyCommand::Install)).await
 }
 
 pub(super) async fn r#use(operator: Operator, request: Request) -> Result<Report, OperationError> {
-    run(operator, KeyCommand::Use(decode_key(&request.key).map_err(OperationError::Invalid)?)).await
+    run(&operator.control, decode_key(&request.key).map(KeyCommand::Use)).await
 }
 
 pub(super) async fn remove(operator: Operator, request: Request) -> Result<Report, OperationError> {
-    run(operator, KeyCommand::Remove(decode_key(&request.key).map_err(OperationError::Invalid)?)).await
+    run(&operator.control, decode_key(&request.key).map(KeyCommand::Remove)).await
 }

@@ -9,7 +9,7 @@ pub(crate) mod authorize;
 pub(crate) mod datacenters;
 pub(crate) mod examine;
 pub(crate) mod handlers;
-mod keys;
+pub(crate) mod keys;
 pub(crate) mod members;
 mod operator;
 mod payload;
@@ -60,7 +60,8 @@ pub(crate) struct Operation {
     pub(crate) name: &'static str,
     /// The operation changes nothing, and reveals no secret.
     pub(crate) reads: bool,
-    need: Need,
+    /// Also applies to the RPC command of the same name.
+    pub(crate) need: Need,
     run: Run,
 }
 

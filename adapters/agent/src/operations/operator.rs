@@ -29,6 +29,13 @@ pub(crate) struct Operator {
     pub(crate) caller: Caller,
 }
 
+impl Operator {
+    /// Forces a member to leave the pool that lists it: the local cluster or, on a gateway, the WAN pool.
+    pub(crate) async fn force_leave(&self, node: String, prune: bool) -> Result<(), tidings_tokio::Error> {
+        self.federation.control_of(&self.control, &node).force_leave(node, prune).await
+    }
+}
+
 #[derive(Debug, Error)]
 pub(crate) enum OperationError {
     /// There is no such operation.

@@ -42,8 +42,7 @@ pub(super) struct ForceLeave {
 }
 
 pub(super) async fn force_leave(operator: Operator, request: ForceLeave) -> Result<Nothing, OperationError> {
-    let control = operator.federation.control_of(&operator.control, &request.node);
-    done(control.force_leave(request.node, request.prune).await)
+    done(operator.force_leave(request.node, request.prune).await)
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -192,7 +191,7 @@ pub(super) struct Coordinate {
 }
 
 pub(super) async fn coordinate(operator: Operator, request: Node) -> Result<Located, OperationError> {
-    operator.caller.require(Level::Read, Resource::Node, &request.node)?;
+    authorize::require_coordinate(&operator.caller, &request.node)?;
     let found = operator.control.node().inspect(move |core| core.coordinate(&request.node)).await;
     let coord = found?.map(|found| Coordinate {
         vec: found.vec.to_vec(),

@@ -12,39 +12,25 @@ use super::records::Record;
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write};
 use crate::access::Resource::{Agent, Keyring, Node, Operator, Service};
 use crate::access::{Caller, Denied, Identity};
-use crate::operations::{authorize, members};
+use crate::operations::{self, authorize, members};
 
 const KEY_NOT_IN_EFFECT: &str = "Permission denied: this key is in the agent's configuration files, but is not in \
                                  effect yet; run `tidings reload` with it";
 
-/// A command's right, and whether it changes something or reveals a secret.
-const fn row(command: Command) -> (Need, bool) {
-    match command {
-        Command::Handshake | Command::Auth | Command::Stop => (Nothing, false),
-        Command::Members | Command::MembersFiltered => (Sees(&[Node]), false),
-        Command::GetCoordinate => (ReadNamed(Node), false),
-        Command::ListMicroApps | Command::ListRouters => (Sees(&[Service]), false),
-        Command::Stats | Command::Monitor => (Read(Agent), false),
-        Command::Join | Command::Leave | Command::Reload | Command::Tags | Command::UpdateRouters => {
-            (Write(Agent), true)
-        }
-        Command::ForceLeave => (Write(Operator), true),
-        Command::ListKeys => (Read(Keyring), true),
-        Command::InstallKey | Command::UseKey | Command::RemoveKey => (Write(Keyring), true),
-        Command::Event | Command::Query | Command::Respond | Command::Call => (InHandler, true),
-        Command::Stream => (InHandler, false),
-        _ => panic!("an RPC command has no right: add it to `row`"),
-    }
+/// A command's permission, and whether it changes something or reveals a secret. Serf's commands take both from the
+/// operation of the same name.
+fn permission(command: Command) -> (Need, bool) {
+    let name = match command {
+        Command::Handshake | Command::Auth | Command::Stop => return (Nothing, false),
+        Command::ListMicroApps | Command::ListRouters => return (Sees(&[Service]), false),
+        Command::UpdateRouters => return (Write(Agent), true),
+        Command::Call => return (InHandler, true),
+        Command::MembersFiltered => "members",
+        other => other.as_str(),
+    };
+    let operation = operations::find(name).expect("a test checks that every command has a permission");
+    (operation.need, !operation.reads)
 }
-
-// `Command` is non-exhaustive, so the match cannot demand a row for a new command. Evaluating all rows at compile time does.
-const _: () = {
-    let mut index = 0;
-    while index < Command::ALL.len() {
-        row(Command::ALL[index]);
-        index += 1;
-    }
-};
 
 /// Logs a command, or an operation of `call`.
 pub(super) fn record(caller: &Caller, command: &str, name: &str, is_change: bool) {
@@ -56,7 +42,7 @@ impl Connection<'_> {
     /// Executes a request with the client's current rights, or refuses it.
     pub(super) fn execute_judged(&mut self, seq: u64, request: Request) -> Result<(), Close> {
         let command = request.command();
-        let (need, is_change) = row(command);
+        let (need, is_change) = permission(command);
         if need == Nothing {
             return self.execute(seq, request);
         }
@@ -95,6 +81,7 @@ impl Connection<'_> {
         match request {
             Request::Event(_) => authorize::require_event(caller, name),
             Request::Query(_) => authorize::require_query(caller, name),
+            Request::GetCoordinate(_) => authorize::require_coordinate(caller, name),
             Request::Stream(_) => authorize::require_stream(caller),
             Request::Respond(body) => self
                 .queries
@@ -155,4 +142,17 @@ fn empty_body(command: Command) -> Vec<u8> {
         _ => {}
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_commands_that_manage_the_connection_need_no_permission() {
+        let open = Command::ALL.iter().filter(|command| permission(**command).0 == Nothing);
+        let mut names: Vec<&str> = open.map(|command| command.as_str()).collect();
+        names.sort_unstable();
+        assert_eq!(names, ["auth", "handshake", "stop"]);
+    }
 }

@@ -7,7 +7,7 @@ use tidings_client::protocol::{
     self, Coordinate, CoordinateResponse, JoinResponse, KeyRequest, KeyResponse, MembersFiltered, Request,
     Respond, error_text,
 };
-use tidings_core::{CommandError, KeyCommand, KeyReport, QueryParams};
+use tidings_core::{CommandError, KeyCommand, QueryParams};
 use tidings_tokio::Error;
 
 use super::authorize;
@@ -19,7 +19,7 @@ use crate::control::Control;
 use crate::handlers::EventFilter;
 use crate::log::Level;
 use crate::operations::members::Filter;
-use crate::operations::{self, Operator, stats};
+use crate::operations::{self, KeyReport, Operator, stats};
 
 impl Connection<'_> {
     /// Executes a request immediately, or starts it as the pending one.
@@ -60,16 +60,29 @@ impl Connection<'_> {
             Request::Event(body) => self.later(seq, async move {
                 done(control.user_event(body.name, body.payload, body.coalesce).await.map(|()| Vec::new()))
             }),
-            Request::ForceLeave(body) => self.later(seq, async move {
-                done(control.force_leave(body.node, body.prune).await.map(|()| Vec::new()))
-            }),
+            Request::ForceLeave(body) => {
+                let operator = self.shared.operator.clone();
+                self.later(seq, async move {
+                    let result = match operator {
+                        Some(operator) => operator.force_leave(body.node, body.prune).await,
+                        None => control.force_leave(body.node, body.prune).await,
+                    };
+                    done(result.map(|()| Vec::new()))
+                });
+            }
             Request::Join(body) => self.later(seq, join(control, body.existing, body.replay)),
             Request::Tags(body) => self.later(seq, async move {
                 done(control.update_tags(&body.delete_tags, body.tags).await.map(|()| Vec::new()))
             }),
-            Request::InstallKey(body) => self.later(seq, keys(control, key(&body, KeyCommand::Install))),
-            Request::UseKey(body) => self.later(seq, keys(control, key(&body, KeyCommand::Use))),
-            Request::RemoveKey(body) => self.later(seq, keys(control, key(&body, KeyCommand::Remove))),
+            Request::InstallKey(body) => {
+                self.later(seq, keys(control, decode_key(&body.key).map(KeyCommand::Install)))
+            }
+            Request::UseKey(body) => {
+                self.later(seq, keys(control, decode_key(&body.key).map(KeyCommand::Use)))
+            }
+            Request::RemoveKey(body) => {
+                self.later(seq, keys(control, decode_key(&body.key).map(KeyCommand::Remove)))
+            }
             Request::ListKeys => self.later(seq, keys(control, Ok(KeyCommand::List))),
             Request::GetCoordinate(body) => self.later(seq, coordinate(control, body.node)),
             Request::Call(body) => {
@@ -205,36 +218,20 @@ async fn join(control: Control, addresses: Vec<String>, replay: bool) -> Done {
     Done { error, body: encoded(&JoinResponse { num }), ..Done::default() }
 }
 
-fn key(request: &KeyRequest, make: impl FnOnce(Bytes) -> KeyCommand) -> Result<KeyCommand, String> {
-    decode_key(&request.key).map(make)
-}
-
 async fn keys(control: Control, command: Result<KeyCommand, String>) -> Done {
-    let listing = matches!(command, Ok(KeyCommand::List));
-    let result = match command {
-        Ok(command) => control.keys(command).await,
-        Err(error) => return key_response(error, KeyReport::default(), listing),
-    };
-    match result {
-        Ok(report) => key_response(String::new(), report, listing),
-        Err(Error::Command(CommandError::Keys(report))) => {
-            key_response(report.failure().unwrap_or_default(), *report, listing)
-        }
-        Err(error) => key_response(error.to_string(), KeyReport::default(), listing),
-    }
-}
-
-fn key_response(error: String, report: KeyReport, listing: bool) -> Done {
+    let is_list = matches!(command, Ok(KeyCommand::List));
+    let report = operations::keys::run(&control, command).await;
+    let report =
+        report.unwrap_or_else(|error| KeyReport { error: error.to_string(), ..KeyReport::default() });
     let number = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
-    let keys = report.keys.into_iter().map(|(key, nodes)| (key, number(nodes))).collect();
     let body = KeyResponse {
-        keys: listing.then_some(keys),
+        keys: is_list.then(|| report.keys.into_iter().map(|(key, nodes)| (key, number(nodes))).collect()),
         messages: report.messages.into_iter().collect(),
-        num_err: number(report.errors),
-        num_nodes: number(report.nodes),
-        num_resp: number(report.responses),
+        num_err: number(report.num_err),
+        num_nodes: number(report.num_nodes),
+        num_resp: number(report.num_resp),
     };
-    Done { error, body: encoded(&body), ..Done::default() }
+    Done { error: report.error, body: encoded(&body), ..Done::default() }
 }
 
 async fn coordinate(control: Control, node: String) -> Done {
