@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tidings_core::Status;
 use tidings_core::registry::catalog::{Catalog, Changes};
@@ -13,6 +13,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::util::mutex::lock;
+use crate::util::unix_time;
 
 /// A part of the catalog whose changes a request can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -99,8 +100,7 @@ impl LiveCatalog {
     /// node while [`follow`](Self::follow) runs.
     #[must_use]
     pub fn new(node: Handle) -> Self {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let catalog = RwLock::new(Catalog::new(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2)));
+        let catalog = RwLock::new(Catalog::new(unix_time::millis()));
         let settled = watch::Sender::new(true);
         let directory = LiveCatalog(Arc::new(Inner {
             node,

@@ -12,10 +12,11 @@ use super::api::ConsulApi;
 use super::forwarded::WaitLimits;
 use super::remote_dc::stays_at_home;
 use super::routes::{self, Crossing};
-use super::{dispatch, history};
+use super::dispatch;
 use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::store::forward::{read_request, write_answer};
+use crate::util::unix_time;
 use crate::web::answer::Answer;
 use crate::web::params;
 use crate::web::request::Request;
@@ -84,7 +85,7 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
         }
         (Some(Crossing::Passed), Mode::Read | Mode::Wait | Mode::Write) => {
             let answer = dispatch::answer(api, request).await;
-            Outcome::Transient(write_answer(answer.with("x-tidings-time", history::now())))
+            Outcome::Transient(write_answer(answer.with("x-tidings-time", unix_time::millis())))
         }
         _ => Outcome::Transient(write_answer(stays_at_home("This request", own, None))),
     }

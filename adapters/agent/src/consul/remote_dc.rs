@@ -10,10 +10,10 @@ use tidings_core::federation::{BorderError, Fetch, Mode, Read, Reading};
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::api::ConsulApi;
-use super::history;
 use crate::access::Denied;
 use crate::lookup::remote::{OVERVIEW, TRANSLATE};
 use crate::store::forward::read_answer;
+use crate::util::unix_time;
 use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -106,7 +106,7 @@ pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str)
             .with("x-consul-effective-consistency", consistency);
     }
     if request.path == OVERVIEW {
-        answer = answer.with("x-tidings-time", history::now());
+        answer = answer.with("x-tidings-time", unix_time::millis());
     }
     Ok(if age.is_zero() { answer } else { answer.with("age", age.as_secs()) })
 }

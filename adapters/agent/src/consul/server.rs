@@ -33,6 +33,7 @@ use crate::tls::{CertificateError, Certificates};
 use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
 use crate::util::socket::Listener;
+use crate::util::unix_time;
 use crate::web::{Style, serve};
 
 /// Loads the server's TLS certificates, if it has any.
@@ -207,7 +208,7 @@ impl Server {
         let process = operator.as_ref().map_or_else(|| Process::new(reload), |it| it.process.clone());
         let events = EventLog::new();
         tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
-        let history = History::new(history::now());
+        let history = History::new(unix_time::millis());
         // Without a socket only other datacentres can read it.
         if listener.is_some() || members.across.is_some() {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));

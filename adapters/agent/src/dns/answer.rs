@@ -1,7 +1,6 @@
 //! Computes the answer to a DNS question from the catalog (`adapters/agent/docs/dns.md#records`).
 
 use std::net::IpAddr;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tidings_core::registry::check::Health;
@@ -17,6 +16,7 @@ use super::zone::{Domain, Zone};
 use crate::access::Caller;
 use crate::config::DnsConfig;
 use crate::util::rng::SharedRng;
+use crate::util::unix_time;
 
 /// Other agents listed in the zone's NS records.
 const OTHER_SERVERS: usize = 2;
@@ -39,7 +39,7 @@ pub(super) const fn is_address_query(kind: u16) -> bool {
 /// The SOA record of a domain.
 pub(super) fn soa(domain: &Domain, config: &DnsConfig) -> Record {
     let soa = &config.soa;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now = unix_time::now().as_secs();
     let data = Data::Soa {
         server: domain.server.clone(),
         mail: domain.mail.clone(),

@@ -8,14 +8,16 @@ use crate::access::{Caller, Denied, Level, Need, Resource};
 use crate::blued;
 use crate::event_hub::Hub;
 
-pub(crate) fn require_coordinate(caller: &Caller, node: &str) -> Result<(), Denied> {
-    caller.require(Level::Read, Resource::Node, node)
-}
-
 /// The prefix in gossip of the events of Consul's API.
 pub(crate) const CONSUL_EVENT: &str = "consul:event:";
 /// The query of `tidings reachability`, which all members acknowledge.
 const PING: &str = "_serf_ping";
+
+/// # Errors
+/// The client may not read this node.
+pub(crate) fn require_coordinate(caller: &Caller, node: &str) -> Result<(), Denied> {
+    caller.require(Level::Read, Resource::Node, node)
+}
 
 /// # Errors
 /// The client may not send this event.

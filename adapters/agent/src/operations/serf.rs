@@ -10,7 +10,7 @@ use tidings_core::{LamportTime, QueryId};
 use super::members::{Filter, to_protocol};
 use super::operator::{OperationError, Operator};
 use super::{authorize, payload};
-use crate::access::{Level, Resource};
+use crate::access::Resource;
 use crate::util::text;
 
 /// An empty request or response.

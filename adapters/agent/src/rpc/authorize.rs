@@ -9,8 +9,8 @@ use tidings_client::protocol::{
 use super::auth::Admission;
 use super::connection::{Close, Connection};
 use super::records::Record;
-use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write};
-use crate::access::Resource::{Agent, Keyring, Node, Operator, Service};
+use crate::access::Need::{self, InHandler, Nothing, Read, Sees, Write};
+use crate::access::Resource::{Agent, Service};
 use crate::access::{Caller, Denied, Identity};
 use crate::operations::{self, authorize, members};
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_client::protocol::{
-    self, Coordinate, CoordinateResponse, JoinResponse, KeyRequest, KeyResponse, MembersFiltered, Request,
-    Respond, error_text,
+    self, Coordinate, CoordinateResponse, JoinResponse, KeyResponse, MembersFiltered, Request, Respond,
+    error_text,
 };
 use tidings_core::{CommandError, KeyCommand, QueryParams};
 use tidings_tokio::Error;

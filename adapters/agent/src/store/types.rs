@@ -1,7 +1,6 @@
 //! The reads, limits and errors that all store backends have in common.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
+use crate::util::unix_time;
 use bytes::Bytes;
 use thiserror::Error;
 use tidings_core::Time;
@@ -23,8 +22,7 @@ pub(crate) fn page_size(entry: &Entry) -> usize {
 /// A store's first index: the Unix time in milliseconds, as in the catalog. Indexes are fencing tokens, and must never
 /// decrease. This one exceeds those of a lost or restored predecessor, unless that averaged over 1000 changes a second.
 pub(crate) fn first_index() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(INDEX_MAX).clamp(1, INDEX_MAX)
+    unix_time::millis().clamp(1, INDEX_MAX)
 }
 
 /// An empty store. A client that finds nothing blocks on the first index.

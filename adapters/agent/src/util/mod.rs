@@ -17,5 +17,6 @@ pub(crate) mod rng;
 pub(crate) mod socket;
 pub(crate) mod spelling;
 pub(crate) mod text;
+pub(crate) mod unix_time;
 pub(crate) mod uuid;
 pub(crate) mod version;

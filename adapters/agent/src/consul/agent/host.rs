@@ -2,13 +2,13 @@
 //! zero or empty.
 
 use std::fs;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::sys::statvfs::statvfs;
 use serde_json::{Map, Value, json};
 
 use crate::consul::api::ConsulApi;
 use crate::util::hostname::hostname;
+use crate::util::unix_time;
 use crate::web::answer::Answer;
 use crate::web::request::Request;
 
@@ -50,7 +50,7 @@ const MEMORY: [(&str, &str); 32] = [
 
 /// Reads a few files in `/proc`, which does not block.
 pub(crate) async fn host(api: &ConsulApi, _: &Request) -> Answer {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = unix_time::now();
     Answer::json(json!({
         "Memory": memory(&read("/proc/meminfo")),
         "CPU": processors(&read("/proc/cpuinfo")),

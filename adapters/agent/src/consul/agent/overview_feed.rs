@@ -20,9 +20,10 @@ use crate::config::StoreConfig;
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::mark_hidden;
 use crate::consul::catalog::is_shown;
-use crate::consul::history::{self, Change, DatedEntry, check_state, member_state, prefix};
+use crate::consul::history::{Change, DatedEntry, check_state, member_state, prefix};
 use crate::store::announce;
 use crate::util::mutex::lock;
+use crate::util::unix_time;
 use crate::util::version;
 use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
@@ -41,7 +42,7 @@ pub(crate) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answe
     if let Some(waiting) = waiting {
         let changed = async {
             api.history.changed_from(known).await;
-            let rest = Duration::from_millis(INTERVAL_MS - history::now() % INTERVAL_MS);
+            let rest = Duration::from_millis(INTERVAL_MS - unix_time::millis() % INTERVAL_MS);
             tokio::time::sleep(rest).await;
         };
         let _ = tokio::time::timeout_at(waiting.end(), changed).await;
@@ -61,7 +62,7 @@ pub(crate) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answe
     }
     let answer = Answer::new(StatusCode::OK, Body::Written(Arc::clone(&response.body)))
         .with("x-consul-index", response.index)
-        .with("x-tidings-time", history::now());
+        .with("x-tidings-time", unix_time::millis());
     let answer = mark_hidden(caller, &[Resource::Node, Resource::Service, Resource::Event], b"", answer);
     // Changes are of no use to a client that has read the rest with other rights.
     Ok(if caller.is_enforced() {
@@ -86,7 +87,7 @@ struct Overview<'a> {
 
 /// The current index, and the response for a client at `known`.
 fn encode(api: &ConsulApi, caller: &Caller, known: u64) -> (u64, Arc<EncodedJson>) {
-    let mut update = api.history.read(history::now(), known);
+    let mut update = api.history.read(unix_time::millis(), known);
     update.retain_visible(caller);
     // After reading the history, so that the catalog has every change up to that index.
     api.catalog.refresh();

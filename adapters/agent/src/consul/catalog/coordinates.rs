@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -18,6 +18,7 @@ use crate::catalog::registration::RegistrationError;
 use crate::consul::api::ConsulApi;
 use crate::lookup::external_coordinates::EXTERNAL_MAX;
 use crate::util::mutex::lock;
+use crate::util::unix_time;
 use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -96,8 +97,7 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Arc<[(String, Coor
     let mut latest = latest();
     latest.at = Some(Instant::now());
     if latest.all != all {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        latest.index = u64::try_from(now).unwrap_or(0).max(latest.index + 1);
+        latest.index = unix_time::millis().max(latest.index + 1);
         latest.all = all.clone();
     }
     (latest.index, all)

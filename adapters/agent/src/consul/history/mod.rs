@@ -9,7 +9,7 @@ mod recorder;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde::Serialize;
 use tidings_core::registry::record::Kind;
@@ -93,12 +93,6 @@ struct Inner {
 struct Queues {
     entries: [BoundedQueue<Entry>; KINDS.len()],
     changes: BoundedQueue<Change>,
-}
-
-/// Milliseconds since 1970.
-pub(super) fn now() -> u64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(elapsed.as_millis()).unwrap_or_default()
 }
 
 impl History {

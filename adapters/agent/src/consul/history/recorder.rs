@@ -14,8 +14,9 @@ use tidings_core::{Decision, Event, Member, State, View};
 use tidings_tokio::{Handle, Notice};
 
 use super::entry::{CheckChange, Entry, MemberChange, Message, check_state, excerpt, member_state};
-use super::{Change, History, now};
+use super::{Change, History};
 use crate::consul::event_log::Fired;
+use crate::util::unix_time;
 
 /// Accusers named for one suspicion.
 const ACCUSERS_MAX: usize = 8;
@@ -73,7 +74,7 @@ impl Recorder {
             Event::Query(query) => Entry::Query(Message::new(&query.name, &query.source, &query.payload)),
             _ => return,
         };
-        self.history.add_entry(now(), entry);
+        self.history.add_entry(unix_time::millis(), entry);
     }
 
     fn on_decision(&mut self, decision: &Decision) {
@@ -120,7 +121,7 @@ impl Recorder {
         }
         if from != to || old.map(Member::identity) != new.map(Member::identity) {
             self.history.add_change(
-                now(),
+                unix_time::millis(),
                 Change { node: name.clone(), kind: Kind::Node, id: "".into(), service: "".into() },
             );
         }
@@ -142,14 +143,14 @@ impl Recorder {
         let Suspicion { by, port_closed } = suspicion.clone();
         let change = MemberChange { node: name.to_owned(), from, to, by, port_closed };
         let entry = if from.is_none() { Entry::Join(change) } else { Entry::Member(change) };
-        self.history.add_entry(now(), entry);
+        self.history.add_entry(unix_time::millis(), entry);
     }
 
     fn on_record(&self, old: Option<&Record>, new: Option<&Record>) {
         if let Some(key) = new.or(old).map(Record::key).filter(|key| key.is_version()) {
             let change =
                 Change { node: key.owner.clone(), kind: Kind::Node, id: "".into(), service: "".into() };
-            self.history.add_change(now(), change);
+            self.history.add_change(unix_time::millis(), change);
         }
         let Some(key) = new.or(old).map(Record::key).filter(|key| !key.is_property()) else { return };
         // An ID may pass from one service to another, and clients may see only one of the two.
@@ -158,7 +159,7 @@ impl Recorder {
         services.resize(services.len().max(1), "".into());
         for service in services {
             self.history.add_change(
-                now(),
+                unix_time::millis(),
                 Change { node: key.node.clone(), kind: key.kind, id: key.id.clone(), service },
             );
         }
@@ -177,6 +178,6 @@ impl Recorder {
             to,
             output: excerpt(if to == Some("maintenance") { &check.notes } else { &check.output }),
         };
-        self.history.add_entry(now(), Entry::Check(change));
+        self.history.add_entry(unix_time::millis(), Entry::Check(change));
     }
 }
