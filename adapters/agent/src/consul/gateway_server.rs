@@ -9,10 +9,10 @@ use tidings_tokio::MemberRequest;
 use tokio::time::{sleep, timeout};
 
 use super::api::ConsulApi;
+use super::dispatch;
 use super::forwarded::WaitLimits;
 use super::remote_dc::stays_at_home;
 use super::routes::{self, Crossing};
-use super::dispatch;
 use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::store::forward::{read_request, write_answer};

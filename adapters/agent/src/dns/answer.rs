@@ -15,7 +15,6 @@ use super::truncate::{RECORD_MIN, least};
 use super::zone::{Domain, Zone};
 use crate::access::Caller;
 use crate::config::DnsConfig;
-use crate::util::rng::SharedRng;
 use crate::util::unix_time;
 
 /// Other agents listed in the zone's NS records.
@@ -60,7 +59,6 @@ pub(super) struct Lookup<'a> {
     /// The domain of the question, which names in the answer use too.
     pub(super) domain: &'a Domain,
     pub(super) config: &'a DnsConfig,
-    pub(super) rng: &'a SharedRng,
     pub(super) caller: &'a Caller,
     /// Records that could ever fit into the answer.
     pub(super) records_max: usize,
@@ -137,7 +135,7 @@ impl Lookup<'_> {
         let named = |node: &Node| self.domain.node(node.name()).filter(|_| self.sees_node(node));
         let mut servers: Vec<Name> = others.filter_map(named).take(OTHER_SERVERS).collect();
         servers.extend(self.domain.node(agent).filter(|_| self.caller.sees_on(agent, "")));
-        self.rng.shuffle(&mut servers);
+        fastrand::shuffle(&mut servers);
         let ttl = self.config.node_ttl;
         let record =
             |name: &Name| Record { owner: self.domain.name.clone(), ttl, data: Data::Ns(name.clone()) };
@@ -250,7 +248,7 @@ impl Lookup<'_> {
         let usable =
             self.healthy(service).filter(tagged).map(|(instance, health)| Usable::of(instance, health));
         let mut found: Vec<_> = usable.collect();
-        self.rng.shuffle(&mut found);
+        fastrand::shuffle(&mut found);
         found
     }
 

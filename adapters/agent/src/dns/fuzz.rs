@@ -20,7 +20,6 @@ use super::{multicast, recursor};
 use crate::access::{Credentials, Gate};
 use crate::config::{DnsConfig, ServiceTtl, Soa, Truncation};
 use crate::log::{Level, Log};
-use crate::util::rng::SharedRng;
 
 /// Service, ID, tag and address of each instance. Many share a service, so that answers overflow; an address may be a
 /// name inside or outside the zone, or form a loop.
@@ -67,14 +66,13 @@ fn answered(mode: u8, request: &Request) -> Vec<u8> {
     let zone = Zone::new("consul", Some("alt.test"), "dc1", "fuzzed").expect("short names");
     let config = config(mode);
     let room = SizeLimit::of(request, transport, &config);
-    let rng = SharedRng::new(u64::from(mode));
+    fastrand::seed(u64::from(mode));
     let domain = zone.domain_of(&request.name);
     let lookup = Lookup {
         catalog: catalog(),
         zone: &zone,
         domain,
         config: &config,
-        rng: &rng,
         caller: &Gate::new("fuzzed", Log::new(Level::Info, None)).identify(Credentials::DNS),
         records_max: room.records(),
     };

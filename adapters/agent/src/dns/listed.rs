@@ -95,7 +95,7 @@ impl Lookup<'_> {
                 if found.is_empty() {
                     return self.no_instances(name, tag.as_deref(), healthy().flat_map(tags));
                 }
-                self.rng.shuffle(&mut found);
+                fastrand::shuffle(&mut found);
                 self.of_instances(owner, &found, self.config.service_ttl.of(name), kind)
             }
             // The query has chosen and ordered them.

@@ -20,7 +20,6 @@ use crate::access::{Credentials, Gate};
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
 use crate::lookup::Lookups;
-use crate::util::rng::SharedRng;
 
 /// Maximum external names resolved for one answer.
 const FOREIGN_MAX: usize = 8;
@@ -30,7 +29,6 @@ pub(super) struct Responder {
     pub(super) directory: LiveCatalog,
     pub(super) zone: Zone,
     pub(super) config: DnsConfig,
-    pub(super) rng: Arc<SharedRng>,
     pub(super) recursors: Arc<Recursors>,
     pub(super) counts: Arc<Counts>,
     /// `None` for a server without an agent.
@@ -94,9 +92,9 @@ impl Responder {
         let caller = &self.gate.identify(Credentials::DNS);
         let outcome = {
             let catalog = &self.directory.catalog();
-            let (zone, config, rng) = (&self.zone, &self.config, &*self.rng);
+            let (zone, config) = (&self.zone, &self.config);
             let domain = zone.domain_of(&request.name);
-            let lookup = Lookup { catalog, zone, domain, config, rng, caller, records_max };
+            let lookup = Lookup { catalog, zone, domain, config, caller, records_max };
             lookup.answer(&request.name, request.kind)
         };
         super::authorize::record(caller, &request.name);
@@ -161,8 +159,8 @@ impl Responder {
             return Reply::failed(Rcode::ServFail);
         };
         let (catalog, records_max) = (&self.directory.catalog(), self.room(request, *transport).records());
-        let (zone, config, rng) = (&self.zone, &self.config, &*self.rng);
-        Lookup { catalog, zone, domain, config, rng, caller, records_max }.listed(
+        let (zone, config) = (&self.zone, &self.config);
+        Lookup { catalog, zone, domain, config, caller, records_max }.listed(
             &request.name,
             request.kind,
             target,

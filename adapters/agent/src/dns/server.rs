@@ -26,7 +26,6 @@ use crate::config::{DnsConfig, RegistryConfig};
 use crate::log::{Level, Log};
 use crate::lookup::Lookups;
 use crate::util::errors::ListenError;
-use crate::util::rng::SharedRng;
 
 /// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;
@@ -174,8 +173,7 @@ impl Server {
         lookups: Option<Arc<Lookups>>,
     ) -> io::Result<Server> {
         let Setup { directory, config, domain, datacenter, limits, counts } = setup;
-        let rng = Arc::new(SharedRng::seeded().map_err(|error| io::Error::other(error.to_string()))?);
-        let responder = responder(directory, config, (&domain, &datacenter), rng, counts, gate, lookups)
+        let responder = responder(directory, config, (&domain, &datacenter), counts, gate, lookups)
             .map_err(io::Error::other)?;
         let udp = UdpSocket::from_std(sockets.udp)?;
         let tcp = TcpListener::from_std(sockets.tcp)?;
@@ -201,11 +199,10 @@ impl Server {
         if before.config == config {
             return Ok(());
         }
-        let (directory, rng, counts) =
-            (before.directory.clone(), Arc::clone(&before.rng), Arc::clone(&before.counts));
+        let (directory, counts) = (before.directory.clone(), Arc::clone(&before.counts));
         let (names, gate, lookups) =
             ((&*self.domain, &*self.datacenter), before.gate.clone(), before.lookups.clone());
-        let responder = responder(directory, config, names, rng, counts, gate, lookups)?;
+        let responder = responder(directory, config, names, counts, gate, lookups)?;
         *self.serving.responder.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(responder);
         Ok(())
     }
@@ -225,7 +222,6 @@ fn responder(
     directory: LiveCatalog,
     config: DnsConfig,
     (domain, datacenter): (&str, &str),
-    rng: Arc<SharedRng>,
     counts: Arc<Counts>,
     gate: Gate,
     lookups: Option<Arc<Lookups>>,
@@ -234,7 +230,7 @@ fn responder(
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
     let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
-    Ok(Responder { directory, zone, config, rng, recursors, counts, gate, lookups })
+    Ok(Responder { directory, zone, config, recursors, counts, gate, lookups })
 }
 
 struct Serving {

@@ -23,7 +23,6 @@ use crate::control::Control;
 use crate::control::join_state::JoinMethod;
 use crate::dns::multicast::{Announced, Cluster, PORT};
 use crate::util::errors::reason;
-use crate::util::rng::SharedRng;
 
 const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
@@ -63,7 +62,6 @@ pub(crate) async fn discover(control: &Control, config: &AgentConfig) {
         own,
         addr: node.advertise,
         replay: config.replay_on_join,
-        rng: SharedRng::seeded().unwrap_or_else(|_| SharedRng::new(u64::from(std::process::id()))),
         responders: Responders::default(),
         failed: BTreeMap::new(),
         joining: JoinSet::new(),
@@ -79,7 +77,6 @@ struct Search<'a> {
     own: Announced,
     addr: SocketAddr,
     replay: bool,
-    rng: SharedRng,
     responders: Responders,
     /// Addresses that could not be joined: the failure count, and the time of the next attempt.
     failed: BTreeMap<SocketAddr, (u32, Instant)>,
@@ -252,7 +249,7 @@ impl Search<'_> {
             !members.contains(addr) && !is_put_off
         });
         // A flood of responses must not starve the other candidates.
-        self.rng.shuffle(&mut candidates);
+        fastrand::shuffle(&mut candidates);
         candidates.truncate(JOIN_MAX);
         if candidates.is_empty() {
             return;

@@ -91,9 +91,7 @@ impl Lookups {
 
     /// Spreads the load of clients that use the first instance.
     pub(crate) fn shuffle<T>(&self, instances: &mut [T]) {
-        if let Some(rng) = &self.queries.rng {
-            rng.shuffle(instances);
-        }
+        fastrand::shuffle(instances);
     }
 
     /// Takes the instances of the first remote datacenter that has any. An unreachable one counts only if no reachable one has any.

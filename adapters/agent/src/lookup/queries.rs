@@ -16,7 +16,6 @@ use crate::store::first_index;
 use crate::util::errors::FileError;
 use crate::util::files;
 use crate::util::mutex::lock;
-use crate::util::rng::SharedRng;
 
 pub(crate) const QUERIES_MAX: usize = 4096;
 
@@ -34,8 +33,6 @@ pub(crate) struct Queries {
     write_lock: tokio::sync::Mutex<()>,
     /// One read of the store at a time, so that an older state never replaces a newer one.
     pub(crate) load_lock: tokio::sync::Mutex<()>,
-    /// Without an RNG, instances are not shuffled.
-    pub(crate) rng: Option<SharedRng>,
 }
 
 /// The queries of a list that have an ID.
@@ -65,7 +62,6 @@ impl Queries {
             path,
             write_lock: tokio::sync::Mutex::default(),
             load_lock: tokio::sync::Mutex::default(),
-            rng: SharedRng::seeded().ok(),
         }
     }
 

@@ -13,7 +13,6 @@ pub(crate) mod listen;
 pub(crate) mod mutex;
 pub(crate) mod output;
 pub mod quote;
-pub(crate) mod rng;
 pub(crate) mod socket;
 pub(crate) mod spelling;
 pub(crate) mod text;

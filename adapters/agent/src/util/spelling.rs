@@ -11,7 +11,7 @@ pub(crate) fn nearest<'a>(word: &str, names: impl IntoIterator<Item = &'a str>) 
     }
     let word = word.to_lowercase();
     let errors_max = (word.chars().count() / 3).min(2);
-    let rank = |name: &str| match distance(&word, name) {
+    let rank = |name: &str| match strsim::osa_distance(&word, name) {
         errors if errors <= errors_max => Some(errors),
         _ => (word.len() >= 3 && name.starts_with(&word)).then_some(name.len()),
     };
@@ -21,24 +21,6 @@ pub(crate) fn nearest<'a>(word: &str, names: impl IntoIterator<Item = &'a str>) 
 /// The end of an error about an unknown name, or nothing. `dash` precedes the suggestion.
 pub(crate) fn did_you_mean<'a>(word: &str, dash: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     nearest(word, names).map(|name| format!("; did you mean {dash}{name}?")).unwrap_or_default()
-}
-
-/// Levenshtein distance, in which swapping two neighbours counts once.
-fn distance(from: &str, to: &str) -> usize {
-    let (from, to): (Vec<char>, Vec<char>) = (from.chars().collect(), to.chars().collect());
-    let mut rows: Vec<Vec<usize>> = vec![(0..=to.len()).collect()];
-    for (i, a) in from.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, b) in to.iter().enumerate() {
-            let mut least = (rows[i][j] + usize::from(a != b)).min(rows[i][j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && *a == to[j - 1] && *b == from[i - 1] {
-                least = least.min(rows[i - 1][j - 1] + 1);
-            }
-            row.push(least);
-        }
-        rows.push(row);
-    }
-    rows[from.len()][to.len()]
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use tidings_core::serf::filter;
 pub(crate) use tidings_net::text::{decode, decode_lossy, trimmed};
 
 use super::quote::Quoted;
+use subtle::ConstantTimeEq as _;
 
 /// Checks a regular expression.
 ///
@@ -161,7 +162,7 @@ impl<'de> Visitor<'de> for Values {
 
 /// Compares secrets in a time that does not reveal where they differ.
 pub(crate) fn constant_time_eq(a: &str, b: &str) -> bool {
-    a.len() == b.len() && a.bytes().zip(b.bytes()).fold(0, |all, (a, b)| all | (a ^ b)) == 0
+    a.as_bytes().ct_eq(b.as_bytes()).into()
 }
 
 #[cfg(test)]

@@ -50,7 +50,6 @@ use self::records::KeyLayout;
 use self::session_cache::SessionCache;
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
 use crate::log::Log;
-use crate::util::rng::SharedRng;
 
 /// Time-out for destroying this node's sessions at a leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -68,7 +67,6 @@ struct Backend {
     /// The node of this agent.
     node: Arc<str>,
     layout: KeyLayout,
-    rng: Arc<SharedRng>,
     cache: Arc<SessionCache>,
     key_locks: Arc<KeyLocks>,
     leases: Arc<Leases>,
@@ -79,7 +77,6 @@ impl Etcd {
     pub(crate) fn start(config: EtcdConfig, node: String, log: Log) -> Etcd {
         let layout = KeyLayout::new(config.prefix());
         // Only jitter depends on it.
-        let rng = Arc::new(SharedRng::seeded().unwrap_or(SharedRng::new(1)));
         let client_log = log.clone();
         let client = Client::new(config, move |event| match event {
             ConnectionEvent::Found { version, endpoint } => {
@@ -94,7 +91,6 @@ impl Etcd {
             log,
             node: node.into(),
             layout,
-            rng,
             cache: Arc::default(),
             key_locks: Arc::default(),
             leases: Arc::new(Leases::new()),

@@ -187,7 +187,7 @@ impl Backend {
                     Err(_) => return Ok(Wait::Over),
                 }
             }
-            sleep(self.rng.jitter(PAUSE)).await;
+            sleep(PAUSE.mul_f64(fastrand::f64())).await;
         }
         Ok(Wait::Over)
     }

@@ -70,7 +70,7 @@ impl Backend {
             if key_lock.is_none() {
                 key_lock = self.key_locks.next(operations, true, deadline).await;
             }
-            sleep(self.rng.jitter(pause)).await;
+            sleep(pause.mul_f64(fastrand::f64())).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
