@@ -3,9 +3,6 @@
 //!
 //! A binary of its own, because it counts allocations; each thread counts for itself.
 
-#[path = "reference/mod.rs"]
-mod wire;
-
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -21,6 +18,7 @@ use tidings_core::{
     Command, Config, Input, Node, Output, StreamAction, StreamEvent, StreamId, Time, Token, View,
 };
 use tidings_sim::{Cluster, HostId, address};
+use tidings_test_support::reference as wire;
 
 struct Counting;
 

@@ -2,9 +2,6 @@
 //!
 //! One test in its own binary, because it counts every allocation of the process.
 
-#[path = "reference/mod.rs"]
-mod wire;
-
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,6 +9,7 @@ use std::time::Duration;
 
 use tidings_core::StreamEvent;
 use tidings_sim::{Cluster, address};
+use tidings_test_support::reference as wire;
 use wire::{QueryMessage, V};
 
 struct Counting;

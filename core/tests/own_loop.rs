@@ -1,7 +1,5 @@
 //! A loop written by hand (the example `mio`) keeps what every driver promises.
 
-#[macro_use]
-mod conformance;
 #[allow(dead_code, reason = "the example's own main is not run")]
 #[path = "../examples/mio.rs"]
 mod example;
@@ -12,9 +10,12 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 
-use conformance::{Delivery, Peer, TIMEOUT};
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Event, Input, Node, Output, Reply, Token, View};
+use tidings_test_support::conformance;
+use tidings_test_support::conformance::Delivery;
+use tidings_test_support::conformance::Peer;
+use tidings_test_support::wait::TIMEOUT;
 
 /// A request to the thread of a node.
 enum Request {

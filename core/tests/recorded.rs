@@ -5,9 +5,6 @@
 //! compared by meaning, silence as silence. What an agent does in its own time (its probes, how
 //! often it gossips) is not compared, nor is what [`DIFFERENT`] lists.
 
-#[path = "reference/mod.rs"]
-mod wire;
-
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,6 +17,7 @@ use rmpv::Value;
 use serde_json::Value as Json;
 use tidings_core::{Config, Output, StreamAction, StreamEvent, StreamId, Time};
 use tidings_sim::{Cluster, HostId, Latency, Packet};
+use tidings_test_support::reference as wire;
 use wire::{Read, bytes_of, field, value};
 
 /// Where we differ on purpose: a part of the recorded reaction, and why.

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use socket2::SockRef;
 
+use crate::support::start_alpha;
 use crate::support::web::{parse, request};
-use crate::support::{Process, own_addr, skipped};
+use crate::support::{own_addr, skipped};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A DNS query for the A records of `web.service.consul`.
@@ -29,7 +30,7 @@ fn the_first_answers_have_all_services_of_the_configuration() {
     let services: Value = names.map(|name| json!({"name": name, "port": 80})).collect();
     fs::write(dir.path().join("a.json"), json!({"services": services}).to_string()).unwrap();
     let (http, dns, begun) = (own_addr(), own_addr(), Instant::now());
-    let _agent = Process::alpha(
+    let _agent = start_alpha(
         dir.path(),
         &["-config-file=a.json", &format!("-http-addr={http}"), &format!("-dns-addr={dns}")],
     );
@@ -55,7 +56,7 @@ fn the_first_answers_have_all_services_of_the_configuration() {
 fn a_burst_of_dns_queries_waits_for_a_busy_agent() {
     const BURST: usize = 1000;
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-dns-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-dns-addr=127.0.0.1:0"]);
     let client = dns_client(agent.shown("DNS addr"));
     let buffer = SockRef::from(&client);
     if !buffer
@@ -77,10 +78,10 @@ fn a_burst_of_dns_queries_waits_for_a_busy_agent() {
 fn a_leave_does_not_empty_the_lists_of_load_balancers() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a.json"), r#"{"service": {"name": "web", "port": 80}}"#).unwrap();
-    let agent = Process::alpha(dir.path(), &["-config-file=a.json", "-http-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-config-file=a.json", "-http-addr=127.0.0.1:0"]);
     let http: SocketAddr = agent.shown("HTTP addr");
     let join = format!("-join={}", agent.shown::<String>("Bind addr"));
-    let _other = Process::alpha(dir.path(), &["-node=beta", &join]);
+    let _other = start_alpha(dir.path(), &["-node=beta", &join]);
     agent.wait_for("Received event: member-join", 1);
     agent.wait_for("EventMemberJoin: beta", 1);
     let waiting =

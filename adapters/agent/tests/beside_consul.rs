@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings::log::Level;
 
+use crate::support::start_alpha;
 use crate::support::web::{Answer, send};
 use crate::support::{Cluster, Process, Spec, cluster, own_addr};
 
@@ -162,8 +163,7 @@ async fn a_node_lists_neither_the_store_nor_a_port_out_of_range() {
 fn no_command_lets_a_name_steer_the_terminal() {
     const NAME: &str = "a\nforged\u{1b}[31m\u{202e}";
     let (dir, rpc) = (tempfile::tempdir().unwrap(), format!("-rpc-addr={}", own_addr()));
-    let agent =
-        Process::alpha(dir.path(), &[&format!("-node={NAME}"), &rpc, "-event-handler=query:q=echo 1"]);
+    let agent = start_alpha(dir.path(), &[&format!("-node={NAME}"), &rpc, "-event-handler=query:q=echo 1"]);
     agent.wait_for("Log data will now stream", 1);
     let commands: [&[&str]; 7] = [
         &["members"],
@@ -189,6 +189,6 @@ fn no_command_lets_a_name_steer_the_terminal() {
 #[test]
 fn a_flag_copied_with_a_typographic_dash_is_named() {
     let dir = tempfile::tempdir().unwrap();
-    let (status, output) = Process::alpha(dir.path(), &["\u{2013}dev"]).end();
+    let (status, output) = start_alpha(dir.path(), &["\u{2013}dev"]).end();
     assert!(status == Some(1) && output.contains("write -dev"), "{output}");
 }

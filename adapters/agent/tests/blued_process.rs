@@ -1,8 +1,9 @@
 //! The real program with the interface for apps: its output at the start, and what outlives it.
 
-use crate::support::Process;
 use crate::support::web::request;
 use serde_json::json;
+
+use crate::support::start_alpha;
 
 #[test]
 fn a_start_that_cannot_work_prints_why_in_one_line() {
@@ -27,7 +28,7 @@ fn a_start_that_cannot_work_prints_why_in_one_line() {
         ),
     ] {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        let (status, printed) = Process::alpha(dir.path(), &flags).end();
+        let (status, printed) = start_alpha(dir.path(), &flags).end();
         assert_eq!((status, printed.lines().last()), (Some(1), Some(format!("==> {expected}").as_str())));
     }
 }
@@ -36,13 +37,13 @@ fn a_start_that_cannot_work_prints_why_in_one_line() {
 fn after_a_kill_apps_and_their_services_are_there_until_their_time_is_over() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["-rest-addr=127.0.0.1:0", "-http-addr=127.0.0.1:0", "-data-dir=data"];
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let app = r#"{"addr":"http://10.0.0.1:80","providers":["x.c"],"consumers":["x.c"]}"#;
     assert_eq!(request(agent.shown("Rest addr"), "PUT", "/msd/register", app).status, 201);
     agent.signal("KILL");
     agent.end();
 
-    let agent = Process::alpha(dir.path(), &[&flags[..], &["-service-ttl=6"]].concat());
+    let agent = start_alpha(dir.path(), &[&flags[..], &["-service-ttl=6"]].concat());
     let (rest, http) = (agent.shown("Rest addr"), agent.shown("HTTP addr"));
     let found = request(http, "GET", "/v1/health/service/x.c?passing", "").json();
     assert_eq!(found[0]["Service"]["Port"], json!(80));

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::support::start_alpha;
 use crate::support::{Process, own_addr, skipped};
 
 /// The longest anything is awaited.
@@ -97,7 +98,7 @@ fn the_missing_interpreter_of_a_handler_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let script = r"printf '#!/no/python -u\n' > a; printf '#!/bin/sh\r\n' > b; chmod +x a b";
     assert!(Command::new("sh").args(["-c", script]).current_dir(dir.path()).status().unwrap().success());
-    let agent = Process::alpha(dir.path(), &["-event-handler=./a x", "-event-handler=./b"]);
+    let agent = start_alpha(dir.path(), &["-event-handler=./a x", "-event-handler=./b"]);
     agent.wait_for(r#"interpreter "/no/python" is not there"#, 1);
     agent.wait_for(r#"interpreter "/bin/sh\r" is not there"#, 1);
 }

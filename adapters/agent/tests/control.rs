@@ -7,10 +7,12 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::support::web::{Answer, get, request, send};
-use crate::support::{Process, Spec, agent, cluster};
+use crate::support::{Spec, agent, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+
+use crate::support::start_alpha;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -151,7 +153,7 @@ fn an_agent_is_commanded_by_a_socket_file() {
     let url = format!("unix://{}", path.display());
     let flag = format!("-rpc-addr={url}");
     std::fs::write(dir.path().join("mode.json"), r#"{"rpc_socket_mode": "0660"}"#).unwrap();
-    let start = || Process::alpha(dir.path(), &[&flag, "-config-file=mode.json"]);
+    let start = || start_alpha(dir.path(), &[&flag, "-config-file=mode.json"]);
     let first = start();
     first.wait_for("Log data will now stream", 1);
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
@@ -182,7 +184,7 @@ fn an_agent_is_commanded_by_a_socket_file() {
 #[test]
 fn without_rpc_an_agent_is_commanded_over_http_or_by_signals() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-rpc-addr=off", "-http-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-rpc-addr=off", "-http-addr=127.0.0.1:0"]);
     let http: SocketAddr = agent.shown("HTTP addr");
     assert!(!agent.printed().contains("Warning"), "{}", agent.printed());
     assert_eq!(request(http, "POST", "/v1/control/reload", "").json(), json!({}));
@@ -190,7 +192,7 @@ fn without_rpc_an_agent_is_commanded_over_http_or_by_signals() {
     assert_eq!(request(http, "POST", "/v1/control/leave", "").json(), json!({}));
     assert_eq!(agent.end().0, Some(0));
 
-    let agent = Process::alpha(dir.path(), &["-rpc-addr=none"]);
+    let agent = start_alpha(dir.path(), &["-rpc-addr=none"]);
     agent.wait_for("Log data will now stream", 1);
     assert!(
         agent.printed().contains("Warning: RPC is off, and so is control over HTTP"),

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use crate::support::start_tidings;
 use crate::support::{Process, own_ip};
 
 /// The exit status, and stdout and stderr in one, as a terminal shows them.
@@ -70,7 +71,7 @@ fn a_second_agent_starts_by_its_hint() {
     let (dir, ip) = (tempfile::tempdir().unwrap(), own_ip());
     let start = |words: &str| {
         let agent =
-            Process::start(dir.path(), &words.split_whitespace().map(str::to_owned).collect::<Vec<_>>());
+            start_tidings(dir.path(), &words.split_whitespace().map(str::to_owned).collect::<Vec<_>>());
         agent.wait_for("Log data will now stream", 1);
         agent
     };

@@ -5,9 +5,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::Process;
 use crate::support::web::{Answer, request};
 use serde_json::{Value, json};
+
+use crate::support::start_alpha;
+use crate::support::start_tidings;
 
 fn put(addr: SocketAddr, path: &str, body: &str) {
     let answer = request(addr, "PUT", path, body);
@@ -43,7 +45,7 @@ fn what_stands_in_files_is_registered_and_followed() {
     fs::create_dir_all(dir.path().join("conf/sub")).unwrap();
     fs::write(dir.path().join("conf/sub/c.json"), "no JSON").unwrap();
     fs::write(dir.path().join("conf/notes.txt"), "no JSON").unwrap();
-    let agent = Process::alpha(dir.path(), &FLAGS);
+    let agent = start_alpha(dir.path(), &FLAGS);
     let addr = agent.shown("HTTP addr");
     assert_eq!(ports(addr), json!({"web": 80, "db": 5432, "old": 1}));
     assert_eq!(checks(addr), ["disk", "service:web"]);
@@ -72,7 +74,7 @@ fn what_stands_in_files_is_registered_and_followed() {
 fn a_bad_reload_leaves_all_as_it_was_and_reports_why() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "a.json", &json!({"service": {"name": "web", "port": 80}}));
-    let agent = Process::alpha(dir.path(), &FLAGS);
+    let agent = start_alpha(dir.path(), &FLAGS);
     let addr = agent.shown("HTTP addr");
     let big: Vec<String> = (0..40_000).map(|n| format!("{n:032}")).collect();
     for (file, expected) in [
@@ -101,7 +103,7 @@ fn a_bad_reload_leaves_all_as_it_was_and_reports_why() {
     }
     agent.wait_for("Failed to reload configs", 4);
     // The same at a start ends it.
-    let (status, printed) = Process::alpha(dir.path(), &FLAGS).end();
+    let (status, printed) = start_alpha(dir.path(), &FLAGS).end();
     assert_eq!(status, Some(1));
     assert!(printed.contains("==> Services of configuration files: check \"c\": ServiceID"), "{printed}");
 }
@@ -112,7 +114,7 @@ fn a_later_run_removes_what_stands_in_no_file_any_more() {
     let flags = [FLAGS[0], FLAGS[1], "-data-dir=data"];
     let list = json!([{"name": "web", "port": 80}, {"name": "old", "port": 1}, {"name": "taken", "port": 2}]);
     write(dir.path(), "a.json", &json!({"services": list, "check": {"name": "c", "ttl": "10m"}}));
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let addr = agent.shown("HTTP addr");
     put(addr, "/v1/agent/service/register", r#"{"Name": "mine", "Port": 7}"#);
     put(addr, "/v1/agent/service/register", r#"{"Name": "taken", "Port": 3}"#);
@@ -122,7 +124,7 @@ fn a_later_run_removes_what_stands_in_no_file_any_more() {
 
     let kept = json!({"service": {"name": "web", "port": 81}, "check": {"name": "c", "ttl": "10m"}});
     write(dir.path(), "a.json", &kept);
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let addr = agent.shown("HTTP addr");
     assert_eq!(ports(addr), json!({"web": 81, "mine": 7, "taken": 3}), "what came over HTTP stays");
     let found = request(addr, "GET", "/v1/agent/checks", "").json();
@@ -134,13 +136,13 @@ fn what_is_known_already_needs_no_room_on_the_disk() {
     let dir = tempfile::tempdir().unwrap();
     let flags = [FLAGS[0], FLAGS[1], "-data-dir=data"];
     write(dir.path(), "a.json", &json!({"services": [{"name": "web", "port": 80}, {"name": "db"}]}));
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     agent.wait_for("Log data will now stream", 1);
     agent.signal("KILL");
     agent.end();
     // It stands where the new file would be written.
     fs::create_dir_all(dir.path().join("data/from-files.json.tmp/full")).unwrap();
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let addr = agent.shown("HTTP addr");
     assert_eq!(ports(addr), json!({"web": 80, "db": 0}));
     put(addr, "/v1/agent/reload", "");
@@ -160,7 +162,7 @@ fn programs_that_may_not_be_run_any_more_are_not() {
     };
     let from_files = json!({"check": check("local"), "enable_script_checks": true});
     write(dir.path(), "a.json", &from_files);
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let addr = agent.shown("HTTP addr");
     put(addr, "/v1/agent/check/register", &check("remote").to_string());
     let size = |name: &str| fs::metadata(dir.path().join(name)).map_or(0, |file| file.len());
@@ -182,7 +184,7 @@ fn programs_that_may_not_be_run_any_more_are_not() {
     let mut local = check("local");
     local["timeout"] = json!("9s");
     write(dir.path(), "a.json", &json!({"check": local, "enable_local_script_checks": true}));
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let addr = agent.shown("HTTP addr");
     assert_eq!(checks(addr), ["local"]);
     assert_eq!(status(addr, "local"), "passing");
@@ -207,7 +209,7 @@ fn http_and_check_settings_from_files_apply() {
         "block_endpoints": ["/v1/agent/leave"],
     });
     write(dir.path(), "a.json", &json!({"http_config": rules, "discard_check_output": true}));
-    let agent = Process::alpha(dir.path(), &FLAGS);
+    let agent = start_alpha(dir.path(), &FLAGS);
     let addr = agent.shown("HTTP addr");
     let blocked = request(addr, "PUT", "/v1/agent/leave", "");
     assert_eq!((blocked.status, blocked.text()), (403, "Endpoint is blocked by agent configuration".into()));
@@ -221,14 +223,14 @@ fn http_and_check_settings_from_files_apply() {
     assert_eq!((&check["Status"], &check["Output"]), (&json!("warning"), &json!("")));
 
     write(dir.path(), "a.json", &json!({"http_config": {"allow_write_http_from": ["10.0.0.0/8"]}}));
-    let agent = Process::alpha(dir.path(), &FLAGS);
+    let agent = start_alpha(dir.path(), &FLAGS);
     let addr = agent.shown("HTTP addr");
     let refused = request(addr, "PUT", "/v1/agent/maintenance?enable=true", "");
     assert_eq!((refused.status, refused.text()), (403, "Access is restricted".into()));
     assert_eq!(request(addr, "GET", "/v1/agent/self", "").status, 200);
 
     write(dir.path(), "a.json", &json!({"check_output_max_size": 10}));
-    let agent = Process::alpha(dir.path(), &FLAGS);
+    let agent = start_alpha(dir.path(), &FLAGS);
     let addr = agent.shown("HTTP addr");
     put(addr, "/v1/agent/check/register", r#"{"Name": "c", "TTL": "10m", "OutputMaxSize": 4000}"#);
     put(addr, "/v1/agent/check/warn/c?note=a-note-of-20-letters", "");
@@ -246,7 +248,7 @@ fn http_and_check_settings_from_files_apply() {
         ),
     ] {
         write(dir.path(), "a.json", &wrong);
-        let (status, all) = Process::alpha(dir.path(), &FLAGS[1..]).end();
+        let (status, all) = start_alpha(dir.path(), &FLAGS[1..]).end();
         assert_eq!(status, Some(1));
         assert!(all.contains(printed), "{all}");
     }
@@ -254,7 +256,7 @@ fn http_and_check_settings_from_files_apply() {
     write(dir.path(), "a.json", &json!({"http_config": {"allow_write_http_from": ["here"]}}));
     // While HTTP is off, too.
     for flags in [&FLAGS[..], &FLAGS[1..]] {
-        let (status, printed) = Process::alpha(dir.path(), flags).end();
+        let (status, printed) = start_alpha(dir.path(), flags).end();
         assert_eq!(status, Some(1));
         assert!(printed.contains("Invalid http_config.allow_write_http_from: 'here'"), "{printed}");
     }
@@ -277,7 +279,7 @@ fn ttl(dns: SocketAddr) -> u32 {
 fn dns_settings_are_reloaded_and_queries_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "a.json", &json!({"dns_config": {"node_ttl": "7s"}}));
-    let agent = Process::alpha(dir.path(), &[FLAGS[0], FLAGS[1], "-dns-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &[FLAGS[0], FLAGS[1], "-dns-addr=127.0.0.1:0"]);
     let addr = agent.shown("HTTP addr");
     let dns: SocketAddr = agent.shown("DNS addr");
     assert_eq!(ttl(dns), 7);
@@ -300,7 +302,7 @@ fn what_exceeds_a_limit_is_refused_before_any_change() {
     };
     write(dir.path(), "limit.json", &json!({"timings": {"registry": {"own_records_max": 4}}}));
     services(&["a"], 1);
-    let agent = Process::alpha(dir.path(), &FLAGS);
+    let agent = start_alpha(dir.path(), &FLAGS);
     let addr = agent.shown("HTTP addr");
     let index = || request(addr, "GET", "/v1/catalog/services", "").headers["x-consul-index"].clone();
     let before = index();
@@ -310,12 +312,12 @@ fn what_exceeds_a_limit_is_refused_before_any_change() {
         (&["b", "tidings-store"], "announced by agents"),
     ] {
         services(names, 1);
-        let (status, output) = Process::alpha(dir.path(), &[FLAGS[1], "-check-config"]).end();
+        let (status, output) = start_alpha(dir.path(), &[FLAGS[1], "-check-config"]).end();
         assert!(status == Some(1) && output.contains(expected), "{output}");
         let reloaded = request(addr, "PUT", "/v1/agent/reload", "").text();
         assert!(reloaded.contains(expected), "{reloaded}");
         let register = ["register", &format!("-http-addr={addr}"), "conf/a.json"].map(str::to_owned);
-        assert_eq!(Process::start(dir.path(), &register).end().0, Some(1));
+        assert_eq!(start_tidings(dir.path(), &register).end().0, Some(1));
         assert_eq!(index(), before, "{expected}");
     }
     // With its node these are just the limit, at which they can still be changed.

@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::support::web::{Answer, send};
-use crate::support::{Cluster, Process, Spec, cluster};
+use crate::support::{Cluster, Spec, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+
+use crate::support::start_tidings;
 
 async fn agent(flags: &[&str]) -> (Cluster, SocketAddr) {
     let flags = [&["-http-addr=127.0.0.1:0"], flags].concat();
@@ -131,7 +133,7 @@ async fn a_started_agent_serves_the_full_catalog_from_its_first_answer_on() {
         let own = [format!("-node={name}"), format!("-data-dir={name}")];
         let words = ["agent", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-http-addr=127.0.0.1:0"];
         let words: Vec<String> = words.iter().chain(more).map(|word| (*word).to_owned()).chain(own).collect();
-        Process::start(dir.path(), &words)
+        start_tidings(dir.path(), &words)
     };
     let first = start("alpha", &[]);
     let addr: SocketAddr = first.shown("HTTP addr");

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::Process;
+use crate::support::start_alpha;
 use crate::support::web::{parse, request};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -16,8 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// An agent with one slot for blocking queries, and the path of such a query.
 fn start(dir: &Path) -> (Process, SocketAddr, String) {
     std::fs::write(dir.join("a.json"), r#"{"limits": {"http_max_conns_per_client": 1}}"#).unwrap();
-    let agent =
-        Process::alpha(dir, &["-http-addr=127.0.0.1:0", "-store", "-data-dir=d", "-config-file=a.json"]);
+    let agent = start_alpha(dir, &["-http-addr=127.0.0.1:0", "-store", "-data-dir=d", "-config-file=a.json"]);
     let addr = agent.shown("HTTP addr");
     request(addr, "PUT", "/v1/kv/x", "old");
     let index = &request(addr, "GET", "/v1/kv/x", "").headers["x-consul-index"];
@@ -95,7 +95,7 @@ fn http_is_served_on_a_socket_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("http.sock");
     let url = format!("unix://{}", path.display());
-    let agent = Process::alpha(dir.path(), &[&format!("-http-addr={url}"), "-store", "-data-dir=d"]);
+    let agent = start_alpha(dir.path(), &[&format!("-http-addr={url}"), "-store", "-data-dir=d"]);
     assert_eq!(agent.shown::<String>("HTTP addr"), url);
     assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     std::fs::remove_file(&path).unwrap();

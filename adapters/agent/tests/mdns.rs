@@ -3,6 +3,8 @@
 
 use std::process::{Command, Stdio};
 
+use crate::support::start_alpha;
+use crate::support::start_tidings;
 use crate::support::{Process, is_here, skipped};
 
 /// Starts the agent `alpha` of one program, and once it runs `beta` of the other, on one interface of a host without
@@ -45,10 +47,10 @@ fn agents_find_each_other_without_seed_addresses() {
     let dir = tempfile::tempdir().unwrap();
     // Others may test on this host, too.
     let cluster = format!("-discover=test-{}", std::process::id());
-    let alpha = Process::alpha(dir.path(), &[&cluster]);
+    let alpha = start_alpha(dir.path(), &[&cluster]);
     let beta =
         ["agent", "-node=beta", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-profile=local", &cluster];
-    let beta = Process::start(dir.path(), &beta.map(str::to_owned));
+    let beta = start_tidings(dir.path(), &beta.map(str::to_owned));
     for agent in [&alpha, &beta] {
         agent.wait_for("EventMemberJoin: alpha", 1);
         agent.wait_for("EventMemberJoin: beta", 1);

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::support::start_alpha;
 use crate::support::web::send;
-use crate::support::{Process, Spec, cluster};
+use crate::support::{Spec, cluster};
 
 const PAGE: &str = include_str!("../docs/monitoring.md");
 const ALERTS: &str = include_str!("../packaging/monitoring/alerts.yml");
@@ -80,9 +81,9 @@ async fn wait_for_values(addr: SocketAddr, values: &[(&str, u64)]) {
 #[tokio::test]
 async fn the_loss_of_a_host_shows_in_the_gauges_of_the_alerts() {
     let dir = tempfile::tempdir().unwrap();
-    let alpha = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
+    let alpha = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
     let join = format!("-join={}", alpha.shown::<String>("Bind addr"));
-    let bravo = Process::alpha(
+    let bravo = start_alpha(
         dir.path(),
         &["-node=bravo", "-http-addr=127.0.0.1:0", "-store", "-data-dir=data", &join],
     );

@@ -6,8 +6,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use crate::support::start_alpha;
+use crate::support::start_tidings;
 use crate::support::web::send;
-use crate::support::{Process, own_addr};
+use crate::support::own_addr;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
 
@@ -27,7 +29,7 @@ fn the_sample_configuration_is_valid_with_all_its_examples() {
     let own = ["-bind=127.0.0.1", "-wan-advertise=127.0.0.1"];
     let words =
         ["agent", "-check-config", "-config-file=a.hcl", "-data-dir=data", own[0], own[1]].map(str::to_owned);
-    let checked = Process::start(dir.path(), &words).end();
+    let checked = start_tidings(dir.path(), &words).end();
     assert_eq!(checked, (Some(0), "==> The configuration is valid\n".to_owned()));
 }
 
@@ -55,7 +57,7 @@ async fn bash_completes_the_members_services_and_keys_of_an_agent() {
     std::os::unix::fs::symlink(PROGRAM, dir.path().join("tidings")).unwrap();
     let rpc = own_addr();
     let flags = ["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", &format!("-rpc-addr={rpc}")];
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let http: SocketAddr = agent.shown("HTTP addr");
     assert_eq!(send(http, "PUT", "/v1/agent/service/register", &[], r#"{"Name": "web"}"#).await.status, 200);
     for key in ["app/db/host", "app/a%20b", "app/x:y", "app/$(id)", "other"] {

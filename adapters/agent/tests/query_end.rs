@@ -9,6 +9,7 @@ use tidings_core::Event;
 use tidings_tokio::Notice;
 use tokio::time::{sleep, timeout};
 
+use crate::support::start_alpha;
 use crate::support::{Process, Spec, agent, own_addr};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -49,11 +50,11 @@ async fn a_query_waits_only_for_members_that_may_respond() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("slow.json"), SLOW).unwrap();
     let rpc = || format!("-rpc-addr={}", own_addr());
-    let alpha = Process::alpha(dir.path(), &["-config-file=slow.json", &rpc()]);
+    let alpha = start_alpha(dir.path(), &["-config-file=slow.json", &rpc()]);
     let client = connect(&alpha).await;
     let join = format!("-join={}", client.members().await.unwrap()[0].gossip_addr());
     let handlers = ["-event-handler=query:load=sleep 0.5; echo 1", "-event-handler=query:quiet=true"];
-    let beta = Process::alpha(dir.path(), &[&["-node=beta", &join, &rpc()], &handlers[..]].concat());
+    let beta = start_alpha(dir.path(), &[&["-node=beta", &join, &rpc()], &handlers[..]].concat());
     let other = connect(&beta).await;
     until_members(&client, 2).await;
     for (name, responses) in [("load", &["beta"][..]), ("quiet", &[]), ("unknown", &[])] {

@@ -8,6 +8,9 @@ use crate::support::web::{request, send};
 use crate::support::{Process, own_addr};
 use serde_json::json;
 
+use crate::support::start_alpha;
+use crate::support::start_tidings;
+
 /// The output of an agent that exits by itself, with status 1.
 fn refused(agent: Process) -> String {
     let (status, printed) = agent.end();
@@ -19,7 +22,7 @@ fn refused(agent: Process) -> String {
 fn what_was_registered_outlives_a_kill_at_any_time() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["-http-addr=127.0.0.1:0", "-data-dir=data"];
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let addr = agent.shown("HTTP addr");
     for n in 0..20 {
         let check = r#"{"TTL":"10m","Status":"warning"}"#;
@@ -35,7 +38,7 @@ fn what_was_registered_outlives_a_kill_at_any_time() {
     agent.signal("KILL");
     agent.end();
 
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let addr = agent.shown("HTTP addr");
     let services = request(addr, "GET", "/v1/agent/services", "").json();
     let ids: Vec<String> = services.as_object().unwrap().keys().cloned().collect();
@@ -52,13 +55,13 @@ fn what_was_registered_outlives_a_kill_at_any_time() {
 fn registrations_outlive_another_name_and_that_is_logged() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["-http-addr=127.0.0.1:0", "-data-dir=data"];
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     let body = r#"{"ID":"w","Name":"web","Port":80,"Check":{"TTL":"10m","Status":"passing"}}"#;
     let answer = request(agent.shown("HTTP addr"), "PUT", "/v1/agent/service/register", body);
     assert_eq!(answer.status, 200, "{}", answer.text());
     agent.signal("KILL");
     agent.end();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-node=beta"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-node=beta"]);
     let found = request(agent.shown("HTTP addr"), "GET", "/v1/health/service/web?passing", "").json();
     assert_eq!((&found[0]["Node"]["Node"], &found[0]["Service"]["Port"]), (&json!("beta"), &json!(80)));
     agent.wait_for(
@@ -70,7 +73,7 @@ fn registrations_outlive_another_name_and_that_is_logged() {
 #[test]
 fn an_oversized_record_is_refused_with_the_field_and_its_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
     let addr = agent.shown("HTTP addr");
     for length in [1025, 5000, 70_000] {
         let long = "x".repeat(length);
@@ -94,7 +97,7 @@ fn a_reload_checks_what_the_next_start_reads_and_reports_what_waits_for_it() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("c.json");
     std::fs::write(&path, "{}").unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-config-file=c.json"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-config-file=c.json"]);
     let addr = agent.shown("HTTP addr");
     std::fs::write(&path, r#"{"http_config": {"allow_write_http_from": ["zz"]}}"#).unwrap();
     let answer = request(addr, "PUT", "/v1/agent/reload", "");
@@ -108,9 +111,9 @@ fn a_reload_checks_what_the_next_start_reads_and_reports_what_waits_for_it() {
 #[test]
 fn a_data_directory_has_one_agent() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
     agent.shown::<SocketAddr>("HTTP addr");
-    let printed = refused(Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]));
+    let printed = refused(start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]));
     assert_eq!(printed, "==> Failed to start the Serf agent: data directory data is in use by another agent");
 }
 
@@ -162,14 +165,14 @@ fn a_start_that_cannot_work_prints_why_in_one_line() {
         ),
     ] {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        assert_eq!(refused(Process::alpha(dir.path(), &flags)), format!("==> {expected}"));
+        assert_eq!(refused(start_alpha(dir.path(), &flags)), format!("==> {expected}"));
     }
 }
 
 #[test]
 fn an_agent_to_try_things_with_serves_http_and_leaves_nothing_on_disk() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(
+    let agent = start_alpha(
         dir.path(),
         &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", "-datacenter=dc7"],
     );
@@ -186,7 +189,7 @@ fn an_agent_to_try_things_with_serves_http_and_leaves_nothing_on_disk() {
 #[tokio::test]
 async fn with_a_token_only_who_shows_it_is_served() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-http-token=s3cret"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-http-token=s3cret"]);
     let addr = agent.shown("HTTP addr");
     let path = "/v1/agent/services";
     for (path, header, expected) in [
@@ -208,7 +211,7 @@ async fn with_a_token_only_who_shows_it_is_served() {
 async fn probes_are_run_and_what_comes_of_them_is_shown() {
     let target = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-enable-script-checks"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-enable-script-checks"]);
     let addr = agent.shown("HTTP addr");
     let to = target.local_addr().unwrap();
     for body in [
@@ -255,7 +258,7 @@ fn a_client_makes_the_agent_read_its_configuration_again_and_leave() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("c.json");
     std::fs::write(&path, r#"{"tags":{"a":"1"}}"#).unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-config-file=c.json"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-config-file=c.json"]);
     let addr = agent.shown("HTTP addr");
     std::fs::write(&path, "{").unwrap();
     let answer = request(addr, "PUT", "/v1/agent/reload", "");
@@ -282,7 +285,7 @@ fn run(dir: &Path, addr: SocketAddr, words: &[&str]) -> (Option<i32>, String) {
 #[test]
 fn a_node_is_listed_with_the_worst_of_its_own_checks() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
     let addr = agent.shown("HTTP addr");
     for (kind, body, expected) in [
         ("service", r#"{"Name":"web","Check":{"TTL":"1h","Status":"critical"}}"#, "passing"),
@@ -298,7 +301,7 @@ fn a_node_is_listed_with_the_worst_of_its_own_checks() {
 #[test]
 fn discoverd_selects_the_store_of_watch_and_the_help_of_other_commands_says_so() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
     let addr = agent.shown("HTTP addr");
     assert_eq!(run(dir.path(), addr, &["register", "-name=web", "-port=80"]).0, Some(0));
     let mut watch = Command::new(env!("CARGO_BIN_EXE_tidings"));
@@ -313,7 +316,7 @@ fn discoverd_selects_the_store_of_watch_and_the_help_of_other_commands_says_so()
 #[test]
 fn services_are_registered_shown_and_removed_from_the_command_line() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
     let addr = agent.shown("HTTP addr");
     let run = |words: &[&str]| run(dir.path(), addr, words);
     let file = r#"{"services":[{"name":"db","port":5432,"tags":["main"]},{"name":"a/b c","id":"x/y z"}]}"#;
@@ -354,7 +357,7 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
 
     let watch = format!("-http-addr={addr}");
     let words = ["watch", &watch, "service", "web"].map(str::to_owned);
-    let watch = Process::start(dir.path(), &words);
+    let watch = start_tidings(dir.path(), &words);
     watch.wait_for("+ alpha/w1 10.0.0.1:80 critical v1\n", 1);
     assert_eq!(request(addr, "PUT", "/v1/agent/check/pass/service:w1", "").status, 200);
     watch.wait_for("~ alpha/w1 10.0.0.1:80 passing v1\n", 1);
@@ -424,15 +427,15 @@ fn who_watches_goes_on_when_the_agent_is_there_again() {
     let dir = tempfile::tempdir().unwrap();
     let addr = own_addr();
     let flags = [&*format!("-http-addr={addr}"), "-data-dir=data"];
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     agent.shown::<SocketAddr>("HTTP addr");
     assert_eq!(request(addr, "PUT", "/v1/agent/service/register", r#"{"Name":"web","Port":80}"#).status, 200);
     let words = ["watch", &format!("-http-addr={addr}"), "service", "web"].map(str::to_owned);
-    let watch = Process::start(dir.path(), &words);
+    let watch = start_tidings(dir.path(), &words);
     watch.wait_for("+ alpha/web 127.0.0.1:80 passing\n", 1);
     agent.signal("KILL");
     agent.end();
-    let agent = Process::alpha(dir.path(), &flags);
+    let agent = start_alpha(dir.path(), &flags);
     agent.shown::<SocketAddr>("HTTP addr");
     assert_eq!(request(addr, "PUT", "/v1/agent/service/register", r#"{"Name":"web","Port":81}"#).status, 200);
     watch.wait_for("~ alpha/web 127.0.0.1:81 passing\n", 1);

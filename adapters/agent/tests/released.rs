@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::Arc;
 
-use crate::support::Process;
 use crate::support::web::send;
 use tidings::agent::{Agent, Control};
 use tidings::config::{Flags, resolve};
@@ -14,6 +13,8 @@ use tidings::log::{Level, Log};
 use tidings_core::Config;
 use tidings_tokio::{Options, spawn};
 use tokio::net::TcpListener;
+
+use crate::support::start_alpha;
 
 #[tokio::test]
 async fn a_server_takes_its_settings_one_by_one() {
@@ -65,7 +66,7 @@ async fn errors_of_the_start_become_texts() {
 #[test]
 fn a_script_uses_keys_sessions_and_locks() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-store"]);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-store"]);
     let output = Command::new("sh")
         .args([
             concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/store.sh"),

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
+use crate::support::start_alpha;
 use crate::support::web::request;
 use crate::support::{Process, own_addr};
 
@@ -39,7 +40,7 @@ fn put_all(stream: &mut TcpStream, paths: &[&str], rounds: usize) {
 fn a_new_session_and_a_changed_check_cost_the_same_among_many_sessions() {
     const CREATE: &str = "/v1/session/create";
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
     let addr = agent.shown("HTTP addr");
     assert_eq!(request(addr, "PUT", "/v1/agent/check/register", r#"{"Name":"c","TTL":"1h"}"#).status, 200);
     let mut stream = TcpStream::connect(addr).unwrap();
@@ -60,7 +61,7 @@ fn a_configuration_with_ten_thousand_wrong_tags_is_checked_to_an_end() {
     for value in [json!([1]), json!("x".repeat(100))] {
         let tags: Value = (0..10_000).map(|n| (format!("t{n}"), value.clone())).collect();
         fs::write(dir.path().join("a.json"), json!({"tags": tags}).to_string()).unwrap();
-        let (status, output) = Process::alpha(dir.path(), &["-config-file=a.json", "-check-config"]).end();
+        let (status, output) = start_alpha(dir.path(), &["-config-file=a.json", "-check-config"]).end();
         assert!(status == Some(1) && output.contains("tags"), "{output}");
     }
 }

@@ -8,13 +8,15 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use tidings_client::discovery::Discovery;
 
+use crate::support::start_alpha;
+use crate::support::start_tidings;
 use crate::support::web::put;
 use crate::support::{Process, own_addr};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn agent(dir: &Path, http: SocketAddr, flags: &[&str]) -> Process {
-    let agent = Process::alpha(dir, &[&[&*format!("-http-addr={http}")], flags].concat());
+    let agent = start_alpha(dir, &[&[&*format!("-http-addr={http}")], flags].concat());
     agent.wait_for("Log data will now stream", 1);
     agent
 }
@@ -78,7 +80,7 @@ async fn an_instance_that_warns_is_picked_by_its_weight_for_that() {
 fn command(dir: &Path, http: SocketAddr, words: &[&str]) -> Process {
     let mut words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
     words.insert(1, format!("-http-addr={http}"));
-    Process::start(dir, &words)
+    start_tidings(dir, &words)
 }
 
 #[tokio::test]

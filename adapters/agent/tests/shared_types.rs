@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidings_client::consul::{Check, HealthEntry, KvEntry, Node, Session};
 
-use crate::support::Process;
+use crate::support::start_alpha;
 use crate::support::web::request;
 
 #[track_caller]
@@ -19,7 +19,7 @@ fn read_back<T: DeserializeOwned + Serialize>(json: &Value) -> Vec<T> {
 #[test]
 fn responses_read_back_into_the_shared_types() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
     let addr = agent.shown("HTTP addr");
     let get = |path: &str| request(addr, "GET", path, "").json();
     let send = |method, path: &str, body: Value| {

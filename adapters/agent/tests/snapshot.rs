@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::own_addr;
+use crate::support::start_alpha;
+use crate::support::start_tidings;
 use crate::support::web::request;
 use crate::support::{Process, is_here};
 
@@ -23,7 +25,7 @@ fn agent(dir: &Path, name: &str, bind: &str, flags: &[&str]) -> Process {
         "-profile=local".to_owned(),
     ];
     let words: Vec<String> = fixed.into_iter().chain(flags.iter().map(|&flag| flag.to_owned())).collect();
-    Process::start(dir, &words)
+    start_tidings(dir, &words)
 }
 
 /// Waits until a file has this line.
@@ -97,7 +99,7 @@ fn a_member_that_does_not_come_back_is_failed_unless_it_has_left() {
 fn a_snapshot_whose_directory_comes_late_leads_back_to_the_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let b = agent(dir.path(), "b", "127.0.0.1:0", &[]);
-    let alpha = Process::alpha(dir.path(), &["-snapshot=mount/snap"]);
+    let alpha = start_alpha(dir.path(), &["-snapshot=mount/snap"]);
     alpha.wait_for("Cannot write the snapshot", 1);
     fs::create_dir(dir.path().join("disk")).unwrap();
     fs::write(dir.path().join("disk/snap"), format!("alive: b {}\n", b.shown::<String>("Bind addr")))

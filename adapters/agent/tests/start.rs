@@ -14,6 +14,8 @@ use std::process::{Command, Stdio};
 use crate::support::{Process, own_ip};
 use serde_json::Value;
 
+use crate::support::start_tidings;
+
 /// A recorded case, its addresses moved to unused ones.
 struct Case {
     /// The address used instead of the recorded ones.
@@ -48,7 +50,7 @@ impl Case {
     }
 
     fn start(&self) -> Process {
-        Process::start(self.dir.path(), &self.words)
+        start_tidings(self.dir.path(), &self.words)
     }
 }
 
@@ -128,7 +130,7 @@ fn settings_of_multicast_dns_are_refused_in_the_words_of_serf() {
     {
         let words = [&["agent", "-bind=127.0.0.1:0"][..], &flags].concat();
         let words: Vec<String> = words.into_iter().map(str::to_owned).collect();
-        let (status, stdout) = Process::start(dir.path(), &words).end();
+        let (status, stdout) = start_tidings(dir.path(), &words).end();
         assert_eq!((status, stdout.as_str()), (Some(1), expected));
     }
 }
@@ -161,7 +163,7 @@ fn signalled(name: &str, own: Ipv4Addr, json: &str) -> (Process, tempfile::TempD
     fs::write(dir.path().join("c.json"), json).unwrap();
     let mut words = vec!["agent".to_owned(), "-config-file=c.json".into(), "-profile=local".into()];
     words.extend([format!("-node={name}"), format!("-bind={own}"), format!("-rpc-addr={own}:7373")]);
-    let process = Process::start(dir.path(), &words);
+    let process = start_tidings(dir.path(), &words);
     process.wait_for("EventMemberJoin", 1);
     (process, dir)
 }
@@ -201,7 +203,7 @@ fn ports_in_use_are_named_as_recorded() {
     };
     for (name, bind, rpc) in [("agent-bind-port-busy", own, other), ("agent-rpc-port-busy", other, own)] {
         let case = Case::load(name);
-        let (status, stdout) = Process::start(dir.path(), &words(bind, rpc)).end();
+        let (status, stdout) = start_tidings(dir.path(), &words(bind, rpc)).end();
         let recorded = case.stdout.replace("127.0.0.45", &own.to_string());
         // Of Serf's output at that point, only the errors about what cannot be served are printed.
         let cause = recorded.find("listen tcp").map(|at| &recorded[at..]).unwrap();
@@ -244,7 +246,7 @@ fn an_agent_that_loses_its_name_ends_as_one_that_failed() {
     let mut words =
         ["agent", "-node=taken", "-profile=local", "-rpc-addr=127.0.0.1:0"].map(str::to_owned).to_vec();
     words.extend([format!("-bind={}", own_ip()), format!("-join={own}")]);
-    let (status, printed) = Process::start(dir.path(), &words).end();
+    let (status, printed) = start_tidings(dir.path(), &words).end();
     assert_eq!(status, Some(1), "{printed}");
     drop(first);
 }

@@ -9,11 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::web::{request, send};
-use crate::support::{Process, until};
+use crate::support::until;
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
 use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Config, LamportTime, Node, Restored, Time};
+
+use crate::support::start_alpha;
+use crate::support::start_tidings;
 
 /// Written by the agent of commit da6d756. Each later release has a folder in it.
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
@@ -43,10 +46,8 @@ fn an_agent_serves_what_a_released_one_stored() {
         copy(name, dir.path());
     }
     let files = ["-data-dir=data", "-keyring-file=keyring.json", "-tags-file=tags.json"];
-    let agent = Process::alpha(
-        dir.path(),
-        &[&files[..], &["-http-addr=127.0.0.1:0", "-enable-script-checks"]].concat(),
-    );
+    let agent =
+        start_alpha(dir.path(), &[&files[..], &["-http-addr=127.0.0.1:0", "-enable-script-checks"]].concat());
     let addr = agent.shown("HTTP addr");
     let get = |path: &str| unnumbered(request(addr, "GET", path, "").json());
 
@@ -142,7 +143,7 @@ fn an_agent_serves_what_a_released_one_stored() {
     agent.wait_for("Restored keyring with 2 keys from keyring.json", 1);
     // The first key is the one it encrypts with.
     let join = format!("-join={}", agent.shown::<String>("Bind addr"));
-    let beta = Process::alpha(
+    let beta = start_alpha(
         dir.path(),
         &["-node=beta", &join, "-encrypt=HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8="],
     );
@@ -225,7 +226,7 @@ fn an_agent_serves_the_keys_sessions_and_apps_of_915e74c() {
     for file in fs::read_dir(Path::new(STORED).join("915e74c/data")).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
     }
-    let agent = Process::alpha(
+    let agent = start_alpha(
         dir.path(),
         &["-data-dir=.", "-store", "-http-addr=127.0.0.1:0", "-rest-addr=127.0.0.1:0"],
     );
@@ -243,7 +244,7 @@ fn an_agent_serves_the_keys_sessions_and_apps_of_915e74c() {
 
     let (flag, export) = (format!("-http-addr={addr}"), format!("@{STORED}/915e74c/export.json"));
     let import = ["kv", "import", &flag, "-prefix=copy/", &export].map(String::from);
-    assert_eq!(Process::start(dir.path(), &import).end().0, Some(0));
+    assert_eq!(start_tidings(dir.path(), &import).end().0, Some(0));
     let copies = get("/v1/kv/copy/?recurse");
     for (at, key) in keys.as_array().unwrap().iter().enumerate() {
         assert_eq!((&copies[at]["Flags"], &copies[at]["Value"]), (&key["Flags"], &key["Value"]));
@@ -273,10 +274,8 @@ async fn read_from_0_2_0(data: &str, flags: &[&str], path: &str) -> Value {
     }
     let access = format!("-config-file={}", stored.join("access.hcl").display());
     let key = "-encrypt=HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=";
-    let agent = Process::alpha(
-        dir.path(),
-        &[&["-data-dir=.", "-http-addr=127.0.0.1:0", &access, key], flags].concat(),
-    );
+    let agent =
+        start_alpha(dir.path(), &[&["-data-dir=.", "-http-addr=127.0.0.1:0", &access, key], flags].concat());
     let addr = agent.shown("HTTP addr");
     until("the queries are loaded", || dir.path().join("shared-queries.json").exists());
     assert_eq!(send(addr, "GET", path, &[("X-Consul-Token", "another-secret")], "").await.status, 403);

@@ -6,7 +6,9 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::{Process, own_addr};
+use crate::support::start_alpha;
+use crate::support::start_tidings;
+use crate::support::own_addr;
 
 /// The metrics for another member's join, as in Serf.
 const EXPECTED: [&str; 2] = ["serf-agent.memberlist.msg.alive:", "serf-agent.serf.member.join:1|c"];
@@ -19,11 +21,11 @@ fn statsd_and_statsite_receive_the_metrics() {
     let (udp, tcp) = (statsd.local_addr().unwrap(), statsite.local_addr().unwrap());
     let config = format!(r#"{{"statsd_addr": "{udp}", "statsite_addr": "{tcp}"}}"#);
     fs::write(dir.path().join("a.json"), config).unwrap();
-    let agent = Process::alpha(dir.path(), &["-config-file=a.json"]);
+    let agent = start_alpha(dir.path(), &["-config-file=a.json"]);
     let join = format!("-join={}", agent.shown::<String>("Bind addr"));
     let other =
         ["agent", "-node=beta", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-profile=local", &join];
-    let _other = Process::start(dir.path(), &other.map(str::to_owned));
+    let _other = start_tidings(dir.path(), &other.map(str::to_owned));
     statsd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     let mut missing = EXPECTED.to_vec();
     while !missing.is_empty() {
@@ -69,7 +71,7 @@ fn names_are_those_of_the_recorded_lines() {
     let rpc = "-rpc-addr=127.7.93.1:7373";
     let start = |words: &[&str]| {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        Process::start(dir.path(), &words)
+        start_tidings(dir.path(), &words)
     };
     let handler = "-event-handler=true";
     let words = ["agent", "-node=alpha", "-bind=127.7.93.1", rpc, "-profile=local", "-config-file=a.json"];
@@ -104,7 +106,7 @@ fn a_statsite_that_hangs_does_not_hold_up_statsd() {
     let _queued = TcpStream::connect(tcp).unwrap();
     fs::write(dir.path().join("a.json"), format!(r#"{{"statsd_addr": "{udp}", "statsite_addr": "{tcp}"}}"#))
         .unwrap();
-    let agent = Process::alpha(dir.path(), &["-config-file=a.json"]);
+    let agent = start_alpha(dir.path(), &["-config-file=a.json"]);
     agent.wait_for("Error sending metrics to statsite", 1);
     drop(agent);
     statsd.set_nonblocking(true).unwrap();
@@ -120,7 +122,7 @@ fn a_statsite_that_hangs_does_not_hold_up_statsd() {
 fn a_statsd_that_starts_late_is_logged_once_and_then_fed() {
     let (dir, addr) = (tempfile::tempdir().unwrap(), own_addr());
     fs::write(dir.path().join("a.json"), format!(r#"{{"statsd_addr": "{addr}"}}"#)).unwrap();
-    let agent = Process::alpha(dir.path(), &["-config-file=a.json"]);
+    let agent = start_alpha(dir.path(), &["-config-file=a.json"]);
     agent.wait_for("Error sending metrics to statsd", 1);
     let statsd = UdpSocket::bind(addr).unwrap();
     agent.wait_for(&format!("Metrics are sent to statsd at {addr} again"), 1);

@@ -10,6 +10,8 @@ use crate::support::{Process, is_here};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use serde_json::json;
 
+use crate::support::start_alpha;
+
 /// Writes a new self-signed certificate for the loopback, and its key.
 fn make(dir: &Path, name: &str) {
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
@@ -26,7 +28,7 @@ fn install(dir: &Path, name: &str) {
 
 fn start(dir: &Path) -> Process {
     let files = ["-http-cert-file=server.crt", "-http-key-file=server.key", "-config-dir=conf"];
-    Process::alpha(dir, &[&["-http-addr=127.0.0.1:0"], &files[..]].concat())
+    start_alpha(dir, &[&["-http-addr=127.0.0.1:0"], &files[..]].concat())
 }
 
 /// Runs a command against the agent; whether it succeeded, and its output.
@@ -167,8 +169,7 @@ fn a_client_certificate_stands_for_the_token() {
     fs::write(dir.join("clients.pem"), authorities).unwrap();
     let flags =
         ["-http-cert-file=server.crt", "-http-key-file=server.key", "-http-client-ca-file=clients.pem"];
-    let agent =
-        Process::alpha(dir, &[&["-http-addr=127.0.0.1:0", "-http-token=s3cret"], &flags[..]].concat());
+    let agent = start_alpha(dir, &[&["-http-addr=127.0.0.1:0", "-http-token=s3cret"], &flags[..]].concat());
     let url = format!("https://{}/v1/agent/services", agent.shown::<SocketAddr>("HTTP addr"));
     let status = |more: &[&str]| {
         let words = ["-s", "--cacert", "server.crt", "-o", "answer", "-w", "%{http_code}", &url];
@@ -196,7 +197,7 @@ fn with_rules_a_client_certificate_has_the_rights_of_its_token() {
     let flags =
         ["-http-cert-file=server.crt", "-http-key-file=server.key", "-http-client-ca-file=known-ca.crt"];
     let agent =
-        Process::alpha(dir, &[&["-http-addr=127.0.0.1:0", "-config-file=access.json"], &flags[..]].concat());
+        start_alpha(dir, &[&["-http-addr=127.0.0.1:0", "-config-file=access.json"], &flags[..]].concat());
     let statuses = |more: &[&str]| {
         ["self", "host"].map(|path| {
             let url = format!("https://{}/v1/agent/{path}", agent.shown::<SocketAddr>("HTTP addr"));

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::support::recordings::start;
+use crate::support::start_alpha;
 use crate::support::web::request;
 use crate::support::{Process, own_addr};
 
@@ -41,7 +42,7 @@ fn every_member_with_a_catalog_shows_its_version() {
     assert_eq!(own["Config"]["TidingsCommit"], COMMIT);
     let join = format!("-join=127.0.0.1:{}", own["Member"]["Port"]);
     let (two, _) = start(dir.path(), "two", &[&join]);
-    let plain = Process::alpha(dir.path(), &[&join, &rpc()]);
+    let plain = start_alpha(dir.path(), &[&join, &rpc()]);
 
     let version = if COMMIT.is_empty() { VERSION.to_owned() } else { format!("{VERSION} ({COMMIT})") };
     let expected = json!({"alpha": null, "one": version, "two": version});

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::support::start_tidings;
 use crate::support::{Process, is_here};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -15,7 +16,7 @@ fn agent(dir: &Path, name: &str, flags: &[&str]) -> Process {
     let fixed =
         ["agent", &format!("-node={name}"), "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-profile=local"];
     let words: Vec<String> = fixed.iter().chain(flags).map(|word| (*word).to_owned()).collect();
-    let agent = Process::start(dir, &words);
+    let agent = start_tidings(dir, &words);
     agent.wait_for("Log data will now stream", 1);
     agent
 }
@@ -32,7 +33,7 @@ fn each_change_of_a_member_is_reported() {
     let a = agent(dir.path(), "a", &[&format!("-rpc-addr={at}")]);
     let a_addr: String = a.shown("Bind addr");
     let words = ["members", "-watch", &format!("-rpc-addr={at}")].map(str::to_owned);
-    let watching = Process::start(dir.path(), &words);
+    let watching = start_tidings(dir.path(), &words);
     watching.wait_for(&format!("+ a {a_addr} alive\n"), 1);
     let b = agent(dir.path(), "b", &[&format!("-join={a_addr}"), "-tag=role=web"]);
     let b_addr: String = b.shown("Bind addr");
@@ -97,7 +98,7 @@ fn a_terminal_shows_the_cluster_as_it_lives() {
     let terminal = Terminal::open(dir.path(), &format!("{program} top -interval=100ms -rpc-addr={at}"));
     terminal.shows(|screen| screen.starts_with("a  2 members: 2 alive, 0 failed"));
     let words = ["event", &format!("-rpc-addr={at}"), "deploy", "v1.2"].map(str::to_owned);
-    assert_eq!(Process::start(dir.path(), &words).end().0, Some(0));
+    assert_eq!(start_tidings(dir.path(), &words).end().0, Some(0));
     terminal.shows(|screen| screen.contains("ago  user deploy v1.2"));
     drop(b);
     terminal.shows(|screen| screen.contains("1 failed") && screen.contains("member-failed b"));
@@ -163,6 +164,6 @@ fn top_requests_all_distances_in_one_round_trip() {
         }
     });
     let (status, page) =
-        Process::start(dir.path(), &["top", "-interval=100ms", &flag].map(str::to_owned)).end();
+        start_tidings(dir.path(), &["top", "-interval=100ms", &flag].map(str::to_owned)).end();
     assert_eq!((status, counts.try_iter().max()), (Some(0), Some(3)), "{page}");
 }

@@ -1,17 +1,15 @@
 //! The driver conformance tests on async-std.
 
-#[macro_use]
-#[path = "../../../core/tests/conformance/mod.rs"]
-mod conformance;
 #[path = "../../tokio/tests/actors/mod.rs"]
 mod actors;
 #[path = "../../tokio/tests/hosted/mod.rs"]
 mod hosted;
 
-use conformance::TIMEOUT;
 use hosted::{Host, Hosted};
 use tidings_async_std::{Events, Handle, Options, spawn_actor, spawn_with_events};
 use tidings_core::Config;
+use tidings_test_support::conformance;
+use tidings_test_support::wait::TIMEOUT;
 
 struct Tested;
 

@@ -1,11 +1,9 @@
 //! Inputs of the fuzz targets, and whatever failed under fuzzing, with plain `cargo test`.
 
-#[path = "../../../fuzz/replay.rs"]
-mod replay;
-
 use std::path::Path;
 
 use tidings_client::fuzz;
+use tidings_test_support::replay;
 
 fn replay(target: &str, body: fn(&[u8])) {
     replay::replay(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz")), target, body);

@@ -1,16 +1,14 @@
 //! The driver conformance tests on tokio.
 
-#[macro_use]
-#[path = "../../../core/tests/conformance/mod.rs"]
-mod conformance;
 mod actors;
 mod hosted;
 
 use std::sync::LazyLock;
 
-use conformance::TIMEOUT;
 use hosted::{Host, Hosted};
 use tidings_core::{Actor, Config};
+use tidings_test_support::conformance;
+use tidings_test_support::wait::TIMEOUT;
 use tidings_tokio::{ActorHandle, Events, Handle, Options, SpawnError, spawn_with_events};
 use tokio::runtime::Runtime;
 

@@ -1,14 +1,12 @@
 //! A node's beginning and end, and what it refuses.
 
-#[path = "../../../core/tests/loopback.rs"]
-mod loopback;
-
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use loopback::own_addr;
 use tidings_core::{Config, Status};
+use tidings_test_support::loopback;
 use tidings_tokio::{Error, Options, SpawnError, spawn};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};

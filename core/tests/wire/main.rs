@@ -6,8 +6,8 @@ mod lzw;
 mod msgpack;
 mod packet;
 mod recorded;
-#[path = "../reference/mod.rs"]
-mod reference;
 mod reference_codec;
 mod seal;
 mod vectors;
+
+use tidings_test_support::reference;

@@ -2,9 +2,6 @@
 //!
 //! Hosts know each other from the start unless a plan has `alone()`.
 
-#[path = "../../../core/tests/reference/mod.rs"]
-mod wire;
-
 mod accidents;
 mod actor_requests;
 mod catalog;
@@ -39,6 +36,7 @@ use std::time::Duration;
 
 use tidings_core::{Command, CommandError, Event, Member, MemberEventKind, Node, Reply};
 use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Purpose, SeededRng};
+use tidings_test_support::reference as wire;
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)

@@ -7,8 +7,6 @@ mod client;
 #[path = "../support/durable.rs"]
 mod durable;
 mod keeper;
-#[path = "../../../core/tests/linear.rs"]
-mod linear;
 mod paper;
 #[path = "../support/roles.rs"]
 mod roles;
@@ -21,6 +19,7 @@ use tidings_sim::{
     Cluster, Fault, FaultKind, Latency, LinkPick, Pick, Purpose, RestartMode, SeededRng, Shape, address,
     each_seed,
 };
+use tidings_test_support::linear;
 
 use self::client::Client;
 use self::durable::DiskMistake;

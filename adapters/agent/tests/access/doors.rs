@@ -13,7 +13,7 @@ use super::{
     read_until, secret,
 };
 use crate::dns::client::Question;
-use crate::support::Process;
+use crate::support::start_alpha;
 
 const DEV: &[&str] = &["-dev", "-dns-addr=127.0.0.1:0"];
 const WEB: &str = r#"service "web" { policy = "write" } node "alpha" { policy = "read" }"#;
@@ -253,7 +253,7 @@ fn rules_need_a_gossip_key_beyond_the_loopback() {
         std::fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
         // It only checks, and opens no port.
         let flags = ["-check-config", "-config-file=a.json", "-bind=0.0.0.0:0", "-http-addr=0.0.0.0:0"];
-        let (_, printed) = Process::alpha(dir.path(), &flags).end();
+        let (_, printed) = start_alpha(dir.path(), &flags).end();
         assert_eq!(printed.contains("'access' needs encrypted gossip"), is_refused, "{printed}");
         assert!(!printed.contains("set -http-token"), "{printed}");
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{STORE, join};
 use super::{NO_TOKEN, Node, OPERATOR, config, eventually, secret};
-use crate::support::Process;
+use crate::support::start_tidings;
 
 fn lease(node: &Node) -> String {
     let created = node.put("/v1/session/create", r#"{"Name": "job", "Lease": "1h"}"#).json();
@@ -77,7 +77,7 @@ fn after_a_restart_of_the_store_the_time_is_a_lower_bound_and_a_renewal_tells_th
     let words =
         ["agent", "-node=alpha", "-bind=127.0.0.1:0", "-http-addr=127.0.0.1:0", &format!("-rpc-addr={rpc}")];
     let words: Vec<String> = words.iter().chain(STORE).map(|word| (*word).to_owned()).collect();
-    let process = Process::start(dir.path(), &words);
+    let process = start_tidings(dir.path(), &words);
     let node = Node { http: process.shown("HTTP addr"), process, dir, rpc };
     assert!(session_list(&node).contains("holds job since before "));
     node.put(&format!("/v1/session/renew/{session}"), "");

@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::Process;
+use crate::support::start_tidings;
 use crate::support::web::{Answer, parse};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -80,7 +81,7 @@ impl Node {
             "-config-file=config.json",
         ];
         let words = fixed.into_iter().chain(own.iter().map(String::as_str)).chain(flags.iter().copied());
-        let process = Process::start(dir.path(), &words.map(str::to_owned).collect::<Vec<_>>());
+        let process = start_tidings(dir.path(), &words.map(str::to_owned).collect::<Vec<_>>());
         Node { http: process.shown("HTTP addr"), process, dir, rpc }
     }
 

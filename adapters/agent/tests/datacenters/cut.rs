@@ -3,7 +3,8 @@
 use std::process::Command;
 
 use super::{Datacenter, WAN_KEY, register, until};
-use crate::support::{Process, own_addr};
+use crate::support::start_alpha;
+use crate::support::own_addr;
 
 /// Runs a command against the last agent of the cluster, and returns stdout and stderr.
 async fn run(cluster: &Datacenter, words: &[&str]) -> (String, String) {
@@ -27,8 +28,7 @@ async fn a_datacenter_that_does_not_respond_is_down_and_its_cached_data_has_a_wa
     let one = Datacenter::start("dc1", None, &[("g1", &[]), ("a1", &[])]).await;
     let dir = tempfile::tempdir().unwrap();
     let (bind, join) = (format!("-wan-bind={}", own_addr()), format!("-wan-join={}", one.wan));
-    let two =
-        Process::alpha(dir.path(), &["-datacenter=dc2", "-http-addr=127.0.0.1:0", WAN_KEY, &bind, &join]);
+    let two = start_alpha(dir.path(), &["-datacenter=dc2", "-http-addr=127.0.0.1:0", WAN_KEY, &bind, &join]);
     register(two.shown("HTTP addr"), "web-1", "10.2.0.1").await;
     let path = "/v1/catalog/services?dc=dc2";
     until(one.http(), path, |it| it.text().contains("web")).await;

@@ -17,6 +17,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::support::Process;
+use crate::support::start_tidings;
 use crate::support::web::request;
 
 /// Starts an agent that serves the page.
@@ -25,7 +26,7 @@ fn agent(dir: &Path, name: &str, flags: &[&str]) -> (Process, SocketAddr) {
     let fixed =
         ["agent", &node, "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-http-addr=127.0.0.1:0", "-ui"];
     let words: Vec<String> = fixed.iter().chain(flags).map(|word| (*word).to_owned()).collect();
-    let agent = Process::start(dir, &words);
+    let agent = start_tidings(dir, &words);
     let addr = agent.shown("HTTP addr");
     (agent, addr)
 }

@@ -6,8 +6,9 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
+use tidings_test_support::loopback::own_ip;
+
 use crate::harness::{Agent, Outcome, Tidings};
-use crate::loopback::own_ip;
 
 fn agent(flags: &[&str]) -> Outcome {
     let ip = own_ip();

@@ -9,10 +9,12 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
+use tidings_test_support::process::Process;
+use tidings_test_support::skip::is_here;
+use tidings_test_support::skip::skipped;
 
 use crate::harness::wait_until;
 use crate::network::succeeds;
-use crate::process::{Process, is_here, skipped};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
 /// One way, on the link of each datacentre.

@@ -7,10 +7,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-
-pub(crate) use crate::loopback::own_ip as unused_ip;
-use crate::loopback::{own_ip, own_port};
-use crate::process::{Process, is_here};
+pub(crate) use tidings_test_support::loopback::own_ip as unused_ip;
+use tidings_test_support::loopback::{own_ip, own_port};
+use tidings_test_support::process::Process;
+use tidings_test_support::skip::is_here;
 
 /// The longest anything is awaited, on however busy a machine.
 const TIMEOUT: Duration = Duration::from_secs(90);

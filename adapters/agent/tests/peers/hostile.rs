@@ -5,9 +5,9 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use tidings_core::wire::msgpack::{Dialect, Writer};
+use tidings_test_support::loopback::own_ip;
 
 use crate::harness::{Agent, Tidings, all_alive, wait_until};
-use crate::loopback::own_ip;
 
 /// The most an agent under attack may ever hold, in KiB.
 const MEMORY_MAX: u64 = 100 << 10;

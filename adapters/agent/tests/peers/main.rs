@@ -3,12 +3,6 @@
 //! Tests that need Serf are skipped with a message when there is no `serf` to run, unless the variable `CI` is set: then
 //! they fail.
 
-#[path = "../../../../core/tests/loopback.rs"]
-mod loopback;
-#[path = "../support/process.rs"]
-#[allow(dead_code, reason = "the other tests of processes use the rest")]
-mod process;
-
 mod accidents;
 mod addresses;
 mod bad_gossip;

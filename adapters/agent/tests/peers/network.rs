@@ -4,9 +4,11 @@
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
+use tidings_test_support::process::Process;
+use tidings_test_support::skip::is_here;
+use tidings_test_support::skip::skipped;
 
 use crate::harness::wait_until;
-use crate::process::{Process, is_here, skipped};
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 /// The host that is queried. Firewall rules are set on the others.

@@ -9,9 +9,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use tidings_test_support::loopback::own_ip;
 
 use crate::harness::{Agent, Tidings, all_alive, all_see, wait_until};
-use crate::loopback::own_ip;
 
 const NOT_REPLAYED: [(&str, &str); 13] = [
     ("agent-syslog-no-daemon", "Serf exits, we retry: containers.rs starts the daemon late"),

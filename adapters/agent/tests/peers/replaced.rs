@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::json;
+use tidings_test_support::process::Process;
 
 use crate::harness::{Program, Serf, Tidings, serf_is_here, unused_ip, wait_until};
-use crate::process::Process;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const KEY: &str = "ZWlnaHQgYW5kIGVpZ2h0IQ==";

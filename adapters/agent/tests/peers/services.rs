@@ -1,7 +1,8 @@
 //! Services come and go in a cluster that real Serf agents share: these receive nothing of it.
 
+use tidings_test_support::loopback::own_ip;
+
 use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
-use crate::loopback::own_ip;
 
 /// What a member is to the registry's commands: its HTTP address as a flag.
 struct Site(String);

@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use tidings_test_support::loopback::own_ip;
+
 use crate::harness::{Agent, Program, Tidings, all_alive, wait_until};
-use crate::loopback::own_ip;
 
 /// What the first steps use: one address, three ports each.
 fn node(number: u16, ip: &str, log: &std::path::Path) -> Agent {

@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use crate::support::start_tidings;
+
 #[tokio::test]
 async fn keys_sessions_and_transactions_go_as_recorded() {
     assert_eq!(recordings::early("-store", Indexes::OfChanges).await, 129);
@@ -251,7 +253,7 @@ async fn a_store_needs_a_place_and_dev_has_one_in_memory() {
     assert!(!output.status.success() && printed.contains("set -data-dir"), "{printed}");
     let words = ["agent", "-dev", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-http-addr=127.0.0.1:0"];
     let words = words.into_iter().chain(["-dns-addr=127.0.0.1:0"]).map(str::to_owned).collect::<Vec<_>>();
-    let agent = Process::start(dir.path(), &words);
+    let agent = start_tidings(dir.path(), &words);
     let http: SocketAddr = agent.shown("HTTP addr");
     assert_eq!(put(http, "/v1/kv/a", "1").await.json(), json!(true));
     assert_eq!(get(http, "/v1/kv/a?raw").await.text(), "1");

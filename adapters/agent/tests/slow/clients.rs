@@ -11,6 +11,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::support::start_alpha;
 use crate::support::{Process, own_ip, skipped};
 
 /// The value of a variable, if there is one. Reports the skip if not.
@@ -30,7 +31,7 @@ fn start(dir: &Path, name: &str, join: Option<&str>) -> (Process, String, String
         Some(join) => flags.push(join),
         None => flags.extend(["-store", "-data-dir=data"]),
     }
-    let agent = Process::alpha(dir, &flags);
+    let agent = start_alpha(dir, &flags);
     let (gossip, http) = (agent.shown("Bind addr"), agent.shown("HTTP addr"));
     (agent, gossip, http)
 }

@@ -14,6 +14,8 @@ use crate::support::{Process, own_addr};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::support::start_alpha;
+
 /// The flags of locks, with one holder and with several.
 const FLAGS: [u64; 2] = [3_304_740_253_564_472_344, 16_210_313_421_097_356_768];
 
@@ -27,7 +29,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn start() -> Store {
         let dir = tempfile::tempdir().unwrap();
-        let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-store"]);
+        let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-store"]);
         Store { addr: agent.shown("HTTP addr"), _agent: agent, dir }
     }
 
@@ -380,7 +382,7 @@ fn neither_an_agent_that_is_down_for_a_moment_nor_a_write_to_its_key_costs_the_l
     let dir = tempfile::tempdir().unwrap();
     let addr = own_addr();
     let start = |dir: &Path| {
-        let agent = Process::alpha(dir, &[&format!("-http-addr={addr}"), "-data-dir=data", "-store"]);
+        let agent = start_alpha(dir, &[&format!("-http-addr={addr}"), "-data-dir=data", "-store"]);
         agent.wait_for("Log data will now stream", 1);
         agent
     };

@@ -11,6 +11,8 @@ use crate::support::web::{get, put};
 use crate::support::{Process, own_addr};
 use serde_json::{Value, json};
 
+use crate::support::start_tidings;
+
 const AGENTS: usize = 10;
 /// Rounds in which two agents are killed.
 const ROUNDS: usize = 3;
@@ -41,7 +43,7 @@ impl Agent {
             "-retry-interval=1s".to_owned(),
         ];
         words.extend(seeds.iter().map(|seed| format!("-retry-join={seed}")));
-        Process::start(dir, &words)
+        start_tidings(dir, &words)
     }
 
     fn start(dir: &Path, name: String, seeds: &[String]) -> Agent {

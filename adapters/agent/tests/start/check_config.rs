@@ -3,7 +3,8 @@
 use std::fs;
 
 use super::host::{self, assert_has};
-use crate::support::Process;
+use crate::support::start_alpha;
+use crate::support::start_tidings;
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = "ZWlnaHQgYW5kIGVpZ2h0IQ==";
@@ -16,7 +17,7 @@ fn check(files: &[(&str, &str)], flags: &[&str]) -> (Option<i32>, String) {
         fs::write(dir.path().join("conf").join(name), text).unwrap();
     }
     let words = ["agent", "-check-config", "-config-dir=conf", "-bind=127.0.0.1"].iter().chain(flags);
-    Process::start(dir.path(), &words.map(|word| (*word).to_owned()).collect::<Vec<_>>()).end()
+    start_tidings(dir.path(), &words.map(|word| (*word).to_owned()).collect::<Vec<_>>()).end()
 }
 
 #[test]
@@ -61,7 +62,7 @@ fn a_start_and_a_reload_warn_about_files_too() {
     {
         fs::write(dir.path().join(name), text).unwrap();
     }
-    let agent = Process::alpha(dir.path(), &["-config-dir=."]);
+    let agent = start_alpha(dir.path(), &["-config-dir=."]);
     agent.wait_for("Log data will now stream", 1);
     agent.signal("HUP");
     agent.wait_for("'datacenter' has different values", 2);

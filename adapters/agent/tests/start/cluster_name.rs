@@ -3,7 +3,8 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use crate::support::{Process, Spec, agent, cluster, web};
+use crate::support::start_alpha;
+use crate::support::{Spec, agent, cluster, web};
 
 #[tokio::test]
 async fn only_agents_with_the_same_cluster_name_can_join() {
@@ -30,14 +31,11 @@ async fn only_agents_with_the_same_cluster_name_can_join() {
 #[test]
 fn gateways_with_different_cluster_names_share_the_wan_pool() {
     let dir = tempfile::tempdir().unwrap();
-    let paris =
-        Process::alpha(dir.path(), &["-cluster-name=red", "-datacenter=paris", "-wan-bind=127.0.0.1:0"]);
+    let paris = start_alpha(dir.path(), &["-cluster-name=red", "-datacenter=paris", "-wan-bind=127.0.0.1:0"]);
     let wan: SocketAddr = paris.shown("WAN addr");
     let join = format!("-wan-join={wan}");
-    let tokyo = Process::alpha(
-        dir.path(),
-        &["-cluster-name=blue", "-datacenter=tokyo", "-wan-bind=127.0.0.1:0", &join],
-    );
+    let tokyo =
+        start_alpha(dir.path(), &["-cluster-name=blue", "-datacenter=tokyo", "-wan-bind=127.0.0.1:0", &join]);
     paris.wait_for("Datacenter tokyo is reachable", 1);
     tokyo.wait_for("Datacenter paris is reachable", 1);
 }
@@ -46,7 +44,7 @@ fn gateways_with_different_cluster_names_share_the_wan_pool() {
 fn a_reload_does_not_change_the_cluster_name() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a.hcl"), "cluster_name = \"red\"").unwrap();
-    let agent = Process::alpha(dir.path(), &["-config-file=a.hcl"]);
+    let agent = start_alpha(dir.path(), &["-config-file=a.hcl"]);
     assert_eq!(agent.shown::<String>("Cluster name"), "red");
     fs::write(dir.path().join("a.hcl"), "cluster_name = \"blue\"").unwrap();
     agent.signal("HUP");

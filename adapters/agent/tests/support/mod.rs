@@ -3,18 +3,18 @@
 
 mod agents;
 pub(crate) mod differences;
-#[path = "../../../../core/tests/loopback.rs"]
-mod loopback;
-mod process;
+mod program;
 pub(crate) mod recordings;
-mod server;
 pub(crate) mod store;
 mod talk;
 pub(crate) mod unrecorded;
 pub(crate) mod web;
 
 pub(crate) use agents::{Cluster, Spec, agent, cluster};
-pub(crate) use loopback::{own_addr, own_ip};
-pub(crate) use process::{Process, is_here, skipped, until};
-pub(crate) use server::{Host, Server};
+pub(crate) use program::{start_alpha, start_tidings};
 pub(crate) use talk::{Talk, VERSIONS};
+pub(crate) use tidings_test_support::loopback::{own_addr, own_ip};
+pub(crate) use tidings_test_support::process::Process;
+pub(crate) use tidings_test_support::server::{Host, Server};
+pub(crate) use tidings_test_support::skip::{is_here, skipped};
+pub(crate) use tidings_test_support::wait::until;

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::Process;
 use super::store::{Indexes, Replay};
 use super::web::{get, put, request};
+use crate::support::start_tidings;
 
 /// Starts an agent that keeps a store in a directory of its own name.
 pub(crate) fn start(dir: &Path, name: &str, more: &[&str]) -> (Process, SocketAddr) {
@@ -16,7 +17,7 @@ pub(crate) fn start(dir: &Path, name: &str, more: &[&str]) -> (Process, SocketAd
     let fixed =
         ["agent", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-http-addr=127.0.0.1:0", "-profile=local"];
     let words = fixed.into_iter().chain([node.as_str(), data.as_str()]).chain(more.iter().copied());
-    let process = Process::start(dir, &words.map(str::to_owned).collect::<Vec<_>>());
+    let process = start_tidings(dir, &words.map(str::to_owned).collect::<Vec<_>>());
     let http = process.shown("HTTP addr");
     (process, http)
 }

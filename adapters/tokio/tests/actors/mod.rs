@@ -16,11 +16,12 @@ use futures_lite::future::poll_once;
 use tempfile::TempDir;
 use tidings_core::Config;
 use tidings_core::log::{self, Entry};
+use tidings_test_support::loopback;
+use tidings_test_support::wait::TIMEOUT;
 use tidings_tokio::{ActorHandle, Error, Options, SpawnError, mpsc};
 
 use self::hits::Hits;
 use self::scripted::{Scripted, eval, step};
-use crate::conformance::{TIMEOUT, loopback};
 use crate::hosted::Host as _;
 use crate::{Tested, spawn_actor};
 

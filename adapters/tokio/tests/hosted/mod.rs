@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Reply, View};
+use tidings_test_support::conformance::Delivery;
+use tidings_test_support::conformance::Peer;
 use tidings_tokio::{Error, Events, Handle, Notice, Options};
-
-use crate::conformance::{Delivery, Peer};
 
 /// A runtime to test on.
 pub(crate) trait Host {

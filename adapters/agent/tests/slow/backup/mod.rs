@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::etcd::server::{Etcd, is_installed};
-use crate::support::Process;
 use crate::support::recordings::start;
+use crate::support::start_alpha;
 use crate::support::web::{Answer, request, send_bytes};
 
 /// Runs a command: exit status, stdout and stderr.
@@ -134,7 +134,7 @@ fn round_trip(http: SocketAddr, dir: &Path) {
 #[test]
 fn a_store_in_memory_is_restored() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Process::alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
+    let agent = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
     round_trip(agent.shown("HTTP addr"), dir.path());
 }
 

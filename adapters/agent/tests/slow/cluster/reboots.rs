@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::agents::Agent;
 use super::elsewhere::eventually;
-use crate::support::Process;
+use crate::support::start_alpha;
 use crate::support::web::{get, put, send};
 
 /// A store host with the key `x`, and another agent that has read the key.
@@ -165,7 +165,7 @@ async fn a_dev_agent_keeps_its_own_store_and_a_second_store_leaves_when_stopped(
     let dir = tempfile::tempdir().unwrap();
     let (_host, other) = cluster(dir.path()).await;
     let join = format!("-join={}", other.gossip);
-    let dev = Process::alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", &join]);
+    let dev = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", &join]);
     assert_eq!(get(dev.shown("HTTP addr"), "/v1/kv/x").await.status, 404);
     let mut second = Agent::start(dir.path(), "second", &["-store"], &[&other]);
     second.process().wait_for("several agents have a store", 1);

@@ -16,8 +16,6 @@ mod checks;
 mod clients;
 mod cluster;
 mod commands;
-#[path = "../../../../../core/tests/linear.rs"]
-mod linear;
 mod requests;
 mod revisions;
 mod sandbox;
@@ -32,6 +30,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use tidings_test_support::linear;
 
 use self::clients::{Clients, Record};
 use self::cluster::Cluster;

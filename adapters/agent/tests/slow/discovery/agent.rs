@@ -10,6 +10,7 @@ use tidings_client::discovery::{Discovery, Error, Registration};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::discovery::suite::{self, Place, Trouble};
+use crate::support::start_alpha;
 use crate::support::web::{get, put};
 use crate::support::{Process, Spec, agent as start, own_addr};
 
@@ -38,7 +39,7 @@ impl Alpha {
     /// Starts it (again) where it was.
     fn come_back(&mut self) {
         let (http, data) = (format!("-http-addr={}", self.http), format!("-data-dir=data{}", self.lives));
-        let process = Process::alpha(self.dir.path(), &[&http, &data, "-store"]);
+        let process = start_alpha(self.dir.path(), &[&http, &data, "-store"]);
         process.shown::<SocketAddr>("HTTP addr");
         self.process = Some(process);
     }

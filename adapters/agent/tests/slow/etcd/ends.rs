@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use super::server::{Etcd, is_installed};
 use super::{http, log, on};
+use crate::support::start_alpha;
 use crate::support::web::{get, put};
-use crate::support::{Process, Spec, cluster};
+use crate::support::{Spec, cluster};
 
 async fn begin(addr: SocketAddr, body: Value) -> String {
     let answer = put(addr, "/v1/session/create", &body.to_string()).await;
@@ -72,7 +73,7 @@ async fn a_session_lives_on_if_its_agent_comes_back_soon_and_ends_if_not() {
     }
     let (etcd, dir) = (Etcd::alone(&[]), tempfile::tempdir().unwrap());
     let store = format!("-store=etcd://{}", etcd.client);
-    let start = |dir: &Path| Process::alpha(dir, &["-http-addr=127.0.0.1:0", &store]);
+    let start = |dir: &Path| start_alpha(dir, &["-http-addr=127.0.0.1:0", &store]);
     let witness = on("beta", &format!("etcd://{}", etcd.client)).await;
     let witness = http(&witness);
     let process = start(dir.path());

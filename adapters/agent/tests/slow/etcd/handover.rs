@@ -11,6 +11,7 @@ use tidings_client::discovery::Discovery;
 use super::server::{Etcd, is_installed, leader};
 use crate::commands::until;
 use crate::support::Process;
+use crate::support::start_alpha;
 use crate::support::web::request;
 
 /// A command that takes 1.5 s to exit.
@@ -29,7 +30,7 @@ impl Setup {
     fn new(members: Vec<Etcd>) -> Setup {
         let hosts: Vec<&str> = members.iter().map(|member| &*member.client).collect();
         let url = format!("etcd://{}", hosts.join(","));
-        let agent = Process::alpha(members[0].dir(), &["-http-addr=127.0.0.1:0", &format!("-store={url}")]);
+        let agent = start_alpha(members[0].dir(), &["-http-addr=127.0.0.1:0", &format!("-store={url}")]);
         Setup { agent, members, url }
     }
 

@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 
 use super::server::{Etcd, is_installed};
-use crate::support::Process;
+use crate::support::start_alpha;
 use crate::support::web::request;
 
 fn stored(name: &str) -> Value {
@@ -41,7 +41,7 @@ fn an_agent_serves_the_keys_and_sessions_of_915e74c() {
         assert!(put.stdin(File::open(&file).unwrap()).output().unwrap().status.success());
     }
     let agent =
-        Process::alpha(etcd.dir(), &["-http-addr=127.0.0.1:0", &format!("-store=etcd://{}", etcd.client)]);
+        start_alpha(etcd.dir(), &["-http-addr=127.0.0.1:0", &format!("-store=etcd://{}", etcd.client)]);
     for (path, answer) in
         [("/v1/kv/?recurse", "answers/etcd-keys.json"), ("/v1/session/list", "answers/etcd-sessions.json")]
     {

@@ -1,10 +1,8 @@
 //! A reference codec: a second, naive reading and writing of the wire, so that tests do not judge the codec by
-//! itself. The simulator's tests share it.
+//! itself.
 //!
 //! Writing follows the old msgpack specification as real peers do; reading uses other people's
 //! msgpack and LZW.
-
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its own part")]
 
 use std::net::{IpAddr, SocketAddr};
 

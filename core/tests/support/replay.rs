@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// Replays `fuzz/corpus/TARGET`, which has to be there and to hold something, and `fuzz/found/TARGET`,
 /// which need not.
-pub(crate) fn replay(fuzz: &Path, target: &str, body: impl Fn(&[u8])) {
+pub fn replay(fuzz: &Path, target: &str, body: impl Fn(&[u8])) {
     let corpus = files(&fuzz.join("corpus").join(target)).unwrap_or_else(|error| panic!("{error}"));
     assert!(!corpus.is_empty(), "the corpus of {target} is empty");
     let found = fuzz.join("found").join(target);

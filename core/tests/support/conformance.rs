@@ -1,10 +1,6 @@
 //! What every driver of a node guarantees, on real sockets and any runtime.
 //!
-//! A test file implements [`Peer`] for its driver and calls [`conformance!`].
-#![allow(dead_code, reason = "the macro uses all of it, a driver of its own only a part")]
-
-#[path = "../loopback.rs"]
-pub(crate) mod loopback;
+//! A test file implements [`Peer`] for its driver and calls [`conformance!`](crate::conformance!).
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
@@ -20,11 +16,11 @@ use tidings_core::{
     View,
 };
 
-/// Long enough for any machine; nothing waits for it unless it fails.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::loopback;
+use crate::wait::TIMEOUT;
 
 /// A node that runs, as a thread that may wait sees it.
-pub(crate) trait Peer: Sized {
+pub trait Peer: Sized {
     /// Starts a node. At most `events_max` of its events wait to be read.
     fn start(config: Config, events_max: usize) -> Self;
     /// Where it listens.
@@ -43,7 +39,7 @@ pub(crate) trait Peer: Sized {
 
 /// What a subscriber reads.
 #[derive(Debug)]
-pub(crate) enum Delivery {
+pub enum Delivery {
     Event(Arc<Event>),
     /// This many events came too fast.
     Missed(u64),
@@ -111,7 +107,7 @@ fn eventually(what: &str, is_so: impl Fn() -> bool) {
     }
 }
 
-pub(crate) fn a_newcomer_is_known_to_both_sides<P: Peer>() {
+pub fn a_newcomer_is_known_to_both_sides<P: Peer>() {
     let (mut a, b) = pair::<P>();
     assert_eq!(status(&b, "a"), Some(Status::Alive));
     until_member(&mut a, MemberEventKind::Join, "b");
@@ -119,7 +115,7 @@ pub(crate) fn a_newcomer_is_known_to_both_sides<P: Peer>() {
     assert_eq!(status(&a, "b"), Some(Status::Alive));
 }
 
-pub(crate) fn a_join_through_a_name_looks_it_up<P: Peer>() {
+pub fn a_join_through_a_name_looks_it_up<P: Peer>() {
     let addr = loopback::own_port(Ipv4Addr::LOCALHOST);
     let (_a, b) = (P::start(config_at("a", addr), 1024), peer::<P>("b"));
     let command = Command::Join { addresses: vec![format!("localhost:{}", addr.port())], replay: false };
@@ -127,14 +123,14 @@ pub(crate) fn a_join_through_a_name_looks_it_up<P: Peer>() {
     assert!(matches!(reply, Ok(Reply::Joined { contacted: 1.., .. })), "{reply:?}");
 }
 
-pub(crate) fn an_unanswered_join_fails<P: Peer>() {
+pub fn an_unanswered_join_fails<P: Peer>() {
     let command = Command::Join { addresses: vec![loopback::own_addr().to_string()], replay: false };
     let error = peer::<P>("a").command(command).unwrap_err();
     assert!(matches!(error, CommandError::Join(_)), "{error:?}");
     assert!(error.to_string().to_lowercase().contains("connection refused"), "{error}");
 }
 
-pub(crate) fn a_stopped_member_is_declared_failed<P: Peer>() {
+pub fn a_stopped_member_is_declared_failed<P: Peer>() {
     let (mut a, b) = pair::<P>();
     b.stop();
     until_member(&mut a, MemberEventKind::Failed, "b");
@@ -143,7 +139,7 @@ pub(crate) fn a_stopped_member_is_declared_failed<P: Peer>() {
     until_member(&mut a, MemberEventKind::Leave, "b");
 }
 
-pub(crate) fn who_leaves_is_known_to_have_left<P: Peer>() {
+pub fn who_leaves_is_known_to_have_left<P: Peer>() {
     let (mut a, b) = pair::<P>();
     until_member(&mut a, MemberEventKind::Join, "b");
     assert_eq!(b.command(Command::Leave), Ok(Reply::Done));
@@ -151,7 +147,7 @@ pub(crate) fn who_leaves_is_known_to_have_left<P: Peer>() {
     assert_eq!(status(&a, "b"), Some(Status::Left));
 }
 
-pub(crate) fn an_event_reaches_the_other_and_its_sender<P: Peer>() {
+pub fn an_event_reaches_the_other_and_its_sender<P: Peer>() {
     let (mut a, mut b) = pair::<P>();
     let payload = Bytes::from_static(b"v2");
     let command = Command::UserEvent { name: "deploy".into(), payload: payload.clone(), coalesce: false };
@@ -165,7 +161,7 @@ pub(crate) fn an_event_reaches_the_other_and_its_sender<P: Peer>() {
     }
 }
 
-pub(crate) fn a_query_collects_what_is_answered<P: Peer>() {
+pub fn a_query_collects_what_is_answered<P: Peer>() {
     let (mut a, mut b) = pair::<P>();
     let params = QueryParams {
         name: "uptime".into(),
@@ -202,7 +198,7 @@ pub(crate) fn a_query_collects_what_is_answered<P: Peer>() {
     assert_eq!(answers, ["a has it", "b has it", "b says b\"4 days\""]);
 }
 
-pub(crate) fn what_is_registered_is_known_to_the_other<P: Peer>() {
+pub fn what_is_registered_is_known_to_the_other<P: Peer>() {
     let start = |name: &str| {
         let mut config = config(name);
         config.registry.enabled = true;
@@ -244,7 +240,7 @@ pub(crate) fn what_is_registered_is_known_to_the_other<P: Peer>() {
     eventually("it is gone", || health_at(&a).is_none());
 }
 
-pub(crate) fn a_slow_subscriber_misses_the_oldest_and_blocks_no_others<P: Peer>() {
+pub fn a_slow_subscriber_misses_the_oldest_and_blocks_no_others<P: Peer>() {
     let mut slow = P::start(config("a"), 4);
     for n in 0..100 {
         let command = Command::UserEvent { name: n.to_string(), payload: Bytes::new(), coalesce: false };
@@ -264,7 +260,7 @@ pub(crate) fn a_slow_subscriber_misses_the_oldest_and_blocks_no_others<P: Peer>(
     assert!(missed >= 90 && (1..=8).contains(&read.len()), "{missed} missed, {read:?} read");
 }
 
-pub(crate) fn after_a_stop_the_port_is_free<P: Peer>() {
+pub fn after_a_stop_the_port_is_free<P: Peer>() {
     let peer = peer::<P>("a");
     let addr = peer.addr();
     peer.stop();
@@ -273,9 +269,10 @@ pub(crate) fn after_a_stop_the_port_is_free<P: Peer>() {
 }
 
 /// A test of each for a driver.
+#[macro_export]
 macro_rules! conformance {
     ($peer:ty) => {
-        conformance!(
+        $crate::conformance!(
             $peer:
             a_newcomer_is_known_to_both_sides,
             a_join_through_a_name_looks_it_up,

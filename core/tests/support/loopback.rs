@@ -3,7 +3,6 @@
 //!
 //! A port that was free a moment ago may be another test's by now: the system draws ports for connections, too. It draws
 //! none below 32768, and connections come from 127.0.0.1. So an address of one's own has all of these ports free.
-#![allow(dead_code, reason = "each test uses a part")]
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Mutex;
@@ -22,7 +21,7 @@ fn claim<T>(places: impl IntoIterator<Item = (SocketAddr, T)>) -> T {
 }
 
 /// An address that no other test has, neither in this process nor in others.
-pub(crate) fn own_ip() -> Ipv4Addr {
+pub fn own_ip() -> Ipv4Addr {
     // Processes begin at different places, so that they seldom meet.
     let ips = (0..1 << 22).map(|n| {
         let [_, high, middle, low] = (std::process::id().wrapping_mul(64) + n).to_be_bytes();
@@ -32,12 +31,12 @@ pub(crate) fn own_ip() -> Ipv4Addr {
 }
 
 /// The same with a port.
-pub(crate) fn own_addr() -> SocketAddr {
+pub fn own_addr() -> SocketAddr {
     SocketAddr::from((own_ip(), CLAIM + 1))
 }
 
 /// A port that no other test has, at an address that others use: 127.0.0.1 or `::1`.
-pub(crate) fn own_port(ip: impl Into<IpAddr>) -> SocketAddr {
+pub fn own_port(ip: impl Into<IpAddr>) -> SocketAddr {
     let ip = ip.into();
     // The port before it is the claim.
     let ports = (CLAIM..CLAIM + 10_000).step_by(2);

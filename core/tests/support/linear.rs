@@ -3,28 +3,27 @@
 //!
 //! This is Wing and Gong's search, with Lowe's memory of configurations. A call without an answer may have taken effect at
 //! any later time, or never: of two configurations that differ only in these, the one that has used fewer is enough.
-#![allow(dead_code, reason = "each test uses a part")]
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
 /// Two keys of data, one that is written by the holder of the lock alone, and the lock. A history is about these.
-pub(crate) const KEYS: [&str; 4] = ["k/a", "k/b", "k/fenced", "k/lock"];
-pub(crate) const FENCED: usize = 2;
-pub(crate) const LOCK: usize = 3;
+pub const KEYS: [&str; 4] = ["k/a", "k/b", "k/fenced", "k/lock"];
+pub const FENCED: usize = 2;
+pub const LOCK: usize = 3;
 /// The longest history: so many calls with an answer, and as many without.
-pub(crate) const CALLS_MAX: usize = 128;
+pub const CALLS_MAX: usize = 128;
 
 /// An entry as a client has read it; no two writes have the same value. Both are 0 if there is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Version {
-    pub(crate) value: u32,
-    pub(crate) index: u64,
+pub struct Version {
+    pub value: u32,
+    pub index: u64,
 }
 
 /// Sessions have numbers, of which none is used twice.
 #[derive(Clone, Debug)]
-pub(crate) enum Request {
+pub enum Request {
     Begin(u32),
     Renew(u32),
     End(u32),
@@ -42,7 +41,7 @@ pub(crate) enum Request {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub enum Answer {
     /// An entry, and the index to wait with for a change of it. `None`: the answer repeats that of the request.
     Read(Version, Option<u64>),
     All([Version; KEYS.len()]),
@@ -55,15 +54,15 @@ pub(crate) enum Answer {
 
 /// Moments are numbers that grow, such as nanoseconds.
 #[derive(Clone, Debug)]
-pub(crate) struct Call {
-    pub(crate) request: Request,
-    pub(crate) sent: u64,
+pub struct Call {
+    pub request: Request,
+    pub sent: u64,
     /// It may have reached the store.
-    pub(crate) reached: bool,
+    pub reached: bool,
     /// The store's answer, whether it has reached the client or not.
-    pub(crate) answer: Option<Answer>,
+    pub answer: Option<Answer>,
     /// When the client has received the answer.
-    pub(crate) answered: Option<u64>,
+    pub answered: Option<u64>,
 }
 
 /// The values of all keys, and the holder of the lock. 0: none.
@@ -188,7 +187,7 @@ fn counts(call: &&Call) -> bool {
 ///
 /// # Errors
 /// The calls for which there is no such order, with a mark at those that have found no place.
-pub(crate) fn check(calls: &[Call]) -> Result<(), String> {
+pub fn check(calls: &[Call]) -> Result<(), String> {
     let (mut answered, open): (Vec<_>, Vec<_>) =
         calls.iter().filter(counts).partition(|call| call.answered.is_some());
     let longest = answered.len().max(open.len());
@@ -210,7 +209,7 @@ pub(crate) fn check(calls: &[Call]) -> Result<(), String> {
 ///
 /// # Errors
 /// Two answers that contradict each other.
-pub(crate) fn check_indexes(calls: &[Call]) -> Result<(), String> {
+pub fn check_indexes(calls: &[Call]) -> Result<(), String> {
     let reads = calls.iter().filter_map(|call| match (&call.request, &call.answer) {
         (Request::Read(key), Some(Answer::Read(found, Some(index)))) => {
             call.answered.map(|answered| (*key, call.sent, answered, *found, *index))

@@ -5,33 +5,34 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{Process, own_ip};
+use crate::loopback::own_ip;
+use crate::process::Process;
 
 /// Where a server runs.
 #[derive(Clone, Debug)]
-pub(crate) struct Host {
+pub struct Host {
     /// All its ports below 32768 are free.
-    pub(crate) ip: Ipv4Addr,
+    pub ip: Ipv4Addr,
     /// What stands before a command that is to run there.
     prefix: Vec<String>,
 }
 
 impl Host {
-    pub(crate) fn new(ip: Ipv4Addr, prefix: &[&str]) -> Host {
+    pub fn new(ip: Ipv4Addr, prefix: &[&str]) -> Host {
         Host { ip, prefix: prefix.iter().map(|word| (*word).to_owned()).collect() }
     }
 
     /// An address of the loopback that no other test has.
-    pub(crate) fn own() -> Host {
+    pub fn own() -> Host {
         Host::new(own_ip(), &[])
     }
 
-    pub(crate) fn addr(&self, port: u16) -> SocketAddr {
+    pub fn addr(&self, port: u16) -> SocketAddr {
         SocketAddr::from((self.ip, port))
     }
 
     /// A command as it runs there.
-    pub(crate) fn command(&self, program: &str) -> Command {
+    pub fn command(&self, program: &str) -> Command {
         let mut words = self.prefix.iter().map(String::as_str).chain([program]);
         let mut command = Command::new(words.next().expect("the program is one"));
         command.args(words);
@@ -40,13 +41,13 @@ impl Host {
 }
 
 /// A server that comes back with the same words, at the same addresses, with its data.
-pub(crate) struct Server {
-    pub(crate) host: Host,
+pub struct Server {
+    pub host: Host,
     dir: PathBuf,
     program: String,
-    pub(crate) words: Vec<String>,
+    pub words: Vec<String>,
     /// Seconds for which its machine seems to have been running when this one was started. Only root may set that.
-    pub(crate) uptime: Option<u32>,
+    pub uptime: Option<u32>,
     process: Option<Process>,
     started: Instant,
     /// What those have printed that have ended.
@@ -55,14 +56,14 @@ pub(crate) struct Server {
 
 impl Server {
     /// One that is not running yet.
-    pub(crate) fn new(host: Host, dir: &Path, program: &str, words: Vec<String>) -> Server {
+    pub fn new(host: Host, dir: &Path, program: &str, words: Vec<String>) -> Server {
         let (dir, program) = (dir.to_owned(), program.to_owned());
         let (started, output) = (Instant::now(), String::new());
         Server { host, dir, program, words, uptime: None, process: None, started, output }
     }
 
     /// Starts it (again). It may take a while until it serves anything.
-    pub(crate) fn start(&mut self) {
+    pub fn start(&mut self) {
         self.output = self.output();
         self.started = Instant::now();
         let mut command = match self.uptime {
@@ -80,32 +81,32 @@ impl Server {
         self.process = Some(Process::spawn(&mut command));
     }
 
-    pub(crate) fn process(&self) -> &Process {
+    pub fn process(&self) -> &Process {
         self.process.as_ref().expect("it runs")
     }
 
     /// How long ago it was started.
-    pub(crate) fn age(&self) -> Duration {
+    pub fn age(&self) -> Duration {
         self.started.elapsed()
     }
 
     /// What it has printed, over all its runs.
-    pub(crate) fn output(&self) -> String {
+    pub fn output(&self) -> String {
         let now = self.process.as_ref().map(Process::printed).unwrap_or_default();
         format!("{}{now}", self.output)
     }
 
     /// Whether it was started, and neither stopped nor has ended by itself.
-    pub(crate) fn is_running(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         self.process.as_mut().is_some_and(Process::is_running)
     }
 
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.stop("KILL");
     }
 
     /// Ends it by a signal, unless it is not running.
-    pub(crate) fn stop(&mut self, signal: &str) {
+    pub fn stop(&mut self, signal: &str) {
         if let Some(process) = self.process.take() {
             process.signal(signal);
             self.output += &process.end().1;

@@ -1,0 +1,13 @@
+//! Helpers that the tests of several crates share. This crate is not published.
+
+pub mod conformance;
+pub mod linear;
+pub mod loopback;
+#[cfg(feature = "process")]
+pub mod process;
+pub mod reference;
+pub mod replay;
+#[cfg(feature = "process")]
+pub mod server;
+pub mod skip;
+pub mod wait;
