@@ -6,7 +6,9 @@ use std::net::UdpSocket;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tidings_test_support::wait::poll;
 
 use crate::support::start_alpha;
 use crate::support::{Process, own_addr, skipped};
@@ -142,9 +144,11 @@ fn what_scripts_leave_behind_is_reaped_and_a_mounted_file_is_written() {
         send(&["event", &rpc, "-coalesce=false", "deploy"]);
     }
     let [(agent, _)] = children(process.id())[..] else { panic!("the agent is the only child") };
-    let start = Instant::now();
-    while text(&dir.path().join("ran")).len() < 3 || !children(agent).is_empty() {
-        assert!(start.elapsed() < TIMEOUT, "left: {:?}", children(agent));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    poll(|| {
+        if text(&dir.path().join("ran")).len() >= 3 || !children(agent).is_empty() {
+            Ok(())
+        } else {
+            Err(format!("left: {:?}", children(agent)))
+        }
+    });
 }

@@ -9,12 +9,13 @@ mod many;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::{Spec, agent, cluster};
 use bytes::Bytes;
 use tidings::start::Agent;
 use tidings_core::{KeyCommand, QueryParams};
+use tidings_test_support::wait::poll_async;
 use tidings_tokio::QueryItem;
 
 /// The longest anything is awaited.
@@ -22,15 +23,14 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until a file meets the condition, and returns its text.
 async fn file_that(path: &Path, condition: impl Fn(&str) -> bool) -> String {
-    let start = Instant::now();
-    loop {
+    poll_async(async || {
         let text = std::fs::read_to_string(path).unwrap_or_default();
         if condition(&text) {
-            return text;
+            return Ok(text);
         }
-        assert!(start.elapsed() < TIMEOUT, "{} holds only:\n{text}", path.display());
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+        Err(format!("{} holds only:\n{text}", path.display()))
+    })
+    .await
 }
 
 /// Sends a query with a time-out of 3 s; returns acks and responses.
@@ -138,11 +138,8 @@ async fn a_hanging_script_holds_up_neither_other_scripts_nor_the_node() {
         let lines = control.log().subscribe(tidings::log::Level::Warn, "test".into()).backlog;
         lines.iter().any(|line| line.text.ends_with("slow, execution exceeding 1s"))
     };
-    let start = Instant::now();
-    while !is_logged() {
-        assert!(start.elapsed() < TIMEOUT, "it is not reported as slow");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    poll_async(async || if is_logged() { Ok(()) } else { Err("it is not reported as slow".to_owned()) })
+        .await;
     std::fs::write(&release, "").unwrap();
     file_that(&done, |text| text == "3\n1\n2\n").await;
 }

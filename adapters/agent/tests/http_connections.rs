@@ -6,7 +6,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tidings_test_support::wait::until;
 
 use crate::support::Process;
 use crate::support::start_alpha;
@@ -39,14 +41,6 @@ fn half_close(addr: SocketAddr, text: &str) -> TcpStream {
 
 fn read_all(stream: TcpStream) -> String {
     std::io::read_to_string(stream).unwrap()
-}
-
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < TIMEOUT, "timed out: {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tidings_test_support::wait::poll_async;
 
 use crate::support::start_alpha;
 use crate::support::web::send;
@@ -67,15 +67,14 @@ async fn alerts_and_dashboard_use_served_metrics_according_to_their_type() {
 }
 
 async fn wait_for_values(addr: SocketAddr, values: &[(&str, u64)]) {
-    let start = Instant::now();
-    loop {
+    poll_async(async || {
         let text = send(addr, "GET", "/metrics", &[], "").await.text();
         if values.iter().all(|(name, value)| text.contains(&format!("\ntidings_{name} {value}\n"))) {
-            return;
+            return Ok(());
         }
-        assert!(start.elapsed() < Duration::from_secs(60), "not {values:?}:\n{text}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        Err(format!("not {values:?}:\n{text}"))
+    })
+    .await;
 }
 
 #[tokio::test]

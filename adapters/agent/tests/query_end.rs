@@ -1,11 +1,12 @@
 //! A query ends when no member can respond any more, and not before.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings_client::Client;
 use tidings_client::protocol::{Query, QueryRecordKind, StreamRecord};
 use tidings_core::Event;
+use tidings_test_support::wait::poll_async;
 use tidings_tokio::Notice;
 use tokio::time::{sleep, timeout};
 
@@ -38,11 +39,14 @@ async fn connect(agent: &Process) -> Client {
 }
 
 async fn until_members(client: &Client, count: usize) {
-    let begun = Instant::now();
-    while client.members().await.unwrap().len() < count {
-        assert!(begun.elapsed() < LIMIT, "the agents do not find each other");
-        sleep(Duration::from_millis(20)).await;
-    }
+    poll_async(async || {
+        if client.members().await.unwrap().len() >= count {
+            Ok(())
+        } else {
+            Err("the agents do not find each other".to_owned())
+        }
+    })
+    .await;
 }
 
 #[tokio::test]

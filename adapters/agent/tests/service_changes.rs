@@ -3,10 +3,11 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings_client::discovery::Discovery;
+use tidings_test_support::wait::poll_async;
 
 use crate::support::start_alpha;
 use crate::support::start_tidings;
@@ -100,15 +101,14 @@ async fn a_script_waits_for_the_agent_and_a_usable_instance() {
 
 /// Waits for the line with this number, from 1, which a script appends to a file.
 async fn line(file: &Path, number: usize) -> Value {
-    let start = Instant::now();
-    loop {
+    poll_async(async || {
         let text = fs::read_to_string(file).unwrap_or_default();
         if let Some(line) = text.split_inclusive('\n').nth(number - 1).filter(|line| line.ends_with('\n')) {
-            return serde_json::from_str(line).unwrap();
+            return Ok(serde_json::from_str(line).unwrap());
         }
-        assert!(start.elapsed() < TIMEOUT, "no line {number} in {}: {text}", file.display());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        Err(format!("no line {number} in {}: {text}", file.display()))
+    })
+    .await
 }
 
 #[tokio::test]

@@ -4,15 +4,15 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tidings_test_support::wait::poll;
 
 use crate::support::own_addr;
 use crate::support::start_alpha;
 use crate::support::start_tidings;
 use crate::support::web::request;
 use crate::support::{Process, is_here};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts an agent that keeps `NAME.snap`.
 fn agent(dir: &Path, name: &str, bind: &str, flags: &[&str]) -> Process {
@@ -30,15 +30,13 @@ fn agent(dir: &Path, name: &str, bind: &str, flags: &[&str]) -> Process {
 
 /// Waits until a file has this line.
 fn written(path: &Path, line: &str) {
-    let begun = Instant::now();
-    loop {
+    poll(|| {
         let content = fs::read_to_string(path).unwrap_or_default();
         if content.lines().any(|it| it == line) {
-            return;
+            return Ok(());
         }
-        assert!(begun.elapsed() < TIMEOUT, "no {line:?} in {content:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        Err(format!("no {line:?} in {content:?}"))
+    });
 }
 
 fn killed(process: Process) {

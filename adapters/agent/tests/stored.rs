@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::web::{request, send};
 use crate::support::until;
+use crate::support::web::{request, send};
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
 use tidings_core::serf::told::DeliveredEvents;

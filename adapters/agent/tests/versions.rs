@@ -3,9 +3,9 @@
 use std::ffi::OsString;
 use std::fs;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::poll;
 
 use crate::support::recordings::start;
 use crate::support::start_alpha;
@@ -46,11 +46,13 @@ fn every_member_with_a_catalog_shows_its_version() {
 
     let version = if COMMIT.is_empty() { VERSION.to_owned() } else { format!("{VERSION} ({COMMIT})") };
     let expected = json!({"alpha": null, "one": version, "two": version});
-    let begun = Instant::now();
-    while request(http, "GET", "/v1/control/versions", "").json()["versions"] != expected {
-        assert!(begun.elapsed() < Duration::from_secs(60), "{}", members(&one, &["-detailed"]).0);
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    poll(|| {
+        if request(http, "GET", "/v1/control/versions", "").json()["versions"] == expected {
+            Ok(())
+        } else {
+            Err(members(&one, &["-detailed"]).0)
+        }
+    });
     let nodes = &request(http, "GET", "/v1/agent/overview", "").json()["Nodes"];
     for (name, version) in expected.as_object().unwrap() {
         let name_flag = format!("-name={name}");

@@ -5,12 +5,12 @@ use std::net::TcpListener;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tidings_test_support::wait::poll;
 
 use crate::support::start_tidings;
 use crate::support::{Process, is_here};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn agent(dir: &Path, name: &str, flags: &[&str]) -> Process {
     let fixed =
@@ -65,16 +65,14 @@ impl Terminal {
     /// Waits until the screen meets the condition.
     #[track_caller]
     fn shows(&self, is_match: impl Fn(&str) -> bool) {
-        let begun = Instant::now();
-        loop {
+        poll(|| {
             let screen = self.run(&["capture-pane", "-p"]).output().unwrap().stdout;
             let screen = String::from_utf8_lossy(&screen);
             if is_match(&screen) {
-                return;
+                return Ok(());
             }
-            assert!(begun.elapsed() < TIMEOUT, "{screen}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            Err(format!("{screen}"))
+        });
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::registry::RegistryView;
@@ -17,7 +17,7 @@ use tidings_core::{
 };
 
 use crate::loopback;
-use crate::wait::TIMEOUT;
+use crate::wait::{self};
 
 /// A node that runs, as a thread that may wait sees it.
 pub trait Peer: Sized {
@@ -96,15 +96,6 @@ fn until_member<P: Peer>(peer: &mut P, kind: MemberEventKind, name: &str) {
 
 fn status<P: Peer>(peer: &P, name: &str) -> Option<Status> {
     peer.view().get(name).map(Member::status)
-}
-
-/// Looks again until it is so.
-fn eventually(what: &str, is_so: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < TIMEOUT, "it never happened: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 pub fn a_newcomer_is_known_to_both_sides<P: Peer>() {
@@ -232,12 +223,12 @@ pub fn what_is_registered_is_known_to_the_other<P: Peer>() {
             registry.records().iter().filter_map(|record| Some(record.check()?.status)).collect::<Vec<_>>();
         checks.first().copied()
     };
-    eventually("the other knows it", || health_at(&a).is_some());
+    wait::until("the other knows it", || health_at(&a).is_some());
     // It is not refreshed: its TTL expires, and all members see that.
-    eventually("it has expired", || health_at(&a) == Some(Health::Critical));
+    wait::until("it has expired", || health_at(&a) == Some(Health::Critical));
     let deregister = RegistryCommand::Deregister("web-1".into());
     assert_eq!(b.command(Command::Registry(Box::new(deregister))), Ok(Reply::Done));
-    eventually("it is gone", || health_at(&a).is_none());
+    wait::until("it is gone", || health_at(&a).is_none());
 }
 
 pub fn a_slow_subscriber_misses_the_oldest_and_blocks_no_others<P: Peer>() {

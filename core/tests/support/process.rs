@@ -6,13 +6,11 @@ use std::process::{Child, Command, Stdio};
 use std::str::FromStr;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// The longest anything is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::wait::poll;
 
 /// A running program and its output so far.
 pub struct Process {
@@ -46,11 +44,13 @@ impl Process {
 
     /// Waits until it has printed this so many times.
     pub fn wait_for(&self, text: &str, times: usize) {
-        let start = Instant::now();
-        while self.printed().matches(text).count() < times {
-            assert!(start.elapsed() < TIMEOUT, "no {text:?} in:\n{}", self.printed());
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        poll(|| {
+            if self.printed().matches(text).count() >= times {
+                Ok(())
+            } else {
+                Err(format!("no {text:?} in:\n{}", self.printed()))
+            }
+        });
     }
 
     /// What an agent prints after a label when it starts, such as `HTTP addr`.
@@ -74,14 +74,10 @@ impl Process {
 
     /// Waits for its exit; returns its status and stdout.
     pub fn end(mut self) -> (Option<i32>, String) {
-        let start = Instant::now();
-        let status = loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                break status.code();
-            }
-            assert!(start.elapsed() < TIMEOUT, "it does not end:\n{}", self.printed());
-            std::thread::sleep(Duration::from_millis(5));
-        };
+        let status = poll(|| {
+            let status = self.child.try_wait().unwrap();
+            status.map(|status| status.code()).ok_or_else(|| format!("it does not end:\n{}", self.printed()))
+        });
         for reader in self.readers.drain(..) {
             reader.join().unwrap();
         }

@@ -1,4 +1,4 @@
-//! Servers as processes that are killed and come back: agents, and members of etcd.
+//! Servers, such as agents and etcd, that tests stop and start again.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -27,6 +27,11 @@ impl Host {
         Host::new(own_ip(), &[])
     }
 
+    /// This machine, for a server whose arguments choose its addresses.
+    pub fn local() -> Host {
+        Host::new(Ipv4Addr::LOCALHOST, &[])
+    }
+
     pub fn addr(&self, port: u16) -> SocketAddr {
         SocketAddr::from((self.ip, port))
     }
@@ -44,7 +49,7 @@ impl Host {
 pub struct Server {
     pub host: Host,
     dir: PathBuf,
-    program: String,
+    pub program: String,
     pub words: Vec<String>,
     /// Seconds for which its machine seems to have been running when this one was started. Only root may set that.
     pub uptime: Option<u32>,
@@ -83,6 +88,23 @@ impl Server {
 
     pub fn process(&self) -> &Process {
         self.process.as_ref().expect("it runs")
+    }
+
+    /// Whether it was started and not stopped since. It may have exited by itself.
+    pub const fn is_started(&self) -> bool {
+        self.process.is_some()
+    }
+
+    /// Takes its process, to wait for it or to kill it by dropping it.
+    pub fn take_process(&mut self) -> Process {
+        self.output = self.output();
+        self.process.take().expect("it runs")
+    }
+
+    /// Starts an agent (again), and waits until it serves clients.
+    pub fn start_agent(&mut self) {
+        self.start();
+        self.process().wait_for("Log data will now stream", 1);
     }
 
     /// How long ago it was started.

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use tidings_core::wire::msgpack::{Dialect, Writer};
+use tidings_test_support::wait::until;
 
 use super::{
-    NO_TOKEN, Node, OPERATOR, TIMEOUT, assert_refused, config, eventually, hash, hex, open, proof,
-    read_answer, secret,
+    NO_TOKEN, Node, OPERATOR, TIMEOUT, assert_refused, config, hash, hex, open, proof, read_answer, secret,
 };
 
 const CI: &str = r#"key_prefix "app/" { policy = "write" } session "beta" { policy = "write" }"#;
@@ -17,7 +17,7 @@ pub(super) const STORE: &[&str] = &["-store", "-data-dir=data", "-log-level=debu
 pub(super) fn join(name: &str, config: &Value, store: &Node) -> Node {
     let seed = format!("-join={}", store.process.shown::<SocketAddr>("Bind addr"));
     let node = Node::start(name, config, &[&seed, "-data-dir=data", "-log-level=debug"]);
-    eventually("the store is found", || node.get(OPERATOR, "/v1/kv/absent").status != 501);
+    until("the store is found", || node.get(OPERATOR, "/v1/kv/absent").status != 501);
     node
 }
 
@@ -116,7 +116,7 @@ fn an_agent_that_enforces_rules_asks_no_store_that_does_not() {
         assert!(answer.status == 500 && answer.text().contains("\"alpha\", which has the store, does not"));
         assert_eq!(store.reload(config).status, 200);
     }
-    eventually("the announcement", || beta.get("ci", "/v1/kv/app/a").status == 200);
+    until("the announcement", || beta.get("ci", "/v1/kv/app/a").status == 200);
     assert_refused(&beta.get(NO_TOKEN, "/v1/kv/app/a"), "key:read");
     // It began before the store had rules.
     store.put("/v1/kv/app/a", "2");

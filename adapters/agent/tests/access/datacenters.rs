@@ -1,8 +1,9 @@
 //! The gateway of another datacentre judges by its own rules.
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::until;
 
-use super::{LOOKUP, NO_TOKEN, Node, OPERATOR, assert_refused, config, eventually};
+use super::{LOOKUP, NO_TOKEN, Node, OPERATOR, assert_refused, config};
 use crate::dns::client::Question;
 use crate::support::own_addr;
 
@@ -18,7 +19,7 @@ fn home(rules: &Value, wan: &str) -> [Node; 2] {
     let gateway = Node::start("g1", rules, &flags);
     let agent =
         Node::start("a1", rules, &["-datacenter=dc1", "-dns-addr=127.0.0.1:0", &format!("-join={gossip}")]);
-    eventually("the way across", || agent.get(NO_TOKEN, "/v1/status/leader?dc=dc2").status == 200);
+    until("the way across", || agent.get(NO_TOKEN, "/v1/status/leader?dc=dc2").status == 200);
     [agent, gateway]
 }
 
@@ -47,7 +48,7 @@ fn tokens_are_judged_there_and_keys_cross_with_them() {
     let [agent, _gateway] = home(&at_home, &wan);
 
     let db = "/v1/health/service/db?dc=dc2";
-    eventually("the operator sees it", || agent.get(OPERATOR, db).text().contains("s2"));
+    until("the operator sees it", || agent.get(OPERATOR, db).text().contains("s2"));
     assert!(agent.get("reader", db).text().contains("s2"));
     assert_eq!(agent.get(NO_TOKEN, db).json(), json!([]), "no copy of another token is served");
     assert_refused(&agent.get("stranger", db), "ACL not found in datacenter dc2");
@@ -79,7 +80,7 @@ fn tokens_are_judged_there_and_keys_cross_with_them() {
 
     // A copy ends with its token, though nothing changes in the catalog.
     assert_eq!(gateway.reload(&config(&[("ci", CI)])).status, 200);
-    eventually("the token is removed", || agent.get("reader", db).status == 403);
+    until("the token is removed", || agent.get("reader", db).status == 403);
 }
 
 #[test]

@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::until;
 
 use super::cluster::{STORE, join};
-use super::{NO_TOKEN, Node, OPERATOR, config, eventually, hash, secret};
+use super::{NO_TOKEN, Node, OPERATOR, config, hash, secret};
 use crate::support::{Spec, agent};
 
 const APP: &str = r#"key_prefix "app/" { policy = "write" }"#;
@@ -29,11 +30,9 @@ fn token_commands_warn_when_the_store_host_decides_differently() {
     let store = Node::start("alpha", &full, STORE);
     let (beta, forgotten) = (join("beta", &full, &store), join("gamma", &json!({}), &store));
     for node in [&store, &beta] {
-        eventually("no warning", || {
-            [&["self"][..], &may].iter().all(|words| token(node, words).2.is_empty())
-        });
+        until("no warning", || [&["self"][..], &may].iter().all(|words| token(node, words).2.is_empty()));
     }
-    eventually("the announcement", || forgotten.get("ci", "/v1/acl/token/self?store-host").status == 200);
+    until("the announcement", || forgotten.get("ci", "/v1/acl/token/self?store-host").status == 200);
     assert_warns(&forgotten, &["self"], 1, "it accepts this token as \"ci\"");
     assert_warns(&forgotten, &may, 1, "it allows this");
 
@@ -57,7 +56,7 @@ fn token_commands_warn_when_the_store_host_decides_differently() {
     assert_eq!(token(&beta, &["may", "service:read", "web"]).2, "", "the store host does not decide this");
 
     drop(store);
-    eventually("the failure", || beta.get("ci", "/v1/acl/token/self?store-host").text() == "it is down");
+    until("the failure", || beta.get("ci", "/v1/acl/token/self?store-host").text() == "it is down");
     let (status, _, errors) = token(&beta, &may);
     assert!(status == 0 && errors.contains("cannot check this with the store host \"alpha\""), "{errors}");
 }

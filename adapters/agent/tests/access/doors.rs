@@ -7,10 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use tidings_client::protocol::{Event, Query, StreamRecord};
+use tidings_test_support::wait::until;
 
 use super::{
-    LOOKUP, NO_TOKEN, Node, OPERATOR, assert_refused, config, eventually, hash, open, read_answer,
-    read_until, secret,
+    LOOKUP, NO_TOKEN, Node, OPERATOR, assert_refused, config, hash, open, read_answer, read_until, secret,
 };
 use crate::dns::client::Question;
 use crate::support::start_alpha;
@@ -235,7 +235,7 @@ fn a_fault_leaves_the_rules_in_force_and_a_token_expires() {
     }
     assert_eq!(node.reload(&good).status, 200);
     assert!(!node.process.printed().contains(&secret("web")));
-    eventually("the limit on unknown secrets", || node.get("unknown", "/v1/agent/self").status == 429);
+    until("the limit on unknown secrets", || node.get("unknown", "/v1/agent/self").status == 429);
     assert_eq!(node.get(OPERATOR, "/v1/agent/self").status, 200);
 }
 

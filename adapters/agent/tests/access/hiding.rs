@@ -1,8 +1,9 @@
 //! Nothing comes from a cache, a filter, a spelling, an index or a request that began earlier.
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::until;
 
-use super::{LOOKUP, NO_TOKEN, Node, OPERATOR, assert_refused, config, eventually, open, read_answer};
+use super::{LOOKUP, NO_TOKEN, Node, OPERATOR, assert_refused, config, open, read_answer};
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
 const WARNING: &str = "x-tidings-warning";
@@ -37,7 +38,7 @@ fn no_list_names_what_is_hidden() {
     node.put(&format!("/v1/kv/hidden/lock?acquire={}", node.session()), "");
     node.put("/v1/coordinate/update", r#"{"Node": "Hidden", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#);
     node.call(OPERATOR, "POST", "/v1/query", r#"{"Name": "hidden", "Service": {"Service": "web"}}"#);
-    eventually("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("hidden"));
+    until("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("hidden"));
     let lists = "agent/services agent/checks agent/overview catalog/nodes catalog/services catalog/services?node-meta=consul-network-segment: \
                  catalog/service/web catalog/service/hidden catalog/service/HIDDEN catalog/service/%68idden \
                  catalog/node/alpha catalog/node/hidden catalog/node-services/alpha catalog/node-services/HIDDEN \
@@ -204,7 +205,7 @@ fn the_changes_of_the_overview_follow_the_rights() {
     node.put("/v1/catalog/deregister", r#"{"Node": "hidden"}"#);
     // For this client the instance is removed.
     node.register("web", "hidden");
-    eventually("the removal", || {
+    until("the removal", || {
         let answer = node.get("most", &format!("/v1/agent/overview?index={index}&wait=1s"));
         let text = answer.text().to_lowercase();
         assert!(!["hidden", "x1", "x2"].iter().any(|name| text.contains(name)), "{text}");

@@ -2,9 +2,10 @@
 
 use chrono::{DateTime, SubsecRound as _, Utc};
 use serde_json::{Value, json};
+use tidings_test_support::wait::until;
 
 use super::cluster::{STORE, join};
-use super::{NO_TOKEN, Node, OPERATOR, config, eventually, secret};
+use super::{NO_TOKEN, Node, OPERATOR, config, secret};
 use crate::support::start_tidings;
 
 fn lease(node: &Node) -> String {
@@ -23,7 +24,7 @@ fn since(lock: &Value) -> DateTime<Utc> {
 /// Waits for the next second, because times are reported in whole seconds.
 fn next_second() -> DateTime<Utc> {
     let start = Utc::now().trunc_subsecs(0);
-    eventually("the next second", || Utc::now().trunc_subsecs(0) > start);
+    until("the next second", || Utc::now().trunc_subsecs(0) > start);
     Utc::now().trunc_subsecs(0)
 }
 

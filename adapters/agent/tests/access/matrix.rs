@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use tidings_client::protocol::{Command, Event, MembersFiltered, Query};
 use tidings_client::{Client, Error};
+use tidings_test_support::wait::until;
 
-use super::{NO_TOKEN, Node, OPERATOR, config, eventually};
+use super::{NO_TOKEN, Node, OPERATOR, config};
 
 const KINDS: [&str; 10] =
     ["key", "node", "service", "session", "event", "agent", "query", "acl", "operator", "keyring"];
@@ -199,7 +200,7 @@ impl Things {
         node.put("/v1/kv/app/a", "1");
         if self.session.is_empty() {
             node.put("/v1/event/fire/deploy", "");
-            eventually("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("deploy"));
+            until("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("deploy"));
         }
         if self.session.is_empty()
             || node.get(OPERATOR, &self.fill("/v1/session/info/SESSION")).json() == json!([])

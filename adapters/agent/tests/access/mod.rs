@@ -13,7 +13,7 @@ mod rpc_key;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
@@ -172,15 +172,6 @@ fn read_answer(stream: &mut TcpStream) -> Answer {
     answer.body = vec![0; answer.headers.get("content-length").map_or(0, |length| length.parse().unwrap())];
     stream.read_exact(&mut answer.body).unwrap();
     answer
-}
-
-#[track_caller]
-fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < TIMEOUT, "never: {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 #[track_caller]

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::until;
 
 use super::matrix::{self, Things};
-use super::{LOOKUP, NO_TOKEN, Node, OPERATOR, config, eventually, open, read_answer, secret};
+use super::{LOOKUP, NO_TOKEN, Node, OPERATOR, config, open, read_answer, secret};
 use crate::support::differences::{reason, recorded};
 
 /// What is compared of a body: a text up to its first colon, and of JSON what is empty, and which keys and services
@@ -85,7 +86,7 @@ fn prepare(node: &Node, lines: &[Value], seq: u64, session: &mut String) {
             );
             *session = node.session();
         }
-        1290 => eventually("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("deploy")),
+        1290 => until("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("deploy")),
         1344 => assert_eq!(node.reload(&recorded_config(lines, LOOKUP)).status, 200),
         _ => {}
     }

@@ -6,16 +6,16 @@ mod queries;
 mod wrong;
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings::start::Agent;
+use tidings_test_support::wait::poll_async;
 
 use crate::dns::client::Question;
 use crate::support::web::{Answer, get, put};
 use crate::support::{Spec, cluster, own_addr};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const WAN_KEY: &str = "-wan-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
 
 /// A cluster whose first agent is a gateway.
@@ -66,15 +66,14 @@ pub(crate) fn http(agent: &Agent) -> SocketAddr {
 
 /// Repeats a request until its answer is as expected.
 pub(crate) async fn until(addr: SocketAddr, path: &str, holds: impl Fn(&Answer) -> bool) -> Answer {
-    let start = Instant::now();
-    loop {
+    poll_async(async || {
         let answer = get(addr, path).await;
         if holds(&answer) {
-            return answer;
+            return Ok(answer);
         }
-        assert!(start.elapsed() < TIMEOUT, "{path}: still {} {}", answer.status, answer.text());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        Err(format!("{path}: still {} {}", answer.status, answer.text()))
+    })
+    .await
 }
 
 pub(crate) async fn register(addr: SocketAddr, id: &str, address: &str) {

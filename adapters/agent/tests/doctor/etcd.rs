@@ -2,7 +2,9 @@
 
 use std::process::{Command, Stdio};
 
-use super::{Host, until};
+use tidings_test_support::wait::poll;
+
+use super::Host;
 use crate::support::web::request;
 use crate::support::{Process, is_here, own_ip};
 
@@ -23,7 +25,7 @@ fn a_full_etcd_and_an_unreachable_one_are_listed_first() {
 
     // Writing an unchanged value takes no space.
     let mut values = (0..).map(|n| format!("{n:08}").repeat(50_000));
-    until(|| match request(host.http, "PUT", "/v1/kv/key", &values.next().unwrap()).status {
+    poll(|| match request(host.http, "PUT", "/v1/kv/key", &values.next().unwrap()).status {
         200 => Err("etcd accepts writes".to_owned()),
         _ => Ok(()),
     });

@@ -3,8 +3,9 @@
 use std::net::{SocketAddr, TcpListener};
 
 use serde_json::json;
+use tidings_test_support::wait::poll;
 
-use super::{Host, until};
+use super::Host;
 use crate::support::own_ip;
 use crate::support::web::{put, request};
 
@@ -101,7 +102,7 @@ fn an_agent_waits_for_the_members_of_its_snapshot_until_they_are_removed() {
     std::fs::write(dir.path().join("fast.json"), config.to_string()).unwrap();
     let _agent = host.start(dir.path(), "a", &["-snapshot=snapshot", "-config-file=fast.json"]);
     host.first_finding(&format!("Members of the snapshot: Failed to join {}", gone.gossip));
-    until(|| Some(host.run(&["members"]).1).filter(|it| it.contains("failed")).ok_or_else(String::new));
+    poll(|| Some(host.run(&["members"]).1).filter(|it| it.contains("failed")).ok_or_else(String::new));
     assert_joining(host);
     assert_eq!(host.run(&["force-leave", "gone"]).0, 0);
     host.wait_until_ready();

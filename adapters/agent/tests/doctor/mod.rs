@@ -8,14 +8,13 @@ mod store;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
+use tidings_test_support::wait::poll;
 
 use crate::support::web::request;
 use crate::support::{Process, own_ip};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A loopback address with the agent's default ports, so that a test knows them before the agent starts.
 #[derive(Clone, Copy)]
@@ -57,7 +56,7 @@ impl Host {
     /// Waits until `doctor` exits with status 1, and lists a finding with this text first. Returns that finding.
     #[track_caller]
     fn first_finding(self, text: &str) -> String {
-        until(|| {
+        poll(|| {
             let (status, printed) = self.run(&["doctor"]);
             let first = printed.split("\n\n").next().unwrap();
             if status == 1 && first.contains(text) { Ok(first.to_owned()) } else { Err(printed) }
@@ -66,7 +65,7 @@ impl Host {
 
     #[track_caller]
     fn wait_until_healthy(self) {
-        until(|| match self.run(&["doctor"]) {
+        poll(|| match self.run(&["doctor"]) {
             (0, _) => Ok(()),
             (_, printed) => Err(printed),
         });
@@ -80,21 +79,9 @@ impl Host {
 
     #[track_caller]
     fn wait_until_ready(self) {
-        until(|| match self.readiness() {
+        poll(|| match self.readiness() {
             (200, _) => Ok(()),
             other => Err(format!("{other:?}")),
         });
-    }
-}
-
-#[track_caller]
-fn until<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
-    let start = Instant::now();
-    loop {
-        match look() {
-            Ok(found) => return found,
-            Err(seen) => assert!(start.elapsed() < TIMEOUT, "still: {seen}"),
-        }
-        std::thread::sleep(Duration::from_millis(50));
     }
 }

@@ -1,15 +1,16 @@
 //! Problems of the store come first, whichever agent is asked.
 
 use serde_json::json;
+use tidings_test_support::wait::poll;
 
-use super::{Host, until};
+use super::Host;
 use crate::access::{config, secret};
 use crate::support::web::{request, send};
 
 /// Waits until `/v1/agent/problems` lists exactly these kinds.
 #[track_caller]
 fn wait_for_problems(host: Host, expected: &[&str]) {
-    until(|| {
+    poll(|| {
         let problems = request(host.http, "GET", "/v1/agent/problems", "").json();
         let kinds = problems.as_array().unwrap().iter().map(|it| it["trouble"].as_str().unwrap());
         if kinds.eq(expected.iter().copied()) { Ok(()) } else { Err(problems.to_string()) }
@@ -18,7 +19,7 @@ fn wait_for_problems(host: Host, expected: &[&str]) {
 
 #[track_caller]
 fn wait_for_write(host: Host, status: u16, value: &str) {
-    until(|| {
+    poll(|| {
         let answer = request(host.http, "PUT", "/v1/kv/key", value);
         if answer.status == status { Ok(()) } else { Err(answer.text()) }
     });
@@ -94,7 +95,7 @@ fn the_details_of_a_problem_require_the_permission_for_doctor() {
         let header = [("X-Consul-Token", &*secret(token))];
         runtime.block_on(send(first.http, "GET", "/v1/agent/problems", &header, "")).json()
     };
-    let all = until(|| Some(problems("operator")).filter(|it| it[1].is_object()).ok_or_else(String::new));
+    let all = poll(|| Some(problems("operator")).filter(|it| it[1].is_object()).ok_or_else(String::new));
     assert_eq!([&all[0]["trouble"], &all[1]["trouble"]], ["store-duplicate", "access"]);
     let limited = problems("viewer");
     assert_eq!((&limited[0]["trouble"], &limited[0]["members"]), (&all[0]["trouble"], &json!(["first"])));

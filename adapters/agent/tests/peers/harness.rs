@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 pub(crate) use tidings_test_support::loopback::own_ip as unused_ip;
 use tidings_test_support::loopback::{own_ip, own_port};
-use tidings_test_support::process::Process;
+use tidings_test_support::server::{Host, Server};
 use tidings_test_support::skip::is_here;
+use tidings_test_support::wait::poll_within;
 
 /// The longest anything is awaited, on however busy a machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// Between two looks at what is awaited.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// A program that is agent and command line at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,14 +69,7 @@ pub(crate) fn serf_is_here() -> bool {
 /// Waits until something holds, and fails with what was seen last.
 #[track_caller]
 pub(crate) fn wait_until<T>(what: &str, mut look: impl FnMut() -> Result<T, String>) -> T {
-    let start = Instant::now();
-    loop {
-        match look() {
-            Ok(seen) => return seen,
-            Err(seen) => assert!(start.elapsed() < TIMEOUT, "{what}: still {seen}"),
-        }
-        sleep(PAUSE);
-    }
+    poll_within(TIMEOUT, || look().map_err(|seen| format!("{what}: still {seen}")))
 }
 
 /// An agent's process. It ends with this.
@@ -86,8 +78,7 @@ pub(crate) struct Agent {
     pub(crate) name: String,
     pub(crate) gossip: SocketAddr,
     pub(crate) rpc: SocketAddr,
-    words: Vec<String>,
-    process: Option<Process>,
+    server: Server,
 }
 
 impl Agent {
@@ -121,27 +112,22 @@ impl Agent {
             words.push("-profile=local".to_owned());
         }
         words.extend(flags.iter().map(|flag| (*flag).to_owned()));
-        let mut agent = Agent { program, name: name.to_owned(), gossip, rpc, words, process: None };
+        let server = Server::new(Host::local(), Path::new("."), program.path(), words);
+        let mut agent = Agent { program, name: name.to_owned(), gossip, rpc, server };
         agent.restart();
         agent
     }
 
     /// Starts the agent (again), as it was started first, and waits until it answers.
     pub(crate) fn restart(&mut self) {
-        assert!(self.process.is_none(), "{} still runs", self.name);
-        let mut command = Command::new(self.program.path());
-        command.args(&self.words).env("TZ", "UTC").stderr(Stdio::piped());
-        self.process = Some(Process::spawn(&mut command));
+        assert!(!self.server.is_started(), "{} still runs", self.name);
+        self.server.start();
         self.wait_for("Log data will now stream", 1);
-    }
-
-    fn process(&self) -> &Process {
-        self.process.as_ref().expect("it runs")
     }
 
     /// Its output so far.
     pub(crate) fn printed(&self) -> String {
-        self.process().printed()
+        self.server.process().printed()
     }
 
     /// Waits until it has printed this so many times.
@@ -154,20 +140,20 @@ impl Agent {
     }
 
     pub(crate) fn signal(&self, name: &str) {
-        self.process().signal(name);
+        self.server.process().signal(name);
     }
 
     /// Kills it as the system would.
     pub(crate) fn kill(&mut self) {
         self.check();
-        drop(self.process.take());
+        drop(self.server.take_process());
     }
 
     /// Waits for its exit; returns its status and output.
     #[track_caller]
     pub(crate) fn end(&mut self) -> (Option<i32>, String) {
         self.check();
-        self.process.take().expect("it runs").end()
+        self.server.take_process().end()
     }
 
     /// Runs a command against it.
@@ -212,17 +198,15 @@ impl Agent {
 
     /// The most memory the process ever held, in KiB.
     pub(crate) fn memory_peak(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process().id())).unwrap();
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.server.process().id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
         line.trim().trim_end_matches(" kB").parse().unwrap()
     }
 
     /// Nothing of ours may ever panic, whatever a test looks for.
     fn check(&self) {
-        if self.program == Tidings
-            && let Some(process) = &self.process
-        {
-            let printed = process.printed();
+        if self.program == Tidings && self.server.is_started() {
+            let printed = self.printed();
             assert!(!printed.contains("panicked"), "{}: {printed}", self.name);
         }
     }
@@ -232,7 +216,7 @@ impl Drop for Agent {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.check();
-        } else if self.process.is_some() {
+        } else if self.server.is_started() {
             let printed = self.printed();
             let printed: Vec<&str> =
                 printed.lines().filter(|line| !line.contains("Accepted client")).collect();

@@ -2,10 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use serde_json::json;
-use tidings_test_support::process::Process;
+use tidings_test_support::server::{self, Server};
 
 use crate::harness::{Program, Serf, Tidings, serf_is_here, unused_ip, wait_until};
 
@@ -17,7 +16,7 @@ struct Host {
     name: &'static str,
     ip: String,
     dir: PathBuf,
-    agent: Option<Process>,
+    agent: Server,
 }
 
 impl Host {
@@ -39,22 +38,19 @@ impl Host {
             "event_handlers": ["user:step=cat >> steps", "query:who=echo $SERF_SELF_NAME"],
         });
         fs::write(dir.join("agent.json"), config.to_string()).unwrap();
-        Host { name, ip, dir, agent: None }
+        let words = vec!["agent".to_owned(), "-config-file=agent.json".to_owned()];
+        let agent = Server::new(server::Host::local(), &dir, Tidings.path(), words);
+        Host { name, ip, dir, agent }
     }
 
     fn start(&mut self, program: Program) {
-        let mut command = Command::new(program.path());
-        let command = command.args(["agent", "-config-file=agent.json"]).current_dir(&self.dir);
-        let agent = Process::spawn(command.env("TZ", "UTC").stderr(Stdio::null()));
-        agent.wait_for("Log data will now stream", 1);
-        self.agent = Some(agent);
+        program.path().clone_into(&mut self.agent.program);
+        self.agent.start_agent();
     }
 
     /// Ends the agent as a service manager does; it does not leave the cluster.
     fn stop(&mut self) {
-        let agent = self.agent.take().unwrap();
-        agent.signal("TERM");
-        agent.end();
+        self.agent.stop("TERM");
     }
 
     #[track_caller]
@@ -78,7 +74,7 @@ fn step(from: &Host, count: &mut usize) {
 }
 
 fn all_have(hosts: &[Host], count: usize) {
-    for host in hosts.iter().filter(|host| host.agent.is_some()) {
+    for host in hosts.iter().filter(|host| host.agent.is_started()) {
         wait_until(&format!("{} to have {count} events", host.name), || {
             let mut steps = host.steps();
             steps.sort_unstable();
@@ -127,7 +123,7 @@ fn a_cluster_of_serf_is_replaced_agent_by_agent() {
         });
     }
     for host in &hosts {
-        let printed = host.agent.as_ref().unwrap().printed();
+        let printed = host.agent.process().printed();
         assert!(!printed.contains("EventMemberFailed") && !printed.contains("EventMemberLeave"), "{printed}");
         let own = host.stdout_of(&["members", &format!("-name={}", host.name)]);
         assert!(own.contains(&format!("rack={}", host.name)), "{own}");

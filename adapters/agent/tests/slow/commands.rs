@@ -7,12 +7,13 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::web::request;
 use crate::support::{Process, own_addr};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tidings_test_support::wait::until;
 
 use crate::support::start_alpha;
 
@@ -73,15 +74,6 @@ impl Store {
 
     pub(crate) fn file(&self, name: &str) -> String {
         fs::read_to_string(self.dir.path().join(name)).unwrap_or_default()
-    }
-}
-
-/// Waits until something is so.
-pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < Duration::from_secs(60), "not within a minute: {what}");
-        std::thread::sleep(Duration::from_millis(20));
     }
 }
 

@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::support::web::{get, put};
-use crate::support::{Process, own_addr};
 use serde_json::{Value, json};
-
-use crate::support::start_tidings;
+use tidings_test_support::server::{Host, Server};
 
 const AGENTS: usize = 10;
 /// Rounds in which two agents are killed.
@@ -23,50 +21,44 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An agent that comes back under its name, at its address, with its data.
 struct Agent {
-    dir: PathBuf,
     name: String,
     gossip: String,
-    process: Option<Process>,
+    server: Server,
     http: SocketAddr,
 }
 
 impl Agent {
-    fn launch(dir: &Path, name: &str, gossip: &str, seeds: &[String]) -> Process {
-        let mut words = vec![
+    fn start(dir: &Path, name: String, seeds: &[String]) -> Agent {
+        let host = Host::own();
+        let (gossip, http) = (host.addr(7946).to_string(), host.addr(8500));
+        let words = vec![
             "agent".to_owned(),
             format!("-node={name}"),
             format!("-bind={gossip}"),
             format!("-data-dir={name}"),
             "-rpc-addr=127.0.0.1:0".to_owned(),
-            "-http-addr=127.0.0.1:0".to_owned(),
+            format!("-http-addr={http}"),
             "-profile=local".to_owned(),
             "-retry-interval=1s".to_owned(),
         ];
-        words.extend(seeds.iter().map(|seed| format!("-retry-join={seed}")));
-        start_tidings(dir, &words)
-    }
-
-    fn start(dir: &Path, name: String, seeds: &[String]) -> Agent {
-        let gossip = own_addr().to_string();
-        let process = Agent::launch(dir, &name, &gossip, seeds);
-        let http = process.shown("HTTP addr");
-        Agent { dir: dir.to_owned(), name, gossip, process: Some(process), http }
+        let server = Server::new(host, dir, env!("CARGO_BIN_EXE_tidings"), words);
+        let mut agent = Agent { name, gossip, server, http };
+        agent.revive(seeds);
+        agent
     }
 
     fn kill(&mut self) {
-        let process = self.process.take().unwrap();
-        process.signal("KILL");
-        process.end();
+        self.server.kill();
     }
 
     fn revive(&mut self, seeds: &[String]) {
-        let process = Agent::launch(&self.dir, &self.name, &self.gossip, seeds);
-        self.http = process.shown("HTTP addr");
-        self.process = Some(process);
+        self.server.words.retain(|word| !word.starts_with("-retry-join="));
+        self.server.words.extend(seeds.iter().map(|seed| format!("-retry-join={seed}")));
+        self.server.start_agent();
     }
 
     fn is_up(&self) -> bool {
-        self.process.is_some()
+        self.server.is_started()
     }
 }
 

@@ -5,7 +5,9 @@ use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use super::commands::{Store, until};
+use tidings_test_support::wait::until;
+
+use super::commands::Store;
 use crate::support::Process;
 
 /// Beats for as long as it runs, and ends by force only. Its group gets the signal of a password prompt.

@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
+use tidings_test_support::wait::poll;
 
 use crate::support::Process;
 use crate::support::recordings::start;
@@ -20,15 +20,13 @@ fn unit_setting(key: &str) -> &'static str {
 
 /// Waits until a file has this many lines, and returns the last.
 fn wait_for_lines(path: &Path, count: usize) -> String {
-    let begun = Instant::now();
-    loop {
+    poll(|| {
         let text = fs::read_to_string(path).unwrap_or_default();
         if text.ends_with('\n') && text.lines().count() >= count {
-            return text.lines().last().unwrap().to_owned();
+            return Ok(text.lines().last().unwrap().to_owned());
         }
-        assert!(begun.elapsed() < Duration::from_secs(60), "{}: {text:?}", path.display());
-        std::thread::sleep(Duration::from_millis(10));
-    }
+        Err(format!("{}: {text:?}", path.display()))
+    })
 }
 
 /// An agent whose handler prints something and creates `done` once the file `go` exists.

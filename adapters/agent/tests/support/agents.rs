@@ -7,6 +7,7 @@ use tidings::config::{Flags, resolve};
 use tidings::log::{Level, Log};
 use tidings::start::Agent;
 use tidings_core::Status;
+use tidings_test_support::wait::poll_async;
 
 /// The longest anything is awaited.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -81,10 +82,13 @@ pub(crate) async fn cluster(specs: &[Spec]) -> Cluster {
         let view = agent.control().node().view();
         view.iter().filter(|member| member.status() == Status::Alive).count() == specs.len()
     };
-    let start = Instant::now();
-    while !agents.iter().all(all_members) {
-        assert!(start.elapsed() < TIMEOUT, "the agents do not find each other");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    poll_async(async || {
+        if agents.iter().all(all_members) {
+            Ok(())
+        } else {
+            Err("the agents do not find each other".to_owned())
+        }
+    })
+    .await;
     Cluster { agents }
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use tidings_test_support::wait::poll_async;
 use tokio::task::JoinHandle;
 
 use super::differences::{reason, recorded};
@@ -223,11 +224,14 @@ impl Replay {
 
     /// Retries until this is the answer.
     async fn until(&self, (method, path, body): (&str, &str, &str), awaited: &str) {
-        let begun = Instant::now();
-        while send(self.target, method, path, &[], body).await.text().trim() != awaited {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{method} {path}: never {awaited}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        poll_async(async || {
+            if send(self.target, method, path, &[], body).await.text().trim() == awaited {
+                Ok(())
+            } else {
+                Err(format!("{method} {path}: never {awaited}"))
+            }
+        })
+        .await;
     }
 
     fn learn(&mut self, recorded: &str, answer: &Answer) {

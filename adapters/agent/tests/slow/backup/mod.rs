@@ -10,9 +10,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::poll;
 
 use crate::etcd::server::{Etcd, is_installed};
 use crate::support::recordings::start;
@@ -218,11 +218,13 @@ fn uploads_are_bounded_in_size_and_number() {
     let first = announce(1 << 20);
     assert_eq!((&*first.0, &*announce(10).0), ("100", "429"));
     drop(first);
-    let begun = Instant::now();
-    while upload(http, "/v1/snapshot", b"").status == 429 {
-        assert!(begun.elapsed() < Duration::from_secs(60), "the first upload is never given up");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    poll(|| {
+        if upload(http, "/v1/snapshot", b"").status != 429 {
+            Ok(())
+        } else {
+            Err("the first upload is never given up".to_owned())
+        }
+    });
 
     let file = request(http, "GET", "/v1/snapshot", "").body;
     let size = file.len();

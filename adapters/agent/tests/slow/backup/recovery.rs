@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::poll;
 
 use super::{contents, entry, lock, noise, put, report, run};
 use crate::etcd::server::{Etcd, is_installed};
@@ -22,16 +22,14 @@ fn add_query(http: SocketAddr, name: &str) {
 }
 
 fn wait_for_queries(http: SocketAddr, expected: &[&str]) {
-    let begun = Instant::now();
-    loop {
+    poll(|| {
         let all = request(http, "GET", "/v1/query", "").json();
         if all.as_array().unwrap().iter().map(|it| it["Name"].as_str().unwrap()).eq(expected.iter().copied())
         {
-            return;
+            return Ok(());
         }
-        assert!(begun.elapsed() < Duration::from_secs(60), "{all}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        Err(format!("{all}"))
+    });
 }
 
 fn restore_offline(data: &Path, file: &Path) -> (u8, String, String) {

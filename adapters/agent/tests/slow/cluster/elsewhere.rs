@@ -3,26 +3,17 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::until_async;
 
 use super::agents::Agent;
 use crate::support::web::{Answer, get, put, send};
 
-/// The longest anything but an answer is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Longest time until a client learns that the store is unavailable, plus a margin for a busy machine.
 const UNAVAILABLE_WITHIN: Duration = Duration::from_secs(7 + 30);
 
-pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds().await {
-        assert!(begun.elapsed() < TIMEOUT, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 /// Until an agent knows which member has the store.
 pub(crate) async fn finds_the_store(agent: &Agent) {
-    eventually("the store is found", async || get(agent.http, "/v1/kv/?keys").await.status != 501).await;
+    until_async("the store is found", async || get(agent.http, "/v1/kv/?keys").await.status != 501).await;
 }
 
 #[track_caller]
@@ -92,10 +83,10 @@ async fn an_unavailable_store_gives_only_that_error() {
     assert_unavailable(&get(a.http, "/v1/kv/x").await);
     assert!(begun.elapsed() < UNAVAILABLE_WITHIN, "{:?}", begun.elapsed());
     holder.process().signal("CONT");
-    eventually("it goes on", async || get(a.http, "/v1/kv/x?raw").await.text() == "1").await;
+    until_async("it goes on", async || get(a.http, "/v1/kv/x?raw").await.text() == "1").await;
     // One that leaves takes its store along.
     assert_eq!(put(holder.http, "/v1/agent/leave", "").await.status, 200);
-    eventually("it has left", async || get(a.http, "/v1/kv/x").await.status == 501).await;
+    until_async("it has left", async || get(a.http, "/v1/kv/x").await.status == 501).await;
 }
 
 #[tokio::test]
@@ -111,12 +102,12 @@ async fn of_two_stores_none_answers_until_one_is_removed() {
             && answer.text().contains("several agents have a store: \"first\" and \"second\"")
     };
     for http in [first.http, second.http, other.http] {
-        eventually("both are named", async || both(get(http, "/v1/kv/x").await)).await;
+        until_async("both are named", async || both(get(http, "/v1/kv/x").await)).await;
         assert!(both(put(http, "/v1/kv/x", "2").await));
     }
     // One that has failed may come back.
     second.kill();
-    eventually("it has failed", async || {
+    until_async("it has failed", async || {
         let members = get(first.http, "/v1/agent/members").await.json();
         members.as_array().unwrap().iter().any(|it| it["Name"] == "second" && it["Status"] == 4)
     })
@@ -125,7 +116,7 @@ async fn of_two_stores_none_answers_until_one_is_removed() {
     second.with(&[&format!("-retry-join={}", first.gossip)]);
     second.come_back();
     for http in [first.http, second.http, other.http] {
-        eventually("one is left", async || get(http, "/v1/kv/x?raw").await.text() == "1").await;
+        until_async("one is left", async || get(http, "/v1/kv/x?raw").await.text() == "1").await;
     }
 }
 
@@ -175,7 +166,7 @@ async fn sessions_end_with_the_agent_of_their_node() {
     assert_eq!(put(a.http, &format!("/v1/kv/lock?acquire={of_a}"), "").await.json(), json!(true));
     assert_eq!(put(b.http, &format!("/v1/kv/lock?acquire={of_b}"), "").await.json(), json!(false));
     a.kill();
-    eventually("the lock is free", async || {
+    until_async("the lock is free", async || {
         put(b.http, &format!("/v1/kv/lock?acquire={of_b}"), "").await.json() == json!(true)
     })
     .await;
@@ -206,9 +197,9 @@ async fn a_client_that_hangs_up_ends_its_query_at_the_store() {
             tokio::spawn(async move { get(http, &path).await })
         })
         .collect();
-    eventually("all wait at the store", async || sockets(&holder) >= CLIENTS).await;
+    until_async("all wait at the store", async || sockets(&holder) >= CLIENTS).await;
     clients.iter().for_each(tokio::task::JoinHandle::abort);
-    eventually("none waits any more", async || sockets(&holder) < CLIENTS / 2).await;
+    until_async("none waits any more", async || sockets(&holder) < CLIENTS / 2).await;
 }
 
 #[tokio::test]

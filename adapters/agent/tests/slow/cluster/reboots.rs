@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::until_async;
 
 use super::agents::Agent;
-use super::elsewhere::eventually;
 use crate::support::start_alpha;
 use crate::support::web::{get, put, send};
 
@@ -16,17 +16,17 @@ async fn cluster(dir: &Path) -> (Agent, Agent) {
     let host = Agent::start(dir, "host", &["-store"], &[&other]);
     assert_eq!(put(host.http, "/v1/kv/x", "1").await.json(), json!(true));
     reads_the_key(&other).await;
-    eventually("it is remembered", async || dir.join("other/known-store.json").exists()).await;
+    until_async("it is remembered", async || dir.join("other/known-store.json").exists()).await;
     (host, other)
 }
 
 async fn reads_the_key(agent: &Agent) {
-    eventually("the key is read", async || get(agent.http, "/v1/kv/x?raw").await.text() == "1").await;
+    until_async("the key is read", async || get(agent.http, "/v1/kv/x?raw").await.text() == "1").await;
 }
 
 /// Waits until a read fails with this message. No read may claim that the key or the store does not exist.
 async fn fails_with(agent: &Agent, message: &str) {
-    eventually(message, async || {
+    until_async(message, async || {
         let response = get(agent.http, "/v1/kv/x").await;
         assert!(matches!(response.status, 200 | 500), "{} {}", response.status, response.text());
         response.text().starts_with("No cluster leader: ") && response.text().contains(message)
@@ -35,7 +35,7 @@ async fn fails_with(agent: &Agent, message: &str) {
 }
 
 async fn has_status(agent: &Agent, status: u16) {
-    eventually("the status is returned", async || get(agent.http, "/v1/kv/x").await.status == status).await;
+    until_async("the status is returned", async || get(agent.http, "/v1/kv/x").await.status == status).await;
 }
 
 async fn force_leave(agent: &Agent, name: &str) -> Value {
@@ -151,7 +151,7 @@ async fn leave_removes_the_store_also_for_an_agent_that_was_down() {
     let dir = tempfile::tempdir().unwrap();
     let (host, other) = cluster(dir.path()).await;
     let mut absent = Agent::start(dir.path(), "absent", &[], &[&other]);
-    eventually("it is remembered", async || dir.path().join("absent/known-store.json").exists()).await;
+    until_async("it is remembered", async || dir.path().join("absent/known-store.json").exists()).await;
     absent.kill();
     assert_eq!(put(host.http, "/v1/agent/leave", "").await.status, 200);
     let _second = Agent::start(dir.path(), "second", &["-store"], &[&other]);

@@ -1,7 +1,9 @@
 //! Replays the requests recorded from Consul against an agent without a store.
 
+use tidings_test_support::wait::until_async;
+
 use super::agents::Agent;
-use super::elsewhere::{eventually, finds_the_store};
+use super::elsewhere::finds_the_store;
 use crate::support::store::{Indexes, Replay};
 use crate::support::web::get;
 
@@ -14,7 +16,7 @@ async fn every_recorded_request_is_answered_through_an_agent_without_a_store() {
     let (path, seed) = (dir.path().to_owned(), format!("-retry-join={}", holder.gossip));
     let mut lima = Agent::start(&path, "lima", &[&seed], &[]);
     let second = lima.http;
-    eventually("lima is known", async || !get(holder.http, "/v1/catalog/node/lima").await.json().is_null())
+    until_async("lima is known", async || !get(holder.http, "/v1/catalog/node/lima").await.json().is_null())
         .await;
     finds_the_store(&lima).await;
     let fate = move |what: &str| match what {

@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use tidings_test_support::wait::until_async;
 use tokio::task::JoinHandle;
 
 use super::agents::Agent;
+use super::elsewhere::finds_the_store;
 #[cfg(target_os = "linux")]
 use super::elsewhere::sockets;
-use super::elsewhere::{eventually, finds_the_store};
 use crate::support::web::{Answer, get, put, request};
 
 /// Requests that one agent may have under way at another one (`timings.requests.per_member_max`).
@@ -45,7 +46,7 @@ async fn clients_that_wait_for_the_same_share_a_request() {
     let index = index(other.http, "x").await;
     let before = sockets(&holder);
     let clients: Vec<_> = (0..CLIENTS).map(|_| wait_for(other.http, "x", &index)).collect();
-    eventually("all wait", async || sockets(&other) > CLIENTS).await;
+    until_async("all wait", async || sockets(&other) > CLIENTS).await;
     tokio::time::sleep(Duration::from_millis(500)).await;
     let streams = sockets(&holder);
     assert!(streams < before + 10, "{streams} connections after {before}");
@@ -77,7 +78,7 @@ async fn clients_that_wait_for_many_things_leave_room_for_writes() {
     let clients: Vec<_> =
         (0..REQUESTS_MAX).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
     let refused = "Refusing requests: clients of this agent wait for changes of";
-    eventually("there are too many", async || other.process().printed().contains(refused)).await;
+    until_async("there are too many", async || other.process().printed().contains(refused)).await;
     let begun = Instant::now();
     for _ in 0..20 {
         assert_eq!(put(other.http, "/v1/kv/x", "1").await.json(), json!(true));
@@ -111,7 +112,7 @@ async fn the_agent_with_the_store_keeps_room_for_writes_too() {
     let clients: Vec<_> = (0..10).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
     // Three quarters of eight may wait.
     let refused = || clients.iter().filter(|client| client.is_finished()).count();
-    eventually("some are refused", async || refused() == 4).await;
+    until_async("some are refused", async || refused() == 4).await;
     for _ in 0..10 {
         assert_eq!(put(other.http, "/v1/kv/x", "1").await.json(), json!(true));
     }
@@ -140,7 +141,7 @@ async fn a_client_that_waits_outlives_a_restart_of_the_agent_with_the_store() {
         holder.stop(signal);
         holder.come_back();
     }
-    eventually("the store is back", async || get(other.http, "/v1/kv/x?raw").await.text() == "1").await;
+    until_async("the store is back", async || get(other.http, "/v1/kv/x?raw").await.text() == "1").await;
     assert!(!waiting.is_finished(), "{:?}", waiting.await);
     assert_eq!(put(other.http, "/v1/kv/x", "2").await.json(), json!(true));
     assert_eq!(waiting.await.unwrap().text(), "2");

@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Registration};
-use tokio::time::{Instant, sleep, timeout};
+use tidings_test_support::wait::until_async;
+use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
 use crate::support::start_alpha;
@@ -93,15 +94,6 @@ impl Place for Alpha {
     }
 }
 
-/// Waits until something is so.
-async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so().await {
-        assert!(start.elapsed() < TIMEOUT, "{what}");
-        sleep(Duration::from_millis(20)).await;
-    }
-}
-
 /// The ports of a service's instances that can be used.
 async fn ports(discovery: &Discovery, service: &str) -> Vec<u16> {
     let view = discovery.list(service).await.unwrap();
@@ -156,12 +148,12 @@ async fn services_share_an_id_side_by_side() {
     };
     let kept = [register(&one, "web", 80), register(&one, "db", 81), register(&other, "mail", 82)];
     for (name, port) in [("web", 80), ("db", 81), ("mail", 82)] {
-        until(name, async || ports(&one, name).await == [port]).await;
+        until_async(name, async || ports(&one, name).await == [port]).await;
     }
     for registered in &kept {
         let instance = registered.instance();
         // Two that come in the same moment may take the ID from each other, until one has noticed.
-        until(&instance.service, async || {
+        until_async(&instance.service, async || {
             let view = other.list(&instance.service).await.unwrap();
             view.available().first().is_some_and(|it| it.id == "host-1")
         })
@@ -172,7 +164,7 @@ async fn services_share_an_id_side_by_side() {
     assert_eq!((ports(&one, "web").await, ports(&one, "db").await), (vec![], vec![81]));
     // The one that registered again may have the ID now.
     db.replace(Registration::new("db", 91)).unwrap();
-    until("the change", async || ports(&other, "db").await == [91]).await;
+    until_async("the change", async || ports(&other, "db").await == [91]).await;
     db.leave().await.unwrap();
     mail.leave().await.unwrap();
 }
@@ -184,7 +176,7 @@ async fn an_agent_probes_health() {
     let web = Registration::new("web", 80).ttl(Duration::from_secs(3)).health("127.0.0.1:0".parse().unwrap());
     let web = discovery.register(web).unwrap();
     web.accepted().await.unwrap();
-    until("a question", async || {
+    until_async("a question", async || {
         let checks = alpha.get("/v1/agent/checks").await;
         checks.as_object().unwrap().values().any(|check| {
             check["Type"] == "http" && check["Output"].as_str().unwrap().contains(r#"{"alive": true}"#)
@@ -193,7 +185,7 @@ async fn an_agent_probes_health() {
     .await;
     let id = web.instance().id.clone();
     put(alpha.http, &format!("/v1/agent/service/deregister/{id}"), "").await;
-    until("it is registered again", async || ports(&discovery, "web").await == [80]).await;
+    until_async("it is registered again", async || ports(&discovery, "web").await == [80]).await;
     web.leave().await.unwrap();
 }
 
@@ -208,8 +200,8 @@ async fn the_next_agent_is_tried_if_one_is_down() {
     watch.wait_for_instances(1, TIMEOUT).await.unwrap();
     alpha.suffer(Trouble::Kill);
     let only = Discovery::open(&format!("tidings://{beta_addr}")).unwrap();
-    until("it is registered at the next one", async || ports(&only, "web").await == [80]).await;
-    until("it is seen there", async || {
+    until_async("it is registered at the next one", async || ports(&only, "web").await == [80]).await;
+    until_async("it is seen there", async || {
         let view = watch.view();
         let _ = timeout(Duration::from_millis(100), watch.next()).await;
         view.available().iter().any(|instance| instance.node.as_deref() == Some("beta"))
@@ -244,7 +236,7 @@ async fn what_an_agent_refuses_is_reported_without_the_token() {
     let reserved = right.register(Registration::new("tidings-store", 80)).unwrap().accepted().await;
     assert!(matches!(reserved, Err(Error::Refused { .. })), "{reserved:?}");
     // Without a store there are no elections, but there may be one in a moment.
-    until("the agent says that there is none", async || {
+    until_async("the agent says that there is none", async || {
         let error = right.election("e").trouble().await;
         assert!(!error.is_final(), "{error}");
         error.to_string().contains("-store")
@@ -294,10 +286,11 @@ async fn leaders_and_locks_take_turns() {
     assert_eq!((&*leader.proposal, leader.token), (&b"ours"[..], first));
 
     let lock = alpha.command(&["lock", "job", "echo theirs; sleep 2"]);
-    until("both stand", async || alpha.get("/v1/session/list").await.as_array().unwrap().len() == 2).await;
+    until_async("both stand", async || alpha.get("/v1/session/list").await.as_array().unwrap().len() == 2)
+        .await;
     assert_eq!(lock.printed(), "", "the lock is ours");
     leadership.resign().await.unwrap();
-    until("it is theirs", async || lock.printed() == "theirs\n").await;
+    until_async("it is theirs", async || lock.printed() == "theirs\n").await;
     let second = election.lead();
     // It deletes the key, and with it the count of its holders.
     let second = timeout(TIMEOUT, second).await.unwrap().unwrap();

@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Event, Registration, RegistrationStatus, Watch};
-use tokio::time::{Instant, sleep, timeout};
+use tidings_test_support::wait::until_async;
+use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
 use crate::etcd::certificates::Certificates;
@@ -26,14 +27,6 @@ fn open(etcd: &Etcd, rest: &str) -> Discovery {
 fn kv(etcd: &Etcd, key: &str) -> Value {
     let found: Value = serde_json::from_str(&etcd.ctl(&["get", key, "-w=json"])).unwrap();
     found["kvs"][0].clone()
-}
-
-async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < TIMEOUT, "{what}: never");
-        sleep(Duration::from_millis(20)).await;
-    }
 }
 
 /// Waits for an event of a watch.
@@ -258,13 +251,13 @@ async fn a_record_comes_back_and_no_client_withdraws_that_of_another() {
     kept.accepted().await.unwrap();
     let created = kv(&etcd, "/discovery/web/1")["create_revision"].clone();
     kept.replace(web(2)).unwrap();
-    until("it is replaced", || kv(&etcd, "/discovery/web/1")["version"] == 2).await;
+    until_async("it is replaced", async || kv(&etcd, "/discovery/web/1")["version"] == 2).await;
     assert_eq!(kv(&etcd, "/discovery/web/1")["create_revision"], created, "it is as old as it was");
     etcd.ctl(&["del", "/discovery/web/1"]);
-    until("it is back", || kv(&etcd, "/discovery/web/1")["version"] == 1).await;
+    until_async("it is back", async || kv(&etcd, "/discovery/web/1")["version"] == 1).await;
     // Another client writes it without a lease.
     etcd.ctl(&["put", "/discovery/web/1", "{}"]);
-    until("it is back on a lease", || !kv(&etcd, "/discovery/web/1")["lease"].is_null()).await;
+    until_async("it is back on a lease", async || !kv(&etcd, "/discovery/web/1")["lease"].is_null()).await;
     kept.leave().await.unwrap();
     assert_eq!(kv(&etcd, "/discovery/web/1"), Value::Null);
 
@@ -292,12 +285,12 @@ async fn etcdctl_and_ours_lead_in_turns() {
         theirs.wait_for("theirs\n", 1);
         let ours = election.clone().proposal(format!("ours {round}"));
         let ours = tokio::spawn(async move { ours.lead().await });
-        until("ours waits", || {
+        until_async("ours waits", async || {
             etcd.ctl(&["get", "--prefix", "--keys-only", "discovery/job/"]).matches("job").count() == 2
         })
         .await;
         let next = elect("next");
-        until("next waits", || {
+        until_async("next waits", async || {
             etcd.ctl(&["get", "--prefix", "--keys-only", "discovery/job/"]).matches("job").count() == 3
         })
         .await;
@@ -352,8 +345,9 @@ async fn nothing_is_lost_with_a_leader_that_is_killed_or_silent() {
         let view = watch.wait_for_instances(2, TIMEOUT).await.unwrap();
         assert_eq!(view.offline(), []);
         let sure = leadership.valid_until();
-        until("the lead is confirmed", || leadership.valid_until() > sure).await;
-        until("the registration is", || matches!(*first.link().borrow(), RegistrationStatus::Up)).await;
+        until_async("the lead is confirmed", async || leadership.valid_until() > sure).await;
+        until_async("the registration is", async || matches!(*first.link().borrow(), RegistrationStatus::Up))
+            .await;
         if !is_killed {
             members[leads].signal("CONT");
         }
@@ -387,11 +381,14 @@ async fn a_member_without_a_quorum_confirms_nothing() {
     };
     assert!(error.to_string().contains(&members[0].client), "{error}");
     assert_eq!(watch.view().available().len(), 1);
-    until("the registration is in doubt", || !matches!(*web.link().borrow(), RegistrationStatus::Up)).await;
+    until_async("the registration is in doubt", async || {
+        !matches!(*web.link().borrow(), RegistrationStatus::Up)
+    })
+    .await;
     for other in &members[1..] {
         other.signal("CONT");
     }
     wait_for_event(&mut watch, |event| matches!(event, Event::Current)).await;
-    until("it is confirmed", || matches!(*web.link().borrow(), RegistrationStatus::Up)).await;
+    until_async("it is confirmed", async || matches!(*web.link().borrow(), RegistrationStatus::Up)).await;
     watch.wait_for_instances(1, TIMEOUT).await.unwrap();
 }

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus};
+use tidings_test_support::wait::until_async;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use self::server::{Server, has_jar, is_installed, java};
 use crate::discovery::suite::{self, Place, Trouble};
@@ -48,14 +49,6 @@ impl Place for Alone {
 
 fn open(server: &Server, rest: &str) -> Discovery {
     Discovery::open(&format!("zookeeper://{}{rest}", server.addr)).unwrap()
-}
-
-async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < TIMEOUT, "{what}: never");
-        sleep(Duration::from_millis(50)).await;
-    }
 }
 
 #[tokio::test]
@@ -105,7 +98,7 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
         assert!(printed.contains(line), "{printed}");
     }
     theirs.signal("TERM");
-    until("Curator's program is gone", || {
+    until_async("Curator's program is gone", async || {
         watch.view().get("java").is_none_or(|_| watch.view().available().len() == 1)
     })
     .await;
@@ -113,13 +106,13 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
     let election = ours.election("boss").proposal("rust").ttl(LONG);
     let first = election.lead().await.unwrap();
     let latch = curator(classes.path(), server, "latch", "boss");
-    until("both have a seat", || server.nodes("/apps/boss/").len() == 2).await;
+    until_async("both have a seat", async || server.nodes("/apps/boss/").len() == 2).await;
     let next = tokio::spawn(async move { election.lead().await });
-    until("all have a seat", || server.nodes("/apps/boss/").len() == 3).await;
+    until_async("all have a seat", async || server.nodes("/apps/boss/").len() == 3).await;
     assert_eq!(latch.printed(), "");
     let token = first.token();
     first.resign().await.unwrap();
-    until("Curator leads", || latch.printed().contains("leads")).await;
+    until_async("Curator leads", async || latch.printed().contains("leads")).await;
     let leader = ours.election("boss").observe().next().await.unwrap().unwrap().unwrap();
     assert_eq!(leader.proposal, b"java");
     latch.signal("TERM");
@@ -278,13 +271,13 @@ async fn what_was_written_without_an_answer_does_not_stay() {
     server.signal("CONT");
     let _leader = timeout(TIMEOUT, candidate).await.unwrap().unwrap().unwrap();
     web.accepted().await.unwrap();
-    until("one seat is left", || server.nodes("/apps/boss/").len() == 1).await;
-    until("one instance is left", || server.nodes("/apps/web/").len() == 1).await;
+    until_async("one seat is left", async || server.nodes("/apps/boss/").len() == 1).await;
+    until_async("one instance is left", async || server.nodes("/apps/web/").len() == 1).await;
     // So does what is withdrawn while no server answers.
     server.signal("STOP");
     let _ = web.leave().await;
     server.signal("CONT");
-    until("none is left", || server.nodes("/apps/web/").is_empty()).await;
+    until_async("none is left", async || server.nodes("/apps/web/").is_empty()).await;
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use tidings_test_support::wait::poll_async;
 
 use super::server::{Etcd, is_installed};
 use super::{http, log, on};
@@ -154,11 +155,14 @@ async fn all_keys_of_a_session_are_freed_however_large_they_are_and_whatever_bec
     etcd.ctl(&["put", "tidings/v1/k/few/b", "\u{2}"]);
     let next = begin(addr, json!({ "Lease": "1h" })).await;
     for key in ["few/a", "few/c", "other"] {
-        let begun = Instant::now();
-        while put(addr, &format!("/v1/kv/{key}?acquire={next}"), "").await.text() != "true" {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{key} stays locked");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        poll_async(async || {
+            if put(addr, &format!("/v1/kv/{key}?acquire={next}"), "").await.text() == "true" {
+                Ok(())
+            } else {
+                Err(format!("{key} stays locked"))
+            }
+        })
+        .await;
     }
     let printed = log(&agent);
     let lines: Vec<&str> = printed.lines().filter(|line| line.contains("stay locked")).collect();

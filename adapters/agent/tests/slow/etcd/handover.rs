@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tidings_client::discovery::Discovery;
+use tidings_test_support::wait::until;
 
 use super::server::{Etcd, is_installed, leader};
-use crate::commands::until;
 use crate::support::Process;
 use crate::support::start_alpha;
 use crate::support::web::request;

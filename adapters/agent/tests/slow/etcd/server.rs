@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 use tempfile::TempDir;
+use tidings_test_support::wait::until;
 
-use crate::commands::until;
 use crate::support::{Host, Server, is_here, own_ip};
 
 /// A member of an etcd, with its data.

@@ -4,16 +4,15 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
+use tidings_test_support::wait::poll;
 
 use crate::support::{Process, is_here, own_ip, skipped};
 
 /// Where Debian has the classes.
 const JARS: &str = "/usr/share/java";
-/// A slow machine needs some seconds for a start.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A server of a ZooKeeper, with its data.
 pub(crate) struct Server {
@@ -106,11 +105,13 @@ impl Server {
     }
 
     fn wait_until_ready(&self) {
-        let start = Instant::now();
-        while !self.admin_command("srvr").contains("Mode: ") {
-            assert!(start.elapsed() < TIMEOUT, "it does not start");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        poll(|| {
+            if self.admin_command("srvr").contains("Mode: ") {
+                Ok(())
+            } else {
+                Err("it does not start".to_owned())
+            }
+        });
     }
 
     /// What it answers to one of its words for administrators; nothing if it does not answer.
