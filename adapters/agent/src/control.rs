@@ -50,7 +50,7 @@ impl Control {
         Control(Arc::new(Inner { node, log, gate, join_state, store, tags_file, tags, tags_lock }))
     }
 
-    /// The agent's access control. Its servers judge their clients; these commands do not.
+    /// The agent's access control. Its servers authorize their clients; these commands do not.
     pub(crate) fn gate(&self) -> &Gate {
         &self.0.gate
     }

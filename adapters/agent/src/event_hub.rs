@@ -22,7 +22,7 @@ pub struct Hub(Arc<Inner>);
 struct Inner {
     log: Log,
     streams: Mutex<Vec<Subscriber>>,
-    /// A response names its query by the ID, and is judged by the name.
+    /// A response names its query by the ID, and is authorized by the name.
     queries: Mutex<VecDeque<(QueryId, String)>>,
 }
 

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use tidings::log::Level;
 
 use crate::support::start_alpha;
-use crate::support::web::{Answer, send};
+use crate::support::web::{Response, send};
 use crate::support::{Cluster, Process, Spec, cluster, own_addr};
 
 /// An agent with a store.
@@ -20,7 +20,7 @@ async fn agent() -> (Cluster, TempDir, SocketAddr) {
     (cluster, dir, addr)
 }
 
-async fn put(addr: SocketAddr, path: &str, body: &Value) -> Answer {
+async fn put(addr: SocketAddr, path: &str, body: &Value) -> Response {
     send(addr, "PUT", path, &[], &body.to_string()).await
 }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::support::web::{Answer, get, put, send};
+use crate::support::web::{Response, get, put, send};
 use crate::support::{Cluster, Process, Spec, cluster};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE, URL_SAFE_NO_PAD};
@@ -40,7 +40,7 @@ async fn register(addr: SocketAddr, app: &str, providers: &[&str], consumers: &[
     assert_eq!((answer.status, answer.text().as_str()), (201, "null"));
 }
 
-async fn about(addr: SocketAddr, what: &str, app: &str) -> Answer {
+async fn about(addr: SocketAddr, what: &str, app: &str) -> Response {
     get(addr, &format!("/msd/{what}/{}", URL_SAFE.encode(app))).await
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::support::web::{Answer, get, request, send};
+use crate::support::web::{Response, get, request, send};
 use crate::support::{Spec, agent, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -16,7 +16,7 @@ use crate::support::start_alpha;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn post(addr: SocketAddr, operation: &str, body: &Value) -> Answer {
+async fn post(addr: SocketAddr, operation: &str, body: &Value) -> Response {
     send(addr, "POST", &format!("/v1/control/{operation}"), &[], &body.to_string()).await
 }
 

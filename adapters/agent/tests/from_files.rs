@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::web::{Answer, request};
+use crate::support::web::{Response, request};
 use serde_json::{Value, json};
 
 use crate::support::start_alpha;
@@ -197,7 +197,7 @@ fn programs_that_may_not_be_run_any_more_are_not() {
     assert_eq!(size("remote"), before.1);
 }
 
-fn origin(answer: &Answer) -> Option<&str> {
+fn origin(answer: &Response) -> Option<&str> {
     answer.headers.get("access-control-allow-origin").map(String::as_str)
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::differences::{self, reason, recorded};
-use crate::support::web::{Answer, send};
+use crate::support::web::{Response, send};
 use serde_json::{Map, Value, json};
 use tidings::catalog::{Allowed, LiveCatalog};
 use tidings::config::{HttpConfig, RegistryConfig};
@@ -71,12 +71,12 @@ impl Agent {
         path: &str,
         headers: &[(&str, &str)],
         body: &str,
-    ) -> Answer {
+    ) -> Response {
         send(self.server.addr(), method, path, headers, body).await
     }
 
     /// Sends the request of a recorded case.
-    async fn repeat(&self, case: &Value) -> Answer {
+    async fn repeat(&self, case: &Value) -> Response {
         let body = match &case["request_body"] {
             Value::Null => String::new(),
             Value::String(text) => text.clone(),
@@ -119,7 +119,7 @@ fn is_elsewhere(value: &Value) -> bool {
 }
 
 /// What differs from a recording, if something does.
-fn difference(case: &Value, answer: &Answer) -> Option<String> {
+fn difference(case: &Value, answer: &Response) -> Option<String> {
     if json!(answer.status) != case["status"] {
         return Some(format!("status {} for {}: {}", answer.status, case["status"], answer.text()));
     }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::web::{Answer, send};
+use crate::support::web::{Response, send};
 use crate::support::{Cluster, Spec, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,11 +18,11 @@ async fn agent(flags: &[&str]) -> (Cluster, SocketAddr) {
     (cluster, addr)
 }
 
-async fn get(addr: SocketAddr, path: &str) -> Answer {
+async fn get(addr: SocketAddr, path: &str) -> Response {
     send(addr, "GET", path, &[], "").await
 }
 
-async fn put(addr: SocketAddr, path: &str, body: &Value) -> Answer {
+async fn put(addr: SocketAddr, path: &str, body: &Value) -> Response {
     send(addr, "PUT", path, &[], &body.to_string()).await
 }
 

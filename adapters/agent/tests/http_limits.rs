@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::http::Agent;
-use crate::support::web::{Answer, get, parse, put, send, send_bytes};
+use crate::support::web::{Response, get, parse, put, send, send_bytes};
 use crate::support::{Spec, agent, is_here};
 
 const LIMITS: Limits =
@@ -127,7 +127,7 @@ async fn an_idle_connection_gives_way_to_a_new_one() {
 }
 
 /// Sends all, and only then reads, as many clients do.
-async fn send_all_first(addr: SocketAddr, head: &str, body: usize) -> Answer {
+async fn send_all_first(addr: SocketAddr, head: &str, body: usize) -> Response {
     let mut stream = TcpStream::connect(addr).await.unwrap();
     let head = format!("{head}\r\nHost: a\r\nContent-Length: {body}\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();

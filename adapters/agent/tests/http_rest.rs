@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use crate::support::web::{Answer, send};
+use crate::support::web::{Response, send};
 use crate::support::{Cluster, Spec, cluster};
 use serde_json::{Value, json};
 
@@ -13,12 +13,12 @@ async fn agent() -> (Cluster, SocketAddr) {
     (cluster, addr)
 }
 
-async fn request(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Answer {
+async fn request(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Response {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     send(addr, method, path, &[], &body).await
 }
 
-async fn get(addr: SocketAddr, path: &str) -> Answer {
+async fn get(addr: SocketAddr, path: &str) -> Response {
     request(addr, "GET", path, &Value::Null).await
 }
 
@@ -178,7 +178,7 @@ async fn a_blocking_query_for_coordinates_returns_when_one_changes() {
     let (_cluster, addr) = agent().await;
     put(addr, "/v1/catalog/register", json!({"Node": "near", "Address": "192.0.2.1"})).await;
     put(addr, "/v1/coordinate/update", place("near", 0.1)).await;
-    let index = |answer: &Answer| header(answer, "x-consul-index").parse::<u64>().unwrap();
+    let index = |answer: &Response| header(answer, "x-consul-index").parse::<u64>().unwrap();
     let before = index(&get(addr, "/v1/coordinate/nodes").await);
     let path = format!("/v1/coordinate/nodes?index={before}&wait=50s");
     let waiting = tokio::spawn({
@@ -238,7 +238,7 @@ async fn the_host_is_described() {
     assert!(host["CollectionTime"].as_u64().unwrap() > 0);
 }
 
-fn header<'a>(answer: &'a Answer, name: &str) -> &'a str {
+fn header<'a>(answer: &'a Response, name: &str) -> &'a str {
     answer.headers.get(name).map_or("", String::as_str)
 }
 

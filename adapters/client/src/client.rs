@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::connection::{Outgoing, drive};
 use crate::dial::dial;
 use crate::error::Error;
-use crate::pending::{Answer, Feed, Table, Tally};
+use crate::pending::{Feed, RpcResponse, Table, Tally};
 use crate::protocol::{
     Auth, Call, CallResponse, Coordinate, CoordinateResponse, Event, ForceLeave, GetCoordinate, Handshake,
     Join, JoinResponse, KeyRequest, KeyResponse, LogRecord, Member, MembersFiltered, MembersResponse,
@@ -299,7 +299,7 @@ impl Client {
     }
 
     async fn keys(&self, request: &Request) -> Result<KeyResponse, Error> {
-        let Answer { error, body } = self.inner.exchange(request, true).await?;
+        let RpcResponse { error, body } = self.inner.exchange(request, true).await?;
         let report = body.map(|body| KeyResponse::decode(&body)).transpose()?;
         match report {
             Some(report) if error.is_empty() => Ok(report),
@@ -327,12 +327,12 @@ impl Inner {
     /// Sends a request whose answer has a body.
     async fn request_body<M: Message>(&self, request: &Request) -> Result<M, Error> {
         match self.exchange(request, true).await? {
-            Answer { error, body: Some(body) } if error.is_empty() => Ok(M::decode(&body)?),
-            Answer { error, .. } => Err(Error::Agent(error)),
+            RpcResponse { error, body: Some(body) } if error.is_empty() => Ok(M::decode(&body)?),
+            RpcResponse { error, .. } => Err(Error::Agent(error)),
         }
     }
 
-    async fn exchange(&self, request: &Request, has_body: bool) -> Result<Answer, Error> {
+    async fn exchange(&self, request: &Request, has_body: bool) -> Result<RpcResponse, Error> {
         let (to, answer) = oneshot::channel();
         let (_, failed) = self.send(request, |seq| self.table.expect_answer(seq, to, has_body)).await?;
         self.wait(answer, failed).await
@@ -393,9 +393,9 @@ impl Inner {
     /// Waits for the response, or for a write error.
     async fn wait(
         &self,
-        answer: oneshot::Receiver<Answer>,
+        answer: oneshot::Receiver<RpcResponse>,
         mut failed: oneshot::Receiver<Error>,
-    ) -> Result<Answer, Error> {
+    ) -> Result<RpcResponse, Error> {
         answer.await.map_err(|_| failed.try_recv().unwrap_or_else(|_| self.table.close_error()))
     }
 

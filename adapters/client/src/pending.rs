@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::protocol::{Malformed, Message, QueryRecord, QueryRecordKind, ResponseHeader, error_text};
 
 /// An answer to a plain request: the agent's error text, empty if none, and the body, if any.
-pub(crate) struct Answer {
+pub(crate) struct RpcResponse {
     pub(crate) error: String,
     pub(crate) body: Option<Bytes>,
 }
@@ -54,9 +54,9 @@ fn is_done(record: &[u8]) -> bool {
 
 enum PendingReply {
     /// For an answer; with a body if one follows its header.
-    Answer { to: oneshot::Sender<Answer>, has_body: bool },
+    Answer { to: oneshot::Sender<RpcResponse>, has_body: bool },
     /// For the answer that starts a subscription.
-    Start { to: oneshot::Sender<Answer>, feed: Feed },
+    Start { to: oneshot::Sender<RpcResponse>, feed: Feed },
     /// For records.
     Records(Feed),
     /// For the answer to the stop of this dropped subscription.
@@ -108,12 +108,12 @@ impl Table {
     }
 
     /// Expects an answer to `seq`. False when the connection has ended.
-    pub(crate) fn expect_answer(&self, seq: u64, to: oneshot::Sender<Answer>, has_body: bool) -> bool {
+    pub(crate) fn expect_answer(&self, seq: u64, to: oneshot::Sender<RpcResponse>, has_body: bool) -> bool {
         self.insert(seq, PendingReply::Answer { to, has_body })
     }
 
     /// Expects a subscription to start. False when the connection has ended.
-    pub(crate) fn expect_records(&self, seq: u64, to: oneshot::Sender<Answer>, feed: Feed) -> bool {
+    pub(crate) fn expect_records(&self, seq: u64, to: oneshot::Sender<RpcResponse>, feed: Feed) -> bool {
         self.insert(seq, PendingReply::Start { to, feed })
     }
 
@@ -166,12 +166,12 @@ impl Table {
             None => return Err(Malformed::Type),
         }
         match open.waiting.remove(&seq) {
-            Some(PendingReply::Answer { to, .. }) => _ = to.send(Answer { error, body: None }),
+            Some(PendingReply::Answer { to, .. }) => _ = to.send(RpcResponse { error, body: None }),
             Some(PendingReply::Start { to, feed }) => {
                 if error.is_empty() {
                     open.waiting.insert(seq, PendingReply::Records(feed));
                 }
-                let _ = to.send(Answer { error, body: None });
+                let _ = to.send(RpcResponse { error, body: None });
             }
             Some(PendingReply::Stop { of }) => open.end(of),
             Some(PendingReply::Records(_)) | None => {}
@@ -188,7 +188,7 @@ impl Table {
             _ => true,
         };
         if is_over && let Some(PendingReply::Answer { to, .. }) = waiting.remove(&seq) {
-            let _ = to.send(Answer { error, body: Some(body) });
+            let _ = to.send(RpcResponse { error, body: Some(body) });
         }
     }
 

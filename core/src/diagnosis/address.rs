@@ -14,7 +14,7 @@ use super::{HostNetwork, ProblemKind, StreamTrial};
 /// The address that Debian and Ubuntu give the host's own name in `/etc/hosts`.
 const DEBIAN_HOSTNAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
 
-pub(super) fn judge(analysis: &mut Analysis<'_>) {
+pub(super) fn analyze(analysis: &mut Analysis<'_>) {
     lost(analysis);
     loopback(analysis);
     foreign(analysis);

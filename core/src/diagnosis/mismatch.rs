@@ -16,7 +16,7 @@ use crate::wire::member::Status;
 /// Smallest reported skew in milliseconds. Less is common, and may be the transit time of a response.
 const CLOCKS_APART_MIN: u64 = 1000;
 
-pub(super) fn judge(analysis: &mut Analysis<'_>) {
+pub(super) fn analyze(analysis: &mut Analysis<'_>) {
     addresses(analysis);
     keys(analysis);
     clocks(analysis);

@@ -75,11 +75,11 @@ pub struct Diagnosis {
 #[must_use]
 pub fn diagnose(evidence: &Evidence) -> Diagnosis {
     let mut analysis = Analysis::new(evidence);
-    address::judge(&mut analysis);
-    refusals::judge(&mut analysis);
-    mismatch::judge(&mut analysis);
-    reachability::judge(&mut analysis);
-    overload::judge(&mut analysis);
+    address::analyze(&mut analysis);
+    refusals::analyze(&mut analysis);
+    mismatch::analyze(&mut analysis);
+    reachability::analyze(&mut analysis);
+    overload::analyze(&mut analysis);
     analysis.close(FINDINGS_MAX)
 }
 

@@ -14,7 +14,7 @@ const ACCUSED_MIN: usize = 2;
 const STALLS_MAX: u32 = 2;
 const STALL_TIMEOUTS_MAX: u32 = 4;
 
-pub(super) fn judge(analysis: &mut Analysis<'_>) {
+pub(super) fn analyze(analysis: &mut Analysis<'_>) {
     slow(analysis);
     full(analysis);
 }

@@ -11,7 +11,7 @@ use super::groups::{Groups, tcp_between};
 use super::{KnownMember, Peer, ProblemKind, StreamTrial};
 use crate::wire::member::Status;
 
-pub(super) fn judge(analysis: &mut Analysis<'_>) {
+pub(super) fn analyze(analysis: &mut Analysis<'_>) {
     unreached(analysis);
     // What gets through now and then is not blocked.
     losses(analysis);

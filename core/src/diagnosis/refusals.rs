@@ -13,7 +13,7 @@ use super::{MemberReport, Mismatch, ProblemKind, Refused};
 /// Damaged input of one sender that may be an accident.
 const DAMAGED_MAX: u32 = 2;
 
-pub(super) fn judge(analysis: &mut Analysis<'_>) {
+pub(super) fn analyze(analysis: &mut Analysis<'_>) {
     let outvoted = outvoted_reporters(analysis);
     senders(analysis, &outvoted);
 }

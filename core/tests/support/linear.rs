@@ -41,7 +41,7 @@ pub enum Request {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Returned {
     /// An entry, and the index to wait with for a change of it. `None`: the answer repeats that of the request.
     Read(Version, Option<u64>),
     All([Version; KEYS.len()]),
@@ -60,7 +60,7 @@ pub struct Call {
     /// It may have reached the store.
     pub reached: bool,
     /// The store's answer, whether it has reached the client or not.
-    pub answer: Option<Answer>,
+    pub answer: Option<Returned>,
     /// When the client has received the answer.
     pub answered: Option<u64>,
 }
@@ -80,8 +80,8 @@ impl State {
 
     /// What a call leaves that was answered so; `None`: it would have been answered otherwise. Without an answer it is
     /// done, since one that is not done needs no place in the order.
-    fn after(self, request: &Request, answer: Option<&Answer>) -> Option<State> {
-        let refused = answer == Some(&Answer::Refused);
+    fn after(self, request: &Request, answer: Option<&Returned>) -> Option<State> {
+        let refused = answer == Some(&Returned::Refused);
         // Refused if and only if it does not hold.
         let only_if = |holds: bool, then: State| match (holds, refused) {
             (true, false) => Some(then),
@@ -89,10 +89,10 @@ impl State {
             _ => None,
         };
         match (request, answer) {
-            (Request::Read(key), Some(Answer::Read(found, _))) => {
+            (Request::Read(key), Some(Returned::Read(found, _))) => {
                 (self.values[*key] == found.value).then_some(self)
             }
-            (Request::ReadAll, Some(Answer::All(found))) => {
+            (Request::ReadAll, Some(Returned::All(found))) => {
                 (self.values == found.map(|found| found.value)).then_some(self)
             }
             (Request::Write(writes), _) => {
@@ -106,7 +106,7 @@ impl State {
                 only_if(holds, swaps.iter().fold(self, |state, (key, _, value)| state.with(*key, *value)))
             }
             // It may be refused for the lock-delay, or because the session has ended.
-            (Request::Lock(..), Some(Answer::Refused)) => Some(self),
+            (Request::Lock(..), Some(Returned::Refused)) => Some(self),
             (Request::Lock(session, value), _) => (self.holder == 0 || self.holder == *session)
                 .then_some(State { holder: *session, ..self.with(LOCK, *value) }),
             (Request::Unlock(session, value), _) => {
@@ -179,7 +179,7 @@ fn search(answered: &[&Call], open: &[&Call]) -> Result<(), u128> {
 fn counts(call: &&Call) -> bool {
     let reads = matches!(call.request, Request::Read(_) | Request::ReadAll);
     let other = matches!(call.request, Request::Begin(_) | Request::Renew(_));
-    let failed = call.answer == Some(Answer::Failed);
+    let failed = call.answer == Some(Returned::Failed);
     call.reached && !other && !failed && (call.answered.is_some() || !reads)
 }
 
@@ -211,7 +211,7 @@ pub fn check(calls: &[Call]) -> Result<(), String> {
 /// Two answers that contradict each other.
 pub fn check_indexes(calls: &[Call]) -> Result<(), String> {
     let reads = calls.iter().filter_map(|call| match (&call.request, &call.answer) {
-        (Request::Read(key), Some(Answer::Read(found, Some(index)))) => {
+        (Request::Read(key), Some(Returned::Read(found, Some(index)))) => {
             call.answered.map(|answered| (*key, call.sent, answered, *found, *index))
         }
         _ => None,
@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     /// Calls with when they were sent and answered; 0: never.
-    fn history(calls: &[(u64, u64, Request, Answer)]) -> Result<(), String> {
+    fn history(calls: &[(u64, u64, Request, Returned)]) -> Result<(), String> {
         let calls: Vec<Call> = calls
             .iter()
             .map(|(sent, answered, request, answer)| Call {
@@ -250,8 +250,8 @@ mod tests {
         Version { value, index: value.into() }
     }
 
-    fn read(value: u32) -> (Request, Answer) {
-        (Request::Read(0), Answer::Read(version(value), None))
+    fn read(value: u32) -> (Request, Returned) {
+        (Request::Read(0), Returned::Read(version(value), None))
     }
 
     fn swap(old: u32, new: u32) -> Request {
@@ -263,7 +263,7 @@ mod tests {
         let (request, old) = read(0);
         let new = read(1).1;
         for write in [swap(0, 1), Request::Write(vec![(0, 1)])] {
-            let write = (1, 4, write, Answer::Done(1));
+            let write = (1, 4, write, Returned::Done(1));
             for (from, to, answer, good) in
                 [(2, 3, &old, true), (2, 3, &new, true), (5, 6, &new, true), (5, 6, &old, false)]
             {
@@ -272,16 +272,16 @@ mod tests {
             }
         }
         // Once it was read, it is visible to all later reads.
-        let reads = |first: &Answer, second: &Answer| {
+        let reads = |first: &Returned, second: &Returned| {
             let first = (2, 3, request.clone(), first.clone());
-            history(&[(1, 9, swap(0, 1), Answer::Done(1)), first, (4, 5, request.clone(), second.clone())])
+            history(&[(1, 9, swap(0, 1), Returned::Done(1)), first, (4, 5, request.clone(), second.clone())])
         };
         assert!(reads(&old, &new).is_ok() && reads(&new, &old).is_err());
     }
 
     #[test]
     fn a_write_without_an_answer_is_done_late_or_never() {
-        let lost = (1, 0, swap(0, 1), Answer::Done(1));
+        let lost = (1, 0, swap(0, 1), Returned::Done(1));
         for values in [[0, 0], [0, 1], [1, 1]] {
             let [first, second] = values.map(read);
             let reads = [(2, 3, first.0, first.1), (4, 5, second.0, second.1)];
@@ -294,8 +294,8 @@ mod tests {
     #[test]
     fn many_calls_without_an_answer_do_not_hide_an_old_read() {
         let write = |value| Request::Write(vec![(0, value)]);
-        let mut calls: Vec<_> = (2..42).map(|value| (1, 0, write(value), Answer::Done(0))).collect();
-        calls.push((2, 3, write(1), Answer::Done(0)));
+        let mut calls: Vec<_> = (2..42).map(|value| (1, 0, write(value), Returned::Done(0))).collect();
+        calls.push((2, 3, write(1), Returned::Done(0)));
         let answers = [7, 1, 9].map(read);
         calls.extend((4..).step_by(2).zip(answers).map(|(at, (read, answer))| (at, at + 1, read, answer)));
         // 1 was overwritten when 7 was read, and no client has written it again.
@@ -307,18 +307,18 @@ mod tests {
     #[test]
     fn of_two_swaps_one_is_done() {
         let both = |one, other| history(&[(1, 3, swap(0, 1), one), (2, 4, swap(0, 2), other)]);
-        assert!(both(Answer::Done(1), Answer::Refused).is_ok());
-        assert!(both(Answer::Refused, Answer::Done(1)).is_ok());
-        assert!(both(Answer::Done(1), Answer::Done(2)).is_err());
-        assert!(both(Answer::Refused, Answer::Refused).is_err());
+        assert!(both(Returned::Done(1), Returned::Refused).is_ok());
+        assert!(both(Returned::Refused, Returned::Done(1)).is_ok());
+        assert!(both(Returned::Done(1), Returned::Done(2)).is_err());
+        assert!(both(Returned::Refused, Returned::Refused).is_err());
     }
 
     #[test]
     fn a_transaction_is_seen_whole() {
         let swap = Request::Swap(vec![(0, version(0), 1), (1, version(0), 2)]);
         for both in [swap, Request::Write(vec![(0, 1), (1, 2)])] {
-            let all = |a, b| (2, 3, Request::ReadAll, Answer::All([a, b, 0, 0].map(version)));
-            let seen = |a, b| history(&[(1, 4, both.clone(), Answer::Done(1)), all(a, b)]);
+            let all = |a, b| (2, 3, Request::ReadAll, Returned::All([a, b, 0, 0].map(version)));
+            let seen = |a, b| history(&[(1, 4, both.clone(), Returned::Done(1)), all(a, b)]);
             assert!(seen(0, 0).is_ok() && seen(1, 2).is_ok());
             assert!(seen(1, 0).is_err() && seen(0, 2).is_err());
         }
@@ -326,14 +326,14 @@ mod tests {
 
     #[test]
     fn a_lock_has_one_holder_and_only_that_one_writes() {
-        let lock = |at, session| (at, at + 1, Request::Lock(session, session), Answer::Done(1));
+        let lock = |at, session| (at, at + 1, Request::Lock(session, session), Returned::Done(1));
         let fenced = |at, session, answer| (at, at + 1, Request::Fenced(session, 9), answer);
-        let end = (3, 4, Request::End(1), Answer::Done(2));
+        let end = (3, 4, Request::End(1), Returned::Done(2));
         assert!(history(&[lock(1, 1), lock(5, 2)]).is_err());
         assert!(history(&[lock(1, 1), end.clone(), lock(5, 2)]).is_ok());
         let then =
             |session, answer| history(&[lock(1, 1), end.clone(), lock(5, 2), fenced(7, session, answer)]);
-        assert!(then(2, Answer::Done(3)).is_ok() && then(1, Answer::Refused).is_ok());
-        assert!(then(1, Answer::Done(3)).is_err() && then(2, Answer::Refused).is_err());
+        assert!(then(2, Returned::Done(3)).is_ok() && then(1, Returned::Refused).is_ok());
+        assert!(then(1, Returned::Done(3)).is_err() && then(2, Returned::Refused).is_err());
     }
 }

@@ -296,7 +296,7 @@ fn a_bomb_on_a_stream_stops_at_the_limit() {
 }
 
 #[test]
-fn the_end_of_a_stream_is_judged_by_how_far_it_came() {
+fn the_end_of_a_stream_is_classified_by_how_far_it_came() {
     let keyring = Keyring::new([[1; 16]]).unwrap();
     let end = |data: &[u8], keyring: &Keyring| {
         let mut decoder = FrameDecoder::new(Side::Accepted);

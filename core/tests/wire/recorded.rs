@@ -254,19 +254,19 @@ fn fate(line: &Value) -> (usize, Option<Refusal>) {
     let keyring = if encrypted { keys("injected") } else { Keyring::default() };
     let config = Config::lan("test", "127.0.0.1:7946".parse().unwrap());
     let (mut taken, mut refused) = (0, None);
-    let mut judge =
+    let mut check =
         |message: Result<Vec<u8>, Refusal>| match message.and_then(|message| serf_or_gossip(&message)) {
             Ok(()) => taken += 1,
             Err(refusal) => refused = refused.take().or(Some(refusal)),
         };
     let packet = bytes(line, "hex");
     if is_udp(line) {
-        Opener::new().open(&packet, &config, &keyring, |message| judge(message.map(<[u8]>::to_vec)));
+        Opener::new().open(&packet, &config, &keyring, |message| check(message.map(<[u8]>::to_vec)));
     } else {
         match FrameDecoder::new(Side::Accepted).feed(&packet, &config, &keyring) {
             Ok(Some(frame)) => match frame.message().unwrap() {
                 StreamMessage::PushPull(state) if !state.user_state.is_empty() => {
-                    judge(serf_kind(state.user_state, SerfType::PushPull).map(|()| vec![0]));
+                    check(serf_kind(state.user_state, SerfType::PushPull).map(|()| vec![0]));
                 }
                 _ => taken += 1,
             },

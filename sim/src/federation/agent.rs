@@ -130,7 +130,7 @@ impl Agent {
     }
 
     /// A client's question that another member of this cluster answers.
-    pub(super) fn ask_at_home(&mut self, client: ReaderId, member: &str) {
+    pub(super) fn ask_locally(&mut self, client: ReaderId, member: &str) {
         self.ask(Pool::Lan, Purpose::Local(client), member, Bytes::from_static(LOCAL_QUESTION));
     }
 

@@ -8,7 +8,7 @@ use tidings_core::{Member, Output, StreamAction, Time};
 use super::agent::ClientReply;
 use super::clients::{Kind, Question, Watch};
 use super::figures::Figure;
-use super::gateway::Answer;
+use super::gateway::CatalogVersion;
 use super::layout::{ClusterId, Layout};
 use super::mailbox::Mailbox;
 use super::outages::latest;
@@ -17,7 +17,7 @@ use crate::net::HostId;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-const HOME: &str = "D1 home undisturbed";
+const LOCAL: &str = "D1 home undisturbed";
 const FAILOVER: &str = "D2 fail-over";
 const SPEED: &str = "D3 speed";
 const HEAL: &str = "D4 heal";
@@ -54,7 +54,7 @@ enum Way {
 }
 
 /// D5: a LAN node sends only to its own cluster.
-pub(super) fn stays_at_home(
+pub(super) fn only_gateways_use_the_wan(
     layout: &Layout,
     world: &World<Mailbox>,
     host: HostId,
@@ -66,8 +66,8 @@ pub(super) fn stays_at_home(
     else {
         return None;
     };
-    let is_home = |other| layout.agents(layout.cluster_of(host)).contains(other);
-    let crosses = layout.agent_of(host) == host && !world.net().addresses.get(to).is_some_and(is_home);
+    let is_local = |other| layout.agents(layout.cluster_of(host)).contains(other);
+    let crosses = layout.agent_of(host) == host && !world.net().addresses.get(to).is_some_and(is_local);
     crosses.then(|| violation(world, CLOSED, host, format!("its LAN node sends to {}", world.name_at(*to))))
 }
 
@@ -85,15 +85,15 @@ impl Simulation<'_> {
         if holds { Ok(()) } else { Err(violation(&self.world, invariant, agent, what())) }
     }
 
-    fn way(&self, agent: HostId, there: ClusterId, at: Time) -> Way {
-        let (home, outages) = (self.layout.cluster_of(agent), &self.outages);
+    fn way(&self, agent: HostId, remote: ClusterId, at: Time) -> Way {
+        let (local, outages) = (self.layout.cluster_of(agent), &self.outages);
         let reachable =
-            latest([outages.reachable_since(&self.layout, home, there), outages.running_since(agent)]);
+            latest([outages.reachable_since(&self.layout, local, remote), outages.running_since(agent)]);
         if !has_settled(reachable, at) {
             Way::Broken
-        } else if !has_settled(outages.lossless_since(home, there), at) {
+        } else if !has_settled(outages.lossless_since(local, remote), at) {
             Way::Lossy
-        } else if !has_settled(outages.calm_since(&self.layout, home, there), at) {
+        } else if !has_settled(outages.calm_since(&self.layout, local, remote), at) {
             Way::Degraded
         } else {
             Way::Calm
@@ -108,7 +108,7 @@ impl Simulation<'_> {
         };
         members.iter().try_for_each(|member| {
             let is_true = was_down(agent) || self.world.host_at(member.addr()).is_some_and(was_down);
-            self.demand(is_true, HOME, agent, || format!("it declares {} failed, which runs", member.name()))
+            self.demand(is_true, LOCAL, agent, || format!("it declares {} failed, which runs", member.name()))
         })
     }
 
@@ -148,16 +148,16 @@ impl Simulation<'_> {
             && error.is_some()
             && matches!(question.kind, Kind::First(_))
         {
-            let home = self.layout.cluster_of(*agent);
+            let local = self.layout.cluster_of(*agent);
             let is_old = |it: &&mut Recovery| {
                 self.outages.running_since(*agent).is_some_and(|since| since <= it.since)
             };
             match responder {
-                Some(there) => {
-                    let recovery = self.recoveries.get_mut(&(home, *there)).filter(is_old);
+                Some(remote) => {
+                    let recovery = self.recoveries.get_mut(&(local, *remote)).filter(is_old);
                     recovery.into_iter().for_each(|it| it.unknown_at = it.unknown_at.max(question.asked));
                 }
-                None if self.layout.claimants(home, datacenter).is_empty() => {
+                None if self.layout.claimants(local, datacenter).is_empty() => {
                     self.figures.add(Figure::OtherKey, took, None)
                 }
                 None => self.figures.add(Figure::Disputed, took, None),
@@ -179,7 +179,7 @@ impl Simulation<'_> {
             Kind::Local(other) => {
                 let since = latest([agent, other].map(|agent| self.outages.running_since(agent)));
                 let is_due = since == Some(Time::ZERO) || has_settled(since, asked);
-                return is_due.then_some((Figure::LocalQuestion, Some((HOME, LOCAL_MAX))));
+                return is_due.then_some((Figure::LocalQuestion, Some((LOCAL, LOCAL_MAX))));
             }
             Kind::First(number) | Kind::Current(number) | Kind::Last(number) => number,
             Kind::Change(_) => return None,
@@ -218,14 +218,15 @@ impl Simulation<'_> {
 
     /// D5, D6: the answer is from the right cluster. D3: a change has arrived in time.
     fn check_reading(&mut self, question: &Question, number: usize, reading: &Reading) -> Checked {
-        let Answer { cluster, version } = Answer::decode(&reading.body).expect("gateways send valid answers");
+        let CatalogVersion { cluster, version } =
+            CatalogVersion::decode(&reading.body).expect("gateways send valid answers");
         let Watch { agent, ref datacenter, responder, .. } = self.clients.watches[number];
-        let (layout, home) = (&self.layout, self.layout.cluster_of(agent));
+        let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
         let what = || format!("{} is answered by datacenter {cluster}", self.describe(question));
-        self.demand(layout.clusters[cluster].key == layout.clusters[home].key, CLOSED, agent, what)?;
+        self.demand(layout.clusters[cluster].key == layout.clusters[local].key, CLOSED, agent, what)?;
         // Which claimant has most gateways is known only when all of them are in the pool.
-        let claimants = layout.claimants(home, datacenter);
-        let calm = latest(claimants.iter().map(|there| self.outages.calm_since(layout, home, *there)));
+        let claimants = layout.claimants(local, datacenter);
+        let calm = latest(claimants.iter().map(|remote| self.outages.calm_since(layout, local, *remote)));
         let is_undecided = !has_settled(calm, self.world.now()) || !reading.age.is_zero();
         let is_right = responder == Some(cluster) || is_undecided && claimants.contains(&cluster);
         self.demand(is_right, ONE_NAME, agent, what)?;
@@ -237,14 +238,14 @@ impl Simulation<'_> {
         Ok(())
     }
 
-    fn check_change(&mut self, number: usize, there: ClusterId, change: usize) -> Checked {
+    fn check_change(&mut self, number: usize, remote: ClusterId, change: usize) -> Checked {
         let Watch { agent, answered, .. } = self.clients.watches[number];
-        let made = self.clients.changes[there][change];
+        let made = self.clients.changes[remote][change];
         let took = self.world.now().since(made);
-        let round_trip = self.layout.round_trip(self.layout.cluster_of(agent), there);
+        let round_trip = self.layout.round_trip(self.layout.cluster_of(agent), remote);
         // After an answer the next request takes half a round trip to arrive.
         let is_reopening = answered.is_some_and(|answered| made < answered + round_trip / 2);
-        let (figure, most) = match self.way(agent, there, made) {
+        let (figure, most) = match self.way(agent, remote, made) {
             Way::Calm if is_reopening => (Figure::CloseChange, Some(2 * round_trip)),
             Way::Calm => (Figure::Change, Some(2 * round_trip)),
             Way::Degraded => (Figure::ChangeWithGatewaysDown, None),
@@ -253,7 +254,7 @@ impl Simulation<'_> {
         self.figures.add(figure, took, Some(round_trip));
         self.demand(most.is_none_or(|most| took <= most + CHANGE_SLACK), SPEED, agent, || {
             format!(
-                "a change in datacenter {there} arrives after {took:?}, at a round trip of {round_trip:?}"
+                "a change in datacenter {remote} arrives after {took:?}, at a round trip of {round_trip:?}"
             )
         })
     }
@@ -274,28 +275,28 @@ impl Simulation<'_> {
 
     /// D4: the agent has a route, and its copy has the changes that the outage held back.
     fn check_known(&mut self, number: usize) -> Checked {
-        let Watch { agent, ref datacenter, responder: Some(there), version, .. } =
+        let Watch { agent, ref datacenter, responder: Some(remote), version, .. } =
             self.clients.watches[number]
         else {
             return Ok(());
         };
-        let (now, home) = (self.world.now(), self.layout.cluster_of(agent));
-        let Some(since) = self.outages.reachable_since(&self.layout, home, there) else { return Ok(()) };
+        let (now, local) = (self.world.now(), self.layout.cluster_of(agent));
+        let Some(since) = self.outages.reachable_since(&self.layout, local, remote) else { return Ok(()) };
         let has_route =
             self.agents[agent].border.routes().get(datacenter).is_some_and(|it| !it.gateways.is_empty());
-        let is_behind = self.clients.changes[there]
+        let is_behind = self.clients.changes[remote]
             .get(version)
             .is_some_and(|made| *made <= since || *made + SETTLE < now);
         let is_known = has_route && !is_behind;
         let new = Recovery { since, unknown_at: since, is_measured: false };
-        let recovery = self.recoveries.entry((home, there)).or_insert(new);
+        let recovery = self.recoveries.entry((local, remote)).or_insert(new);
         if recovery.since != since {
             *recovery = new;
         }
         if !is_known && self.outages.running_since(agent).is_some_and(|running| running <= since) {
             recovery.unknown_at = now;
         }
-        let is_due = matches!(self.way(agent, there, now), Way::Calm | Way::Degraded);
+        let is_due = matches!(self.way(agent, remote, now), Way::Calm | Way::Degraded);
         self.demand(is_known || !is_due, HEAL, agent, || {
             let lack = if has_route { "its copy lacks a change" } else { "it has no route" };
             format!("{datacenter} is reachable since {since}, but {lack}")
@@ -303,14 +304,14 @@ impl Simulation<'_> {
     }
 
     fn measure_recoveries(&mut self) {
-        for (&(home, there), recovery) in &mut self.recoveries {
+        for (&(local, remote), recovery) in &mut self.recoveries {
             let since = Some(recovery.since);
             let is_complete = has_settled(since, self.world.now())
-                && self.outages.reachable_since(&self.layout, home, there) == since;
+                && self.outages.reachable_since(&self.layout, local, remote) == since;
             if is_complete && !std::mem::replace(&mut recovery.is_measured, true) {
                 let figure = match recovery.since {
                     Time::ZERO => Figure::KnownAfterStart,
-                    _ if self.outages.uncut_since(home, there) == since => Figure::KnownAfterCut,
+                    _ if self.outages.uncut_since(local, remote) == since => Figure::KnownAfterCut,
                     _ => Figure::KnownAfterReturn,
                 };
                 self.figures.add(figure, recovery.unknown_at.since(recovery.since), None);
@@ -320,8 +321,8 @@ impl Simulation<'_> {
 
     /// D5: a pool has members of one key. D6: members that claim our name are not asked, and are named.
     fn check_pool(&self, agent: HostId) -> Checked {
-        let (layout, home) = (&self.layout, self.layout.cluster_of(agent));
-        let name = &layout.clusters[home].name;
+        let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
+        let name = &layout.clusters[local].name;
         let has_route = self.agents[agent].border.routes().get(name).is_some();
         self.demand(!has_route, ONE_NAME, agent, || "it has a route to its own datacenter's name".into())?;
         let wan = layout.wan_host(agent).and_then(|host| self.world.host(host).node());
@@ -330,11 +331,11 @@ impl Simulation<'_> {
             let key =
                 self.world.host_at(member.addr()).map(|host| layout.clusters[layout.cluster_of(host)].key);
             let what = || format!("its pool has {}, which has another key", member.name());
-            self.demand(key == Some(layout.clusters[home].key), CLOSED, agent, what)?;
+            self.demand(key == Some(layout.clusters[local].key), CLOSED, agent, what)?;
         }
         let others: Vec<ClusterId> =
-            layout.claimants(home, name).into_iter().filter(|it| *it != home).collect();
-        let calm = others.iter().map(|other| self.outages.calm_since(layout, home, *other));
+            layout.claimants(local, name).into_iter().filter(|it| *it != local).collect();
+        let calm = others.iter().map(|other| self.outages.calm_since(layout, local, *other));
         if !has_settled(latest(calm.chain([self.outages.running_since(agent)])), self.world.now()) {
             return Ok(());
         }

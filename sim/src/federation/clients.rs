@@ -70,11 +70,11 @@ pub(super) struct Clients {
 impl Clients {
     pub(super) fn new(layout: &Layout, seed: u64) -> Clients {
         let watches_of = |agent| {
-            let home = layout.cluster_of(agent);
-            layout.foreign_names(home).into_iter().map(move |name| Watch {
+            let local = layout.cluster_of(agent);
+            layout.foreign_names(local).into_iter().map(move |name| Watch {
                 agent,
                 datacenter: name.into(),
-                responder: layout.responder(home, name),
+                responder: layout.responder(local, name),
                 version: 0,
                 answered: None,
                 index: 0,
@@ -112,9 +112,9 @@ impl Simulation<'_> {
         let Some(last) = self.clients.watches.len().checked_sub(1) else { return Ok(()) };
         let watch = self.clients.draw.index(last + 1);
         let agent = self.clients.watches[watch].agent;
-        let home = self.layout.agents(self.layout.cluster_of(agent));
+        let local = self.layout.agents(self.layout.cluster_of(agent));
         let other =
-            home.start + (agent - home.start + 1 + self.clients.draw.index(home.len() - 1)) % home.len();
+            local.start + (agent - local.start + 1 + self.clients.draw.index(local.len() - 1)) % local.len();
         if self.outages.running_since(agent).is_none() {
             return Ok(());
         }
@@ -141,7 +141,7 @@ impl Simulation<'_> {
         let (id, now) = (ReaderId(self.clients.asked), self.local_time(agent));
         self.clients.open.insert(id, Question { agent, asked: self.world.now(), kind });
         let (watch, question, read) = match kind {
-            Kind::Local(other) => return self.agents[agent].ask_at_home(id, self.world.host(other).name()),
+            Kind::Local(other) => return self.agents[agent].ask_locally(id, self.world.host(other).name()),
             Kind::First(watch) => (watch, format!("{SERVICE}?{}", id.0).into(), Read::Last),
             Kind::Current(watch) => (watch, WATCHED, Read::Current),
             Kind::Last(watch) => (watch, WATCHED, Read::Last),

@@ -21,27 +21,27 @@ pub(super) const SERVICE: &str = "web";
 
 /// The content of every answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct CatalogVersion {
     /// The cluster whose catalog it is from.
     pub(super) cluster: ClusterId,
     pub(super) version: usize,
 }
 
-impl Answer {
+impl CatalogVersion {
     fn encode(self) -> Bytes {
         format!("{} {}", self.cluster, self.version).into()
     }
 
-    pub(super) fn decode(body: &[u8]) -> Option<Answer> {
+    pub(super) fn decode(body: &[u8]) -> Option<CatalogVersion> {
         let (cluster, version) = str::from_utf8(body).ok()?.split_once(' ')?;
-        Some(Answer { cluster: cluster.parse().ok()?, version: version.parse().ok()? })
+        Some(CatalogVersion { cluster: cluster.parse().ok()?, version: version.parse().ok()? })
     }
 }
 
 #[derive(Debug)]
 pub(super) struct Gateway {
     datacenter: String,
-    answer: Answer,
+    answer: CatalogVersion,
     /// The requests that wait for an answer with another digest.
     watches: BTreeMap<RequestId, u64>,
     policy: GatewayPolicy,
@@ -60,7 +60,7 @@ impl Gateway {
         let cluster = layout.cluster_of(agent);
         Gateway {
             datacenter: layout.clusters[cluster].name.clone(),
-            answer: Answer { cluster, version: 0 },
+            answer: CatalogVersion { cluster, version: 0 },
             watches: BTreeMap::new(),
             policy: GatewayPolicy::new(&layout.clusters[cluster].name, layout.seeds()),
             has_joined: false,

@@ -107,23 +107,23 @@ impl Layout {
     }
 
     /// The names of the other datacentres, each once.
-    pub(super) fn foreign_names(&self, home: ClusterId) -> Vec<&str> {
+    pub(super) fn foreign_names(&self, local: ClusterId) -> Vec<&str> {
         let mut names: Vec<&str> = self.clusters.iter().map(|it| it.name.as_str()).collect();
-        names.retain(|name| *name != self.clusters[home].name);
+        names.retain(|name| *name != self.clusters[local].name);
         names.sort_unstable();
         names.dedup();
         names
     }
 
-    /// The clusters of a name that have the WAN key of `home`.
-    pub(super) fn claimants(&self, home: ClusterId, name: &str) -> Vec<ClusterId> {
-        let claims = |it: &Datacenter| it.name == name && it.key == self.clusters[home].key;
+    /// The clusters of a name that have the WAN key of `local`.
+    pub(super) fn claimants(&self, local: ClusterId, name: &str) -> Vec<ClusterId> {
+        let claims = |it: &Datacenter| it.name == name && it.key == self.clusters[local].key;
         (0..self.clusters.len()).filter(|cluster| claims(&self.clusters[*cluster])).collect()
     }
 
     /// The one of them that has most of their gateways, and so must answer.
-    pub(super) fn responder(&self, home: ClusterId, name: &str) -> Option<ClusterId> {
-        let claimants = self.claimants(home, name);
+    pub(super) fn responder(&self, local: ClusterId, name: &str) -> Option<ClusterId> {
+        let claimants = self.claimants(local, name);
         let all: usize = claimants.iter().map(|it| self.clusters[*it].gateways).sum();
         claimants.into_iter().find(|it| 2 * self.clusters[*it].gateways > all)
     }

@@ -146,8 +146,8 @@ impl Outages {
 
     /// Since when nothing is wrong with two clusters and their link.
     pub(super) fn calm_since(&self, layout: &Layout, a: ClusterId, b: ClusterId) -> Option<Time> {
-        let [here, there] = [a, b].map(|cluster| self.complete_since(layout, cluster));
-        latest([self.uncut_since(a, b), self.lossless_since(a, b), here, there])
+        let [here, remote] = [a, b].map(|cluster| self.complete_since(layout, cluster));
+        latest([self.uncut_since(a, b), self.lossless_since(a, b), here, remote])
     }
 }
 

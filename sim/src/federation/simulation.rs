@@ -66,7 +66,7 @@ impl<'a> Simulation<'a> {
             if let Observation::Started | Observation::Input(_) = observed {
                 of_inputs.borrow_mut().push_back((host, Notice::Input));
             }
-            checks::stays_at_home(&watched, world, host, observed)
+            checks::only_gateways_use_the_wan(&watched, world, host, observed)
         });
         let hash_seed = SeededRng::of(seed, Purpose::Views, 0).u64();
         layout.populate(&mut world, hash_seed);
@@ -152,13 +152,13 @@ impl<'a> Simulation<'a> {
         let fault = match outage {
             Outage::Links { from, to, loss } => {
                 let mut here: Vec<HostId> = layout.wan_hosts(*from).collect();
-                let mut there: Vec<HostId> =
+                let mut remote: Vec<HostId> =
                     to.iter().flat_map(|cluster| layout.wan_hosts(*cluster)).collect();
                 if layout.control == Some(Control::SharedLink) {
                     here.extend(layout.agents(*from).skip(layout.gateways(*from).len()));
-                    there.extend(layout.gateways(*from));
+                    remote.extend(layout.gateways(*from));
                 }
-                let links = LinkPick { from: Pick::These(here), to: Pick::These(there), both: true };
+                let links = LinkPick { from: Pick::These(here), to: Pick::These(remote), both: true };
                 match *loss {
                     Some(rate) => FaultKind::Loss { rate, links },
                     None => FaultKind::Block { datagrams: true, streams: true, links },
@@ -179,8 +179,8 @@ impl<'a> Simulation<'a> {
     fn restart(&mut self, agent: HostId) {
         self.layout.hosts(agent).for_each(|host| self.world.start(host, Start::Fresh));
         self.agents[agent] = Agent::new(&self.layout, agent, self.local_time(agent));
-        let home: Vec<HostId> = self.layout.agents(self.layout.cluster_of(agent)).collect();
-        self.world.join(agent, &home);
+        let local: Vec<HostId> = self.layout.agents(self.layout.cluster_of(agent)).collect();
+        self.world.join(agent, &local);
     }
 
     pub(super) fn local_time(&self, agent: HostId) -> Time {

@@ -202,21 +202,21 @@ fn at_healthy(five: &[Ran]) -> Table {
     let mut table =
         Table::new(format!("Lifeguard, false positives at healthy agents (FP-), {} runs each", base.len()));
     table.rows.push(Row::new("SWIM: FP- per run", AT_HEALTHY_PER_RUN, stats::mean(&base), Band::Free));
-    let judged = bursts(&base) >= BURSTS_MIN;
+    let has_enough_bursts = bursts(&base) >= BURSTS_MIN;
     for (ran, published) in five.iter().zip(&CONFIGURATIONS).skip(1) {
         let ours = per_run(&ran.load, value);
         let factor = if ran.name == "Lifeguard" { 3.0 } else { 2.0 };
         let percent = published.at_healthy_percent;
-        let (ours, band) = if judged {
+        let (ours, band) = if has_enough_bursts {
             (stats::percent_of(&ours, &base), Band::factor(percent, factor))
         } else {
             (stats::mean(&ours), Band::Free)
         };
-        let unit = if judged { "% of SWIM" } else { "per run" };
-        let published = if judged { percent } else { percent / 100.0 * AT_HEALTHY_PER_RUN };
+        let unit = if has_enough_bursts { "% of SWIM" } else { "per run" };
+        let published = if has_enough_bursts { percent } else { percent / 100.0 * AT_HEALTHY_PER_RUN };
         table.rows.push(Row::new(format!("{}: {unit}", ran.name), published, ours, band));
     }
-    if !judged {
+    if !has_enough_bursts {
         table.notes.push(format!(
             "not judged: they come in bursts, and only {} of {} runs of SWIM have any ({BURSTS_MIN} are needed)",
             bursts(&base),

@@ -69,7 +69,7 @@ pub struct FailureEvent {
 
 /// Tracks what is needed to classify failure events.
 #[derive(Debug, Default)]
-pub(super) struct Judge {
+pub(super) struct AlarmClassifier {
     /// When each host's last probe began.
     probing: Vec<Time>,
     /// Start of the probe that first accused a member's process at an incarnation.
@@ -80,7 +80,7 @@ pub(super) struct Judge {
     cut: Vec<Option<Time>>,
 }
 
-impl Judge {
+impl AlarmClassifier {
     pub(super) fn on_start(&mut self, now: Time, host: HostId) {
         *entry(&mut self.began, host) = Some(now);
     }
@@ -128,7 +128,7 @@ impl Judge {
     }
 
     /// Classifies a failure event at `by`, and returns the start of the probe behind it.
-    pub(super) fn judge<R: Rider>(
+    pub(super) fn classify<R: Rider>(
         &self,
         world: &World<R>,
         names: &Names,

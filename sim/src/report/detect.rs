@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::{Cause, Decision, Event, Member, MemberEventKind, State, Status, Time};
 
-use super::alarm::{Alarm, FailureEvent, Judge};
+use super::alarm::{Alarm, AlarmClassifier, FailureEvent};
 use super::names::Names;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -39,7 +39,7 @@ pub(super) struct Detection {
     /// Failure events by kind, as in [`Alarm::ALL`]; also those not listed.
     pub(super) counts: [u64; 5],
     pub(super) refuted: u64,
-    judge: Judge,
+    classifier: AlarmClassifier,
 }
 
 impl Detection {
@@ -47,7 +47,7 @@ impl Detection {
         if world.hosts()[host].life() == 0 {
             return;
         }
-        self.judge.on_start(world.now(), host);
+        self.classifier.on_start(world.now(), host);
         for crash in self.crashes.iter_mut().filter(|crash| crash.host == host && crash.back.is_none()) {
             crash.back = Some(world.now().since(crash.at));
         }
@@ -76,7 +76,7 @@ impl Detection {
         host: HostId,
         (decision, cause): (&Decision, &Cause),
     ) {
-        self.judge.on_decision(world, names, host, (decision, cause));
+        self.classifier.on_decision(world, names, host, (decision, cause));
         match decision {
             Decision::State { member, after: State::Dead, .. } => self.declared(world, member),
             Decision::Refuted { .. } => self.refuted += 1,
@@ -119,7 +119,7 @@ impl Detection {
         }
         for member in &member_event.members {
             let about = (member.name(), member.incarnation());
-            let (alarm, since) = self.judge.judge(world, names, host, about);
+            let (alarm, since) = self.classifier.classify(world, names, host, about);
             let kind = Alarm::ALL.iter().position(|kind| *kind == alarm).unwrap_or(0);
             self.counts[kind] += 1;
             if self.failures.len() < LISTED_MAX {

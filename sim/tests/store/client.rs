@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tidings_core::{Node, Time};
 use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng};
 
-use crate::linear::{Answer, KEYS, Request, Version};
+use crate::linear::{KEYS, Request, Returned, Version};
 use crate::paper::Shared;
 
 /// After so long without an answer a client goes on.
@@ -107,22 +107,24 @@ impl Client {
         }
     }
 
-    fn learn(&mut self, request: Request, answer: Answer) {
+    fn learn(&mut self, request: Request, answer: Returned) {
         match (request, answer) {
-            (Request::Read(key), Answer::Read(seen, _)) => self.known[key] = seen,
-            (Request::ReadAll, Answer::All(seen)) => self.known = seen,
-            (Request::Swap(swaps), Answer::Done(index)) => {
+            (Request::Read(key), Returned::Read(seen, _)) => self.known[key] = seen,
+            (Request::ReadAll, Returned::All(seen)) => self.known = seen,
+            (Request::Swap(swaps), Returned::Done(index)) => {
                 for (key, _, value) in swaps {
                     self.known[key] = if value == 0 { Version::default() } else { Version { value, index } };
                 }
             }
-            (Request::Begin(session), Answer::Done(_)) => (self.session, self.holds) = (Some(session), false),
-            (Request::Renew(_) | Request::Fenced(..), Answer::Refused)
-            | (Request::End(_), Answer::Done(_)) => {
+            (Request::Begin(session), Returned::Done(_)) => {
+                (self.session, self.holds) = (Some(session), false)
+            }
+            (Request::Renew(_) | Request::Fenced(..), Returned::Refused)
+            | (Request::End(_), Returned::Done(_)) => {
                 (self.session, self.holds) = (None, false);
             }
-            (Request::Lock(..), Answer::Done(_)) => self.holds = true,
-            (Request::Unlock(..), Answer::Done(_) | Answer::Refused) => self.holds = false,
+            (Request::Lock(..), Returned::Done(_)) => self.holds = true,
+            (Request::Unlock(..), Returned::Done(_) | Returned::Refused) => self.holds = false,
             _ => {}
         }
     }

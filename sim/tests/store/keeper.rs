@@ -10,7 +10,7 @@ use tidings_core::{Node, Time};
 use tidings_sim::{Rider, RiderInput, RiderOutput};
 
 use crate::durable::{DiskMistake, DurableStore};
-use crate::linear::{Answer, FENCED, KEYS, LOCK, Request, Version};
+use crate::linear::{FENCED, KEYS, LOCK, Request, Returned, Version};
 use crate::paper::{LOCK_DELAY, Shared, TTL, Turn, id};
 
 /// What a keeper may do wrong on purpose, to prove that it is found.
@@ -26,7 +26,7 @@ pub(crate) enum Mistake {
 }
 
 /// An answer to a call, and where it goes.
-type Reply = (u32, SocketAddr, Answer);
+type Reply = (u32, SocketAddr, Returned);
 
 pub(crate) struct Keeper {
     paper: Shared,
@@ -84,7 +84,7 @@ impl Keeper {
         let answers = self.store.on_persisted(now, is_written, |store, at, commit| {
             paper.borrow_mut().lock.extend(turn(store, commit).map(|turn| (at, turn)));
         });
-        let refused = |(call, to, _)| (call, to, Answer::Failed);
+        let refused = |(call, to, _)| (call, to, Returned::Failed);
         let answers = answers.unwrap_or_else(|undone: Vec<Reply>| undone.into_iter().map(refused).collect());
         for answer in answers {
             self.answer(answer);
@@ -94,10 +94,10 @@ impl Keeper {
     fn answer(&mut self, (call, to, answer): Reply) {
         let mut paper = self.paper.borrow_mut();
         let told = match &answer {
-            Answer::Done(index) => *index,
-            Answer::Read(_, index) => index.unwrap_or_default(),
-            Answer::All(seen) => seen.iter().map(|seen| seen.index).max().unwrap_or(0),
-            Answer::Refused | Answer::Failed => 0,
+            Returned::Done(index) => *index,
+            Returned::Read(_, index) => index.unwrap_or_default(),
+            Returned::All(seen) => seen.iter().map(|seen| seen.index).max().unwrap_or(0),
+            Returned::Refused | Returned::Failed => 0,
         };
         paper.promised = paper.promised.max(told);
         paper.calls[call as usize].answer = Some(answer);
@@ -137,21 +137,21 @@ impl Keeper {
             Request::Begin(session) => {
                 let commit = self.store.ahead.create_session(now, self.session(session)).expect("it is new");
                 let index = commit.index;
-                (Some(commit), Answer::Done(index))
+                (Some(commit), Returned::Done(index))
             }
             Request::Renew(session) => {
                 self.store.durable.renew_session(now, id(session));
                 let renewed = self.store.ahead.renew_session(now, id(session)).is_some();
-                (None, if renewed { Answer::Done(0) } else { Answer::Refused })
+                (None, if renewed { Returned::Done(0) } else { Returned::Refused })
             }
-            Request::End(session) => (self.store.ahead.destroy_session(now, id(session)), Answer::Done(0)),
+            Request::End(session) => (self.store.ahead.destroy_session(now, id(session)), Returned::Done(0)),
             Request::Read(key) => {
                 let store = &self.store.durable;
                 let key = KEYS[key].as_bytes();
                 let entry = store.get(key);
                 let forgets = self.has(Mistake::ForgetsDeletes) && entry.is_none();
                 let index = if forgets { 0 } else { store.index_of(key) };
-                let answer = Answer::Read(known(entry), Some(index));
+                let answer = Returned::Read(known(entry), Some(index));
                 return self.answer((call, from, answer));
             }
             Request::ReadAll => {
@@ -159,7 +159,7 @@ impl Keeper {
                     self.store.ahead.transact(now, &[Operation::GetTree { prefix: "k/".into() }]);
                 let entries = outcome.expect("there is nothing to fail");
                 let found = KEYS.map(|key| known(entries.iter().find(|entry| entry.key == key)));
-                (commit, Answer::All(found))
+                (commit, Returned::All(found))
             }
             Request::Write(writes) => {
                 let writes = writes.into_iter().map(|(key, value)| match value {
@@ -190,10 +190,10 @@ impl Keeper {
         self.settle(now, commit, Some((call, from, answer)));
     }
 
-    fn transact(&mut self, now: Time, operations: &[Operation]) -> (Option<Commit>, Answer) {
+    fn transact(&mut self, now: Time, operations: &[Operation]) -> (Option<Commit>, Returned) {
         let (outcome, commit): (Outcome, _) = self.store.ahead.transact(now, operations);
         let index = commit.as_ref().map_or(0, |commit| commit.index);
-        (commit, if outcome.is_ok() { Answer::Done(index) } else { Answer::Refused })
+        (commit, if outcome.is_ok() { Returned::Done(index) } else { Returned::Refused })
     }
 
     fn session(&self, number: u32) -> Session {

@@ -24,7 +24,7 @@ use tidings_test_support::linear;
 use self::client::Client;
 use self::durable::DiskMistake;
 use self::keeper::{Keeper, Mistake};
-use self::linear::{Answer, Call, Request};
+use self::linear::{Call, Request, Returned};
 use self::paper::{LOCK_DELAY, Paper, Shared, Turn};
 use self::roles::Role;
 
@@ -116,7 +116,7 @@ fn every_answer_is_true() {
         stories += 1;
         add(
             &late,
-            count(|it| matches!((&it.request, &it.answer), (Request::Fenced(..), Some(Answer::Refused)))),
+            count(|it| matches!((&it.request, &it.answer), (Request::Fenced(..), Some(Returned::Refused)))),
         );
         add(&lost, count(|it| it.answered.is_none()));
         add(&got, paper.lock.iter().filter(|(_, turn)| *turn == Turn::Taken).count());

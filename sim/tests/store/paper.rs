@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::store::SessionId;
 
-use crate::linear::{Answer, Call, Request};
+use crate::linear::{Call, Request, Returned};
 
 pub(crate) const TTL: Duration = Duration::from_secs(5);
 pub(crate) const LOCK_DELAY: Duration = Duration::from_secs(4);
@@ -51,7 +51,7 @@ impl Paper {
     }
 
     /// A client receives the answer to its call.
-    pub(crate) fn receive(&mut self, call: u32) -> Answer {
+    pub(crate) fn receive(&mut self, call: u32) -> Returned {
         self.moments += 1;
         let call = &mut self.calls[call as usize];
         call.answered = Some(self.moments);

@@ -32,7 +32,7 @@ pub(crate) enum Need {
     WriteNamed(Resource),
     /// A list of these, from which the handler leaves out what the client may not read.
     Sees(&'static [Resource]),
-    /// The handler judges what it has read from the request.
+    /// The handler authorizes what it has read from the request.
     InHandler,
 }
 
@@ -59,10 +59,10 @@ pub(crate) struct Caller {
     gate: Option<Gate>,
     credentials: Credentials,
     /// `None`: the agent has no rules.
-    judgement: Option<Arc<Judgement>>,
+    authorization: Option<Arc<Authorization>>,
 }
 
-struct Judgement {
+struct Authorization {
     token: Arc<Token>,
     generation: u64,
     enforce: bool,
@@ -77,13 +77,13 @@ struct Judgement {
 
 impl fmt::Debug for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Caller({:?})", self.judgement.as_ref().map(|it| &it.token.spec.name))
+        write!(f, "Caller({:?})", self.authorization.as_ref().map(|it| &it.token.spec.name))
     }
 }
 
 impl Caller {
     pub(super) fn new(gate: Gate, credentials: Credentials, current: Option<(Arc<Tokens>, u64)>) -> Caller {
-        let judgement = current.map(|(tokens, generation)| {
+        let authorization = current.map(|(tokens, generation)| {
             let has_secret = matches!(credentials.identity, Identity::Proof(_));
             let (token, invalid) = match tokens.find(credentials.identity) {
                 Some(token) if !token.has_expired() => (token, None),
@@ -92,7 +92,7 @@ impl Caller {
                 }
                 None => (&tokens.nobody, Some("an unknown secret".to_owned())),
             };
-            Arc::new(Judgement {
+            Arc::new(Authorization {
                 token: Arc::clone(token),
                 generation,
                 enforce: tokens.enforce,
@@ -102,7 +102,7 @@ impl Caller {
                 blind_to: OnceLock::new(),
             })
         });
-        Caller { gate: Some(gate), credentials, judgement }
+        Caller { gate: Some(gate), credentials, authorization }
     }
 
     /// For a stream, before each record: takes over the rules in force, and returns whether they still allow it.
@@ -114,14 +114,14 @@ impl Caller {
 
     /// Whether the rules have changed, or the token has expired, since the client was identified.
     pub(crate) fn is_outdated(&self) -> bool {
-        let generation = self.judgement.as_ref().map_or(0, |it| it.generation);
+        let generation = self.authorization.as_ref().map_or(0, |it| it.generation);
         self.gate.as_ref().is_some_and(|gate| gate.generation() != generation)
-            || self.judgement.as_ref().is_some_and(|it| it.token.has_expired())
+            || self.authorization.as_ref().is_some_and(|it| it.token.has_expired())
     }
 
     /// The client's token; `None`: there are no rules, or its secret is not valid.
     pub(crate) fn token(&self) -> Option<&Token> {
-        self.judgement.as_ref().filter(|it| it.invalid.is_none()).map(|it| &*it.token)
+        self.authorization.as_ref().filter(|it| it.invalid.is_none()).map(|it| &*it.token)
     }
 
     /// Whether the client has proved who it is, by a secret or a certificate.
@@ -132,16 +132,16 @@ impl Caller {
 
     /// Whether anything can be refused or left out.
     pub(crate) fn is_enforced(&self) -> bool {
-        self.judgement.as_ref().map_or(self.gate.is_none(), |it| it.enforce)
+        self.authorization.as_ref().map_or(self.gate.is_none(), |it| it.enforce)
     }
 
     /// Equal for two clients only if they have the same rights, also across reloads.
     pub(crate) fn rights_id(&self) -> (u64, usize) {
-        self.judgement.as_ref().map_or((0, 0), |it| (it.generation, it.token.rights_number))
+        self.authorization.as_ref().map_or((0, 0), |it| (it.generation, it.token.rights_number))
     }
 
     fn has(&self, right: impl FnOnce(&Rights) -> bool) -> bool {
-        self.judgement.as_ref().map_or(self.gate.is_some(), |it| right(&it.token.rights))
+        self.authorization.as_ref().map_or(self.gate.is_some(), |it| right(&it.token.rights))
     }
 
     pub(crate) fn may(&self, level: Level, resource: Resource, name: impl AsRef<[u8]>) -> bool {
@@ -158,7 +158,7 @@ impl Caller {
         self.has(|rights| rights.allows_any(level, resource, prefix.as_ref()))
     }
 
-    /// Judges the secret, and what a row of a table demands. `name` is for [`Need::ReadNamed`] and its like.
+    /// Authorizes the secret, and what a row of a table demands. `name` is for [`Need::ReadNamed`] and its like.
     ///
     /// # Errors
     /// The secret is not valid, or the right is lacking.
@@ -229,7 +229,7 @@ impl Caller {
         self.refuse(format_args!("{kind}:{word} on all names that begin with {:?}", shown(prefix)))
     }
 
-    /// Judges a thing that the client has named by its ID; `name` is `None` if there is no such thing. A refusal shows
+    /// Authorizes a thing that the client has named by its ID; `name` is `None` if there is no such thing. A refusal shows
     /// neither a name that the client may not read, nor whether the thing exists.
     ///
     /// # Errors
@@ -261,8 +261,8 @@ impl Caller {
     /// # Errors
     /// The refusal.
     pub(crate) fn refuse(&self, lacking: fmt::Arguments<'_>) -> Result<(), Denied> {
-        if let Some(judgement) = &self.judgement {
-            judgement.lacking.get_or_init(|| lacking.to_string());
+        if let Some(authorization) = &self.authorization {
+            authorization.lacking.get_or_init(|| lacking.to_string());
         }
         if self.is_enforced() {
             let agent =
@@ -275,12 +275,12 @@ impl Caller {
 
     /// Whether a right was refused during this request.
     pub(crate) fn was_refused(&self) -> bool {
-        self.judgement.as_ref().is_some_and(|it| it.enforce && it.lacking.get().is_some())
+        self.authorization.as_ref().is_some_and(|it| it.enforce && it.lacking.get().is_some())
     }
 
     /// Whether the client's secret is unknown or expired, so that its request is refused.
     pub(crate) fn is_rejected(&self) -> bool {
-        self.judgement.as_ref().is_some_and(|it| it.enforce && it.invalid.is_some())
+        self.authorization.as_ref().is_some_and(|it| it.enforce && it.invalid.is_some())
     }
 
     fn subject(&self) -> String {
@@ -307,28 +307,29 @@ impl Caller {
 
     /// Notes that the rules hide something, and returns whether to leave it out.
     pub(crate) fn hide(&self) -> bool {
-        if let Some(judgement) = &self.judgement {
-            judgement.is_filtered.store(true, Ordering::Relaxed);
+        if let Some(authorization) = &self.authorization {
+            authorization.is_filtered.store(true, Ordering::Relaxed);
         }
         self.is_enforced()
     }
 
     /// Whether the rules have hidden something since the last call.
     pub(crate) fn take_filtered(&self) -> bool {
-        self.judgement.as_ref().is_some_and(|it| it.is_filtered.swap(false, Ordering::Relaxed))
+        self.authorization.as_ref().is_some_and(|it| it.is_filtered.swap(false, Ordering::Relaxed))
     }
 
     /// Notes that the response lists things of this kind, for [`warning`](Self::warning).
     pub(crate) fn on_list(&self, resource: Resource) {
-        if let Some(judgement) = self.judgement.as_ref().filter(|_| !self.may_any(Level::Read, resource, ""))
+        if let Some(authorization) =
+            self.authorization.as_ref().filter(|_| !self.may_any(Level::Read, resource, ""))
         {
-            judgement.blind_to.get_or_init(|| resource);
+            authorization.blind_to.get_or_init(|| resource);
         }
     }
 
     /// Why a list is empty, if the rules alone are the reason.
     pub(crate) fn warning(&self) -> Option<String> {
-        let kind = self.judgement.as_ref().filter(|it| it.enforce)?.blind_to.get()?.as_str();
+        let kind = self.authorization.as_ref().filter(|it| it.enforce)?.blind_to.get()?.as_str();
         Some(format!("{} may see no {kind}: that takes {kind}:read", self.subject()))
     }
 
@@ -340,7 +341,7 @@ impl Caller {
         is_change: bool,
         outcome: &dyn fmt::Display,
     ) {
-        let (Some(gate), Some(it)) = (&self.gate, &self.judgement) else { return };
+        let (Some(gate), Some(it)) = (&self.gate, &self.authorization) else { return };
         let refused = if it.enforce { "refused" } else { "would be refused" };
         let is_filtered = it.is_filtered.load(Ordering::Relaxed) || it.blind_to.get().is_some();
         let (verdict, remark) = match (&it.invalid, it.lacking.get()) {

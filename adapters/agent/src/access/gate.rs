@@ -208,10 +208,10 @@ mod tests {
         assert!(gate.is_private([192, 0, 2, 1].into()));
     }
 
-    /// `cargo test --release -p tidings --lib a_judgement -- --ignored --nocapture`
+    /// `cargo test --release -p tidings --lib an_authorization -- --ignored --nocapture`
     #[test]
     #[ignore = "a measurement, for an optimised build"]
-    fn a_judgement_takes_less_than_a_microsecond() {
+    fn an_authorization_takes_less_than_a_microsecond() {
         let secret = "6f1c1a52-8d0e-4c7b-9a55-0b1f6e2d3c4a";
         let rule = |n: usize| {
             [Rule::exact, Rule::prefix][n % 2](Resource::Key, &format!("app/team-{n}/"), Access::Write)

@@ -1,13 +1,13 @@
 //! Access control: who may do what (`adapters/agent/docs/access.md`).
 //!
 //! A server takes a client's [`Credentials`] to the agent's [`Gate`], and gets a [`Caller`]. It checks the [`Need`] of
-//! the route or command, and hands the caller to the handler, which judges the names that only it knows. At the end
+//! the route or command, and hands the caller to the handler, which authorizes the names that only it knows. At the end
 //! [`Caller::record`] counts and logs the request.
 //!
 //! | file | purpose |
 //! |---|---|
 //! | `rules` | rules, read from JSON and written as text |
-//! | `rights` | the judgement of a set of rules; pure |
+//! | `rights` | the decisions of a set of rules; pure |
 //! | `secret` | secrets, their proofs and hashes; what a client has shown |
 //! | `tokens` | the policies and tokens of a configuration |
 //! | `gate` | the tokens in force; counters, the log, and the limit on unknown secrets |

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::rules::{Level, Resource, Rule};
 
-/// Rules, arranged so that a judgement is two binary searches.
+/// Rules, arranged so that an authorization is two binary searches.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights([Table; Resource::ALL.len()]);
 
@@ -161,7 +161,7 @@ mod tests {
     }
 
     quickcheck! {
-        fn a_naive_judge_agrees(seeds: Vec<(u8, u8)>) -> bool {
+        fn a_naive_implementation_agrees(seeds: Vec<(u8, u8)>) -> bool {
             [Resource::Key, Resource::Service].into_iter().all(|resource| {
                 let fold = if resource == Resource::Key { str::to_owned } else { str::to_lowercase };
                 let rules: Vec<Rule> = seeds.iter().take(12).map(|seed| rule(resource, *seed)).collect();
@@ -184,7 +184,7 @@ mod tests {
             }))
         }
 
-        fn a_prefix_is_judged_as_the_names_below_it(seeds: Vec<(u8, u8)>, prefix: u8) -> bool {
+        fn a_prefix_is_authorized_like_the_names_below_it(seeds: Vec<(u8, u8)>, prefix: u8) -> bool {
             let rights = Rights::new(seeds.iter().take(8).map(|seed| rule(Resource::Key, *seed)));
             let prefix = name(prefix);
             // No rule has a `z`, so these stand for all names that no exact rule has.

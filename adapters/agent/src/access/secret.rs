@@ -55,7 +55,7 @@ impl Proof {
     }
 }
 
-/// The last secret of a connection, and its proof: the two hashes cost more than the rest of a judgement. The token is
+/// The last secret of a connection, and its proof: the two hashes cost more than the rest of an authorization. The token is
 /// still looked up for each request, so a reload applies at once.
 #[derive(Default)]
 pub(crate) struct ProofCache(Mutex<Option<(Box<str>, Proof)>>);
@@ -114,7 +114,7 @@ pub(crate) enum Identity {
     Host,
 }
 
-/// What a request carries for its judgement, also from agent to agent.
+/// What a request carries for its authorization, also from agent to agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Credentials {
     pub(crate) identity: Identity,

@@ -6,7 +6,7 @@
 //! | file | purpose |
 //! |---|---|
 //! | `rest` | the requests |
-//! | `judge` | the rights that they need |
+//! | `authorize` | the rights that they need |
 //! | `app` | an app, and what it becomes in the registry |
 //! | `apps` | the apps registered here, with their deadlines |
 //! | `app_file` | persists them |
@@ -19,7 +19,7 @@ pub(crate) mod announce;
 mod app;
 mod app_file;
 mod apps;
-mod judge;
+mod authorize;
 mod names;
 mod remote_apps;
 pub(crate) mod rest;

@@ -10,7 +10,7 @@ use crate::access::{Caller, Need, Resource};
 use crate::catalog::decode::{DecodeError, Fields};
 use crate::log::Log;
 use crate::web::access::Access;
-use crate::web::{Answer, Api, Body, Head, Request};
+use crate::web::{Api, Body, Head, Request, Response};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Call<'a> {
@@ -35,27 +35,27 @@ impl Api for Blued {
         self.0.control.log()
     }
 
-    fn refusal(&self, head: &Head<'_>) -> Option<Answer> {
+    fn refusal(&self, head: &Head<'_>) -> Option<Response> {
         // Without a token it is served on the loopback only, or was opened to all.
         let (access, gate) =
             (Access { token: self.0.config.token.as_deref(), open: true }, self.0.control.gate());
         access.admit(gate, head).or_else(|| Access { open: false, ..access }.refuse_page(gate, head))
     }
 
-    async fn answer(&self, request: Request) -> Answer {
+    async fn answer(&self, request: Request) -> Response {
         let Request { method, path, body, credentials, .. } = &request;
         let Some(call) = call(method, path) else {
-            return Answer::error(StatusCode::NOT_FOUND, "404 page not found");
+            return Response::error(StatusCode::NOT_FOUND, "404 page not found");
         };
         let caller = self.0.control.gate().identify(*credentials);
-        let answer = Answer::from(serve(self, &caller, call, body).await);
+        let answer = Response::from(serve(self, &caller, call, body).await);
         let (is_change, status) = (call == Call::Register, answer.status.as_u16());
         caller.record(format_args!("{method} {path}"), format_args!(" (apps)"), is_change, &status);
         caller.warning().into_iter().fold(answer, |answer, warning| answer.with("x-tidings-warning", warning))
     }
 }
 
-async fn serve(blued: &Blued, caller: &Caller, call: Call<'_>, body: &[u8]) -> Result<Answer, Answer> {
+async fn serve(blued: &Blued, caller: &Caller, call: Call<'_>, body: &[u8]) -> Result<Response, Response> {
     let is_list = matches!(call, Call::Fetch(_));
     caller.check(
         if is_list { Need::Sees(&[Resource::Service, Resource::Node]) } else { Need::InHandler },
@@ -77,21 +77,21 @@ async fn serve(blued: &Blued, caller: &Caller, call: Call<'_>, body: &[u8]) -> R
 }
 
 /// A JSON response that preserves the field order.
-fn json(status: StatusCode, value: &impl Serialize) -> Answer {
+fn json(status: StatusCode, value: &impl Serialize) -> Response {
     // Maps have text keys, and nothing else can fail.
     let bytes = serde_json::to_vec(value).unwrap_or_default();
-    Answer::new(status, Body::Other("application/json", bytes.into()))
+    Response::new(status, Body::Other("application/json", bytes.into()))
 }
 
-fn problem(status: StatusCode, error: &str) -> Answer {
+fn problem(status: StatusCode, error: &str) -> Response {
     json(status, &serde_json::json!({ "error": error }))
 }
 
-fn no_address() -> Answer {
+fn no_address() -> Response {
     problem(StatusCode::BAD_REQUEST, "error decoding addr")
 }
 
-async fn register(blued: &Blued, caller: &Caller, body: &[u8]) -> Answer {
+async fn register(blued: &Blued, caller: &Caller, body: &[u8]) -> Response {
     let Ok((addr, providers, consumers)) = read(body) else {
         return problem(StatusCode::BAD_REQUEST, "problem decoding body");
     };
@@ -124,7 +124,7 @@ struct State {
     checksum: String,
 }
 
-async fn refresh(blued: &Blued, caller: &Caller, addr: &str) -> Answer {
+async fn refresh(blued: &Blued, caller: &Caller, addr: &str) -> Response {
     let state = blued.refresh(addr).await;
     let checksum = blued.visible_checksum(caller, addr, state.checksum).hex();
     json(StatusCode::ACCEPTED, &State { is_live: state.live, checksum })
@@ -136,7 +136,7 @@ struct Fetched {
     checksum: String,
 }
 
-fn fetch(blued: &Blued, caller: &Caller, addr: &str) -> Answer {
+fn fetch(blued: &Blued, caller: &Caller, addr: &str) -> Response {
     let Some(routers) = blued.fetch_visible(caller, addr) else { return json(StatusCode::OK, &()) };
     if routers.is_empty() {
         return json(StatusCode::OK, &Fetched { routers: None, checksum: String::new() });

@@ -18,7 +18,7 @@ const HEADERS_MAX: usize = 2000;
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct ProbeResponse {
     pub(super) status: u16,
     /// The redirect target.
     pub(super) location: Option<Vec<u8>>,
@@ -45,7 +45,7 @@ pub(super) async fn exchange(
     request: &[u8],
     body_max: usize,
     deadline: Instant,
-) -> Result<Answer, String> {
+) -> Result<ProbeResponse, String> {
     let (mut reader, mut writer) = split(stream);
     let write = async {
         // A server may respond without reading the entire request.
@@ -65,7 +65,7 @@ async fn read(
     reader: &mut ReadHalf<Connection>,
     body_max: usize,
     deadline: Instant,
-) -> Result<Answer, String> {
+) -> Result<ProbeResponse, String> {
     let mut received = Vec::new();
     loop {
         let Ok(len) = timeout_at(deadline, reader.read_buf(&mut received)).await else {
@@ -92,7 +92,7 @@ async fn read(
                     beginning(reader, received, head.framing, body_max, deadline).await
                 }
             };
-            return Ok(Answer { status: head.status, location: head.location, body });
+            return Ok(ProbeResponse { status: head.status, location: head.location, body });
         }
         if received.len() > HEAD_MAX {
             return Err(format!("malformed HTTP response: its head has more than {HEAD_MAX} bytes"));

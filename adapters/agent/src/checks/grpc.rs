@@ -29,7 +29,7 @@ struct Question {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Answer {
+struct HealthCheckResponse {
     #[prost(uint64, tag = "1")]
     status: u64,
 }
@@ -119,7 +119,7 @@ fn name_of(code: &str) -> &str {
 /// Decodes the status of a response; `None` if it is malformed.
 fn answer(bytes: &[u8]) -> Option<u64> {
     let message = unframed(&mut BytesMut::from(bytes)).ok().flatten()?;
-    Some(Answer::decode(message).ok()?.status)
+    Some(HealthCheckResponse::decode(message).ok()?.status)
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use tidings_net::tls::{self, Connection, Trust};
 use tokio::time::{Instant, timeout_at};
 use url::{ParseError, Position, Url};
 
-use super::exchange::{Answer, exchange};
+use super::exchange::{ProbeResponse, exchange};
 use super::outcome::Outcome;
 
 const REDIRECTS_MAX: usize = 10;
@@ -44,7 +44,7 @@ pub(super) async fn probe(request: &Request<'_>, timeout: Duration, output_max: 
         Outcome::critical(format!("{first}{} {url:?}: {what}", rest.to_lowercase()))
     };
     match fetch(request, &method, output_max, Instant::now() + timeout).await {
-        Ok(Answer { status: code, body, .. }) => {
+        Ok(ProbeResponse { status: code, body, .. }) => {
             let health = match code {
                 200..=299 => Health::Passing,
                 429 => Health::Warning,
@@ -88,7 +88,7 @@ async fn fetch(
     method: &str,
     output_max: usize,
     deadline: Instant,
-) -> Result<Answer, String> {
+) -> Result<ProbeResponse, String> {
     let mut url = parse(request.url)?;
     let mut headers = headers(request.header)?;
     if Method::from_bytes(method.as_bytes()).is_err() {

@@ -9,7 +9,7 @@ use super::connection::rpc::{self, RpcFlags};
 use super::format::Format;
 use super::terminal::{Failure, Terminal};
 pub(super) use crate::operations::examine::finding::Finding;
-use crate::operations::examine::{Answer, Request};
+use crate::operations::examine::{DoctorReport, Request};
 use crate::util::quote::EscapedText;
 
 /// Maximum names listed; the rest are counted.
@@ -42,11 +42,11 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 /// Requests a diagnosis from the agent.
-pub(super) async fn examine(client: &Client) -> Result<Answer, String> {
+pub(super) async fn examine(client: &Client) -> Result<DoctorReport, String> {
     rpc::operate(client, "examine", &Request::default()).await
 }
 
-fn text(answer: &Answer) -> String {
+fn text(answer: &DoctorReport) -> String {
     let mut text = String::new();
     for Finding { trouble, members, seen, by, advice, past } in &answer.findings {
         let when = if *past { ", lately" } else { "" };
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_healthy_cluster_takes_one_line() {
-        let answer = Answer { members: 3, witnesses: 3, ..Answer::default() };
+        let answer = DoctorReport { members: 3, witnesses: 3, ..DoctorReport::default() };
         assert_eq!(text(&answer), "Nothing is wrong: 3 of 3 members reported how they reach the others.");
     }
 
@@ -117,12 +117,12 @@ mod tests {
             advice: "Let UDP in.".to_owned(),
             past,
         };
-        let answer = Answer {
+        let answer = DoctorReport {
             findings: vec![finding(false), finding(true)],
             members: 4,
             witnesses: 2,
             mute: names(&["serf"]),
-            ..Answer::default()
+            ..DoctorReport::default()
         };
         let expected = "\
 b\\x1b[2J (udp): No datagram to it is answered.

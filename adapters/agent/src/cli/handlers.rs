@@ -7,7 +7,7 @@ use super::connection::rpc::{RpcFlags, operate};
 use super::format::Format;
 use super::terminal::{Failure, Terminal, no_words};
 use crate::handlers::{Report, read};
-use crate::operations::handlers::Answer;
+use crate::operations::handlers::HandlerList;
 use crate::util::quote::{EscapedText, Quoted};
 
 #[derive(Debug, Parser)]
@@ -28,7 +28,7 @@ pub(crate) struct ListFlags {
 pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     no_words(&flags.words)?;
     let format = Format::parse(&flags.format)?;
-    let Answer { handlers } = call(&flags.rpc, terminal, "handlers", Map::new()).await?;
+    let HandlerList { handlers } = call(&flags.rpc, terminal, "handlers", Map::new()).await?;
     let row = |it: &Report| vec![it.filter.clone(), title(it), it.counts.to_string()];
     let rows: Vec<Vec<String>> = handlers.iter().map(row).collect();
     format.list(terminal, &handlers, &rows)
@@ -120,7 +120,7 @@ async fn call(
     terminal: &Terminal<'_>,
     operation: &str,
     request: Map<String, Value>,
-) -> Result<Answer, Failure> {
+) -> Result<HandlerList, Failure> {
     let client = rpc.connect(terminal).await?;
     operate(&client, operation, &request).await.map_err(Failure::Line)
 }

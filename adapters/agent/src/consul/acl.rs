@@ -16,25 +16,28 @@ use crate::access::{
 };
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
-use crate::web::answer::{Answer, Body};
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 /// Go's zero time.
 const NEVER: &str = "0001-01-01T00:00:00Z";
 /// Questions in one request to `authorize`, as in Consul.
 const QUESTIONS_MAX: usize = 64;
 
-fn tokens(api: &ConsulApi) -> Result<Arc<Tokens>, Answer> {
-    api.control.gate().tokens().ok_or_else(|| Answer::error(StatusCode::UNAUTHORIZED, "ACL support disabled"))
+fn tokens(api: &ConsulApi) -> Result<Arc<Tokens>, Response> {
+    api.control
+        .gate()
+        .tokens()
+        .ok_or_else(|| Response::error(StatusCode::UNAUTHORIZED, "ACL support disabled"))
 }
 
-fn in_configuration() -> Answer {
+fn in_configuration() -> Response {
     let message = "tokens stand in the configuration: `tidings token create` prints an entry for it";
-    Answer::error(StatusCode::NOT_IMPLEMENTED, message)
+    Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
-pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (tokens, caller, path) = (tokens(api)?, &request.caller, &*request.argument);
     match (&request.method, path) {
         (&Method::OPTIONS, _) => return Ok(not_allowed(request, "OPTIONS,GET")),
@@ -42,12 +45,12 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Answer, An
             let token = caller.token().filter(|_| caller.is_authenticated()).ok_or(Denied::Unknown)?;
             let shown = token_json(api, token);
             let rules = Some(rules::render(&token.rights.rules()));
-            return Ok(Answer::json(json!(Versioned {
+            return Ok(Response::json(json!(Versioned {
                 object: TokenInfo { rules, ..shown.object },
                 ..shown
             })));
         }
-        (&Method::GET, "replication") => return Ok(Answer::json(replication())),
+        (&Method::GET, "replication") => return Ok(Response::json(replication())),
         (&Method::GET, _) => caller.require(Level::Read, Resource::Acl, "")?,
         (_, "bootstrap") => {
             let reason = "ACL bootstrap no longer allowed: operators stand in the configuration";
@@ -75,15 +78,15 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Answer, An
         },
         _ => return Err(in_configuration()),
     };
-    Ok(Answer::json(found.ok_or(Denied::Unknown)?).with("x-consul-index", 1))
+    Ok(Response::json(found.ok_or(Denied::Unknown)?).with("x-consul-index", 1))
 }
 
 /// Agents need no tokens of their own. Scripts that set one go on.
-pub(super) async fn agent_token(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn agent_token(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     tokens(api)?;
     match (&request.method, &*request.argument) {
         (&Method::PUT, "agent" | "acl_agent_token" | "replication" | "acl_replication_token") => {
-            Ok(Answer::done())
+            Ok(Response::done())
         }
         (&Method::PUT, _) => Err(in_configuration()),
         _ => Err(not_allowed(request, "OPTIONS,PUT")),
@@ -91,17 +94,23 @@ pub(super) async fn agent_token(api: &ConsulApi, request: &Request) -> Result<An
 }
 
 /// Answers whether the client has some rights, each with the rule that decides.
-pub(super) async fn authorize(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    tokens(api).map_err(|_| Answer::new(StatusCode::NOT_FOUND, Body::Empty))?;
+pub(super) async fn authorize(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+    tokens(api).map_err(|_| Response::new(StatusCode::NOT_FOUND, Body::Empty))?;
     if request.method != Method::POST {
         return Err(not_allowed(request, "OPTIONS,POST"));
     }
     let token = request.caller.token().ok_or(Denied::Unknown)?;
     let questions = match decode::body(&request.body).map_err(RegistrationError::Body)? {
         Value::Array(list) if list.len() <= QUESTIONS_MAX => list,
-        _ => return Err(Answer::bad(format!("Bad request: send a list of {QUESTIONS_MAX} rights at most"))),
+        _ => {
+            return Err(Response::bad(format!("Bad request: send a list of {QUESTIONS_MAX} rights at most")));
+        }
     };
-    questions.into_iter().map(|question| decide(token, question)).collect::<Result<_, _>>().map(Answer::json)
+    questions
+        .into_iter()
+        .map(|question| decide(token, question))
+        .collect::<Result<_, _>>()
+        .map(Response::json)
 }
 
 /// A permission that a client has asked about, and the decision.
@@ -116,12 +125,12 @@ pub(crate) struct Permission {
     segment: String,
 }
 
-fn decide(token: &Token, question: Value) -> Result<Value, Answer> {
+fn decide(token: &Token, question: Value) -> Result<Value, Response> {
     let mut fields = Fields::of(question, &[]).map_err(RegistrationError::Body)?;
     let mut text = |names| fields.text(names).map_err(RegistrationError::Body);
     let (kind, name, access) = (text(&["Resource"])?, text(&["Segment"])?, text(&["Access"])?);
     let invalid =
-        |what, word: &str| Answer::bad(format!("Bad request: Invalid ACL {what} requested: {word:?}"));
+        |what, word: &str| Response::bad(format!("Bad request: Invalid ACL {what} requested: {word:?}"));
     let resource = Resource::parse(&kind).ok_or_else(|| invalid("resource", &kind))?;
     let level = match &*access {
         "read" | "list" => Level::Read,

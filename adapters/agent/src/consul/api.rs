@@ -18,7 +18,7 @@ use crate::lookup::Lookups;
 use crate::operations::{Operator, Process};
 use crate::store::StoreBackend;
 use crate::store::forward::Forwarder;
-use crate::web::Answer;
+use crate::web::Response;
 
 /// The state that all handlers share.
 pub(crate) struct ConsulApi {
@@ -59,7 +59,7 @@ impl ConsulApi {
     ///
     /// # Errors
     /// The response to send if it has none.
-    pub(super) fn store_backend(&self) -> Result<&StoreBackend, Answer> {
+    pub(super) fn store_backend(&self) -> Result<&StoreBackend, Response> {
         self.store_backend.as_deref().ok_or_else(unsupported::store)
     }
 }

@@ -20,10 +20,10 @@ use crate::store::forward::upload::SNAPSHOT;
 use crate::ui;
 use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
-use crate::web::answer::{Answer, Body};
 use crate::web::params::{self, BlockingQuery, Params, Since};
 use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Api, Head, LargeBody, Request};
+use crate::web::response::{Body, Response};
 
 /// Earlier versions registered services with such characters.
 const UNPRINTABLE: &str = "a path must not have control characters; a service that has one in its ID \
@@ -49,7 +49,7 @@ const CROSS_SITE: &str =
 
 impl ConsulApi {
     /// The error response for a request that is rejected before its body is read.
-    fn refuse_head(&self, head: &Head<'_>) -> Option<Answer> {
+    fn refuse_head(&self, head: &Head<'_>) -> Option<Response> {
         if let Some(refusal) = self.config.rules.refusal(head.from.addr, head.method, head.path) {
             return Some(refusal);
         }
@@ -65,7 +65,7 @@ impl ConsulApi {
         let access = Access { token: self.config.token.as_deref(), open: self.config.rules.is_open() };
         let gate = self.control.gate();
         if commands && is_cross_origin(head.headers) && !access.has_token(gate, head) {
-            return Some(Answer::error(StatusCode::FORBIDDEN, CROSS_SITE));
+            return Some(Response::error(StatusCode::FORBIDDEN, CROSS_SITE));
         }
         access
             .admit(gate, head)
@@ -79,17 +79,17 @@ impl Api for ConsulApi {
         self.control.log()
     }
 
-    fn refusal(&self, head: &Head<'_>) -> Option<Answer> {
+    fn refusal(&self, head: &Head<'_>) -> Option<Response> {
         self.refuse_head(head).map(|refusal| refusal.refused_by(self.name()))
     }
 
-    fn large_body(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
+    fn large_body(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Response> {
         if head.path == SNAPSHOT && head.method == Method::PUT {
             // Before the body is read, or any client could fill the memory and keep restores waiting.
             let caller = self.control.gate().identify(credentials(head));
             caller.check(Need::Write(Resource::Acl), "").map_err(|denied| {
                 caller.record(format_args!("PUT {SNAPSHOT}"), format_args!(""), true, &denied);
-                Answer::from(denied).refused_by(self.name())
+                Response::from(denied).refused_by(self.name())
             })?;
         }
         self.snapshots.admit(head)
@@ -103,25 +103,25 @@ impl Api for ConsulApi {
         path == "/v1/control/query"
     }
 
-    async fn answer(&self, request: Request) -> Answer {
+    async fn answer(&self, request: Request) -> Response {
         answer(self, request).await
     }
 }
 
-pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
+pub(super) async fn answer(api: &ConsulApi, request: Request) -> Response {
     if let Some(clean) = cleaned(&request.path) {
         return moved(&request, clean);
     }
     if params::argument(&request.path).chars().any(char::is_control)
         && !ANY_NAME.iter().any(|path| request.path.starts_with(path))
     {
-        return Answer::bad(UNPRINTABLE);
+        return Response::bad(UNPRINTABLE);
     }
     if api.config.ui && ui::has(&request.path) {
         return refuse_method(&request, &Method::GET).unwrap_or_else(|| ui::answer(&request.path));
     }
     let Some((endpoint, argument)) = routes::find(&request.path) else {
-        return Answer::new(StatusCode::NOT_FOUND, Body::Empty);
+        return Response::new(StatusCode::NOT_FOUND, Body::Empty);
     };
     if let Some(refusal) = endpoint.method.as_ref().and_then(|method| refuse_method(&request, method)) {
         return refusal;
@@ -131,7 +131,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     }
     // Keys are bytes; all other names are text.
     if !request.path.starts_with(kv::KEYS) && !params::is_utf8(argument) {
-        return Answer::bad("the name in the path is not valid UTF-8");
+        return Response::bad("the name in the path is not valid UTF-8");
     }
     let mut request = Request { argument: params::argument(argument), ..request };
     // Only a remote datacenter can request WAN addresses.
@@ -164,20 +164,20 @@ async fn serve_remote(
     endpoint: &Endpoint,
     request: Request,
     datacenter: &str,
-) -> Result<Answer, Answer> {
+) -> Result<Response, Response> {
     api.federation.settled().await;
     if !api.federation.knows(datacenter) {
         return Err(remote_dc::no_path(api, datacenter));
     }
     match endpoint.crossing_of(&request) {
         Some(Crossing::Copied(_)) if execution::is_execution(&request) => {
-            execution::across(api, &request, datacenter).await
+            execution::execute_remotely(api, &request, datacenter).await
         }
         Some(Crossing::Copied(_)) => remote_dc::copied(api, &request, datacenter).await,
         Some(Crossing::Passed) => remote_dc::passed(api, &request, datacenter).await,
         None => {
             let member = remote_dc::member_of(api, &request, datacenter).await;
-            Err(remote_dc::stays_at_home(
+            Err(remote_dc::local_only_error(
                 &format!("{} {}", request.method, Quoted(&request.path)),
                 datacenter,
                 member,
@@ -187,7 +187,7 @@ async fn serve_remote(
 }
 
 /// Answers a request with the rights of its credentials, and logs it.
-async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Answer {
+async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
     let waits = request.method == Method::GET && matches!(request.params.waiting(), Ok(Some(_)));
     let mut answer = attempt(api, endpoint, &mut request).await;
     if waits && request.caller.is_outdated() {
@@ -214,14 +214,14 @@ async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, mut request: 
 }
 
 /// Runs the handler for a client that has the endpoint's right.
-async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Answer {
+async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     let Some(watched) = endpoint.watched else {
         return (endpoint.handler)(api, request).await;
     };
     api.catalog.synced().await;
     let waiting = match request.params.waiting() {
         Ok(waiting) => waiting,
-        Err(message) => return Answer::bad(message),
+        Err(message) => return Response::bad(message),
     };
     let watch = watched(&request.argument);
     let substitute = authorize::substitute(&request.caller, &watch);
@@ -245,7 +245,7 @@ async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> A
 
 /// Serves a look-up in this part of the catalog. The response is cached unless it is sorted by distance, which changes
 /// constantly.
-async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &Request) -> Answer {
+async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &Request) -> Response {
     if request.params.has("near") {
         return (endpoint.handler)(api, request).await;
     }
@@ -272,16 +272,16 @@ fn stamp(catalog: &Catalog, part: &Watch) -> u64 {
     }
 }
 
-fn refuse_method(request: &Request, method: &Method) -> Option<Answer> {
+fn refuse_method(request: &Request, method: &Method) -> Option<Response> {
     (request.method != method).then(|| not_allowed(request, &format!("OPTIONS,{method}")))
 }
 
-fn refuse_params(params: &Params) -> Option<Answer> {
+fn refuse_params(params: &Params) -> Option<Response> {
     let message = "Bad request: Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature";
-    params.non_empty("ns").map(|_| Answer::bad(message))
+    params.non_empty("ns").map(|_| Response::bad(message))
 }
 
-async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Answer {
+async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     request.caller = api.control.gate().identify(request.credentials);
     if let Err(denied) = request.caller.check(endpoint.need, &request.argument) {
         return denied.into();
@@ -294,7 +294,7 @@ async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) ->
     serve(api, endpoint, request).await
 }
 
-fn record(request: &Request, answer: &Answer) {
+fn record(request: &Request, answer: &Response) {
     let Request { method, path, forwarded_by, .. } = request;
     let hidden = path.strip_prefix(ACL).and_then(|rest| rest.find('/')).map(|end| ACL.len() + end);
     let (at, node) = forwarded_by.as_deref().map_or(("", ""), |node| (" at node ", node));

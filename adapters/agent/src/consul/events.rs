@@ -5,42 +5,42 @@ use tokio::time::Instant;
 
 use super::api::ConsulApi;
 use super::event_log::{Fired, PREFIX};
-use crate::web::answer::Answer;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
-pub(super) async fn fire(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn fire(api: &ConsulApi, request: &Request) -> Response {
     let Request { params, argument: name, body, .. } = request;
     if name.is_empty() {
-        return Answer::bad("Missing name");
+        return Response::bad("Missing name");
     }
     let of = |name| params.get(name).unwrap_or_default().to_owned();
     let (node, service, tag) = (of("node"), of("service"), of("tag"));
     if !tag.is_empty() && service.is_empty() {
-        return Answer::refused("Cannot provide tag filter without service filter");
+        return Response::refused("Cannot provide tag filter without service filter");
     }
     for (what, filter) in [("node", &node), ("service", &service), ("tag", &tag)] {
         if let Err(error) = compile(filter) {
-            return Answer::refused(format!("Invalid {what} filter: error parsing regexp: {error}"));
+            return Response::refused(format!("Invalid {what} filter: error parsing regexp: {error}"));
         }
     }
     let id = match crate::util::uuid::random() {
         Ok(id) => id,
-        Err(error) => return Answer::refused(error.to_string()),
+        Err(error) => return Response::refused(error.to_string()),
     };
     let payload = body.to_vec();
     let fired = Fired { id, name: name.to_owned(), payload, node, service, tag, version: 1, ltime: 0 };
     match api.control.user_event(format!("{PREFIX}{name}"), fired.encode().into(), false).await {
-        Ok(()) => Answer::json(fired.shown()),
-        Err(error) => Answer::refused(format!(
+        Ok(()) => Response::json(fired.shown()),
+        Err(error) => Response::refused(format!(
             "1 error occurred:\n\t* error broadcasting event to segment \"\": {error}\n\n"
         )),
     }
 }
 
-pub(super) async fn list(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn list(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let params = &request.params;
     let name = params.get("name").unwrap_or_default();
-    let waiting = params.waiting().map_err(Answer::bad)?;
+    let waiting = params.waiting().map_err(Response::bad)?;
     let known = waiting.and_then(|waiting| Some((waiting.index()?, Instant::now() + waiting.wait)));
     let mut changed = api.events.subscribe();
     loop {
@@ -52,7 +52,7 @@ pub(super) async fn list(api: &ConsulApi, request: &Request) -> Result<Answer, A
             _ => true,
         };
         if over {
-            return Ok(Answer::json(events).with("x-consul-index", index));
+            return Ok(Response::json(events).with("x-consul-index", index));
         }
     }
 }

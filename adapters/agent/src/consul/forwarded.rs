@@ -17,8 +17,8 @@ use crate::operations::{datacenters, examine};
 use crate::store::StoreError;
 use crate::store::forward::{STORE_ID, read_request, waiting_max, write_answer};
 use crate::util::listen;
-use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
+use crate::web::response::{self, Response};
 
 /// Bounds on requests that may wait, so that there is always room for others.
 pub(super) struct WaitLimits {
@@ -89,11 +89,11 @@ pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request
         Ok(request) if request.path == datacenters::FINDINGS && api.federation.gateway().is_some() => {
             let found =
                 datacenters::own_findings(&api.federation, api.catalog.node(), request.params.has("pool"));
-            reply.answer(write_answer(Answer::written(answer::written(&found.await))));
+            reply.answer(write_answer(Response::written(response::written(&found.await))));
         }
         Ok(request) if request.path == examine::store::PATH => {
             let found = examine::store::own_finding(&api.control);
-            reply.answer(write_answer(Answer::written(answer::written(&found))));
+            reply.answer(write_answer(Response::written(response::written(&found))));
         }
         Ok(request) => for_store(&api, &limits, request, reply).await,
         Err(error) => reply.refuse(format!("the request cannot be read: {error}")),
@@ -110,7 +110,7 @@ async fn for_other_datacenter(api: &ConsulApi, fetch: Fetch, mut reply: MemberRe
     }
 }
 
-/// Clients' requests are judged like those of this agent's own. The queries are there for every member, like the catalog.
+/// Clients' requests are authorized like those of this agent's own. The queries are there for every member, like the catalog.
 async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, mut reply: MemberReply) {
     if request.params.get(STORE_ID).zip(api.control.store().own_id()).is_some_and(|(meant, own)| meant != own)
     {

@@ -11,15 +11,15 @@ use tokio::time::{sleep, timeout};
 use super::api::ConsulApi;
 use super::dispatch;
 use super::forwarded::WaitLimits;
-use super::remote_dc::stays_at_home;
+use super::remote_dc::local_only_error;
 use super::routes::{self, Crossing};
 use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::store::forward::{read_request, write_answer};
 use crate::util::unix_time;
-use crate::web::answer::Answer;
 use crate::web::params;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
 /// Headers that differ between two equal answers. The client's agent sets its own.
 const VOLATILE: [&str; 5] = [
@@ -87,12 +87,12 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
             let answer = dispatch::answer(api, request).await;
             Outcome::Transient(write_answer(answer.with("x-tidings-time", unix_time::millis())))
         }
-        _ => Outcome::Transient(write_answer(stays_at_home("This request", own, None))),
+        _ => Outcome::Transient(write_answer(local_only_error("This request", own, None))),
     }
 }
 
 /// Refuses what only a gateway that enforces rules may answer.
-fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) -> Option<Answer> {
+fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) -> Option<Response> {
     let what = match (is_stored, is_restricted) {
         _ if api.control.gate().mode() == access::Mode::Enforced => return None,
         (true, _) => "keys are read and written across datacenters only with access control",
@@ -102,13 +102,13 @@ fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) 
     let (name, datacenter) = (api.name(), &api.registry.datacenter);
     let message =
         format!("Permission denied: {what}, and gateway {name:?} of {datacenter} enforces no 'access' rules");
-    Some(Answer::error(StatusCode::FORBIDDEN, message))
+    Some(Response::error(StatusCode::FORBIDDEN, message))
 }
 
 /// The current answer, in a form that changes only with its content.
 async fn copy(api: &ConsulApi, request: Request) -> Outcome {
     let mut answer = dispatch::answer(api, request).await;
     answer.headers.retain(|(name, _)| !VOLATILE.contains(&name.as_str()));
-    let is_kept = matches!(answer, Answer { status: StatusCode::OK | StatusCode::NOT_FOUND, .. });
+    let is_kept = matches!(answer, Response { status: StatusCode::OK | StatusCode::NOT_FOUND, .. });
     if is_kept { Outcome::Answer(write_answer(answer)) } else { Outcome::Transient(write_answer(answer)) }
 }

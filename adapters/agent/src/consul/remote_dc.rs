@@ -14,12 +14,12 @@ use crate::access::Denied;
 use crate::lookup::remote::{OVERVIEW, TRANSLATE};
 use crate::store::forward::read_answer;
 use crate::util::unix_time;
-use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 /// Parameters that do not change a copy. Distances mean nothing across datacentres, so `near` is among them.
-const AT_HOME: &[&str] = &[
+const LOCAL_PARAMS: &[&str] = &[
     "index",
     "wait",
     "hash",
@@ -44,7 +44,7 @@ pub(super) fn target(api: &ConsulApi, params: &Params) -> Option<String> {
 }
 
 /// Consul's error for a datacentre without a route. Clients compare its text, so the reason is in a header.
-pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Answer {
+pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Response {
     let routes = api.federation.routes();
     let reason = if routes.get(datacenter).is_some() {
         format!("datacenter {datacenter:?} has no live gateway, or this one has none that reaches it")
@@ -54,13 +54,13 @@ pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Answer {
         let name: String = datacenter.escape_default().take(80).collect();
         format!("datacenter \"{name}\" is unknown; these are known: {}", known.join(", "))
     };
-    Answer::refused(BorderError::NoPath.to_string()).with("x-tidings-warning", reason)
+    Response::refused(BorderError::NoPath.to_string()).with("x-tidings-warning", reason)
 }
 
 /// The refusal of a request that does not cross.
-pub(super) fn stays_at_home(what: &str, datacenter: &str, member: Option<String>) -> Answer {
+pub(super) fn local_only_error(what: &str, datacenter: &str, member: Option<String>) -> Response {
     let such_as = member.map(|host| format!(", such as the one on {host}")).unwrap_or_default();
-    Answer::bad(format!(
+    Response::bad(format!(
         "{what} is not passed to other datacenters, and nothing was done: send it to an agent of {datacenter}{such_as}"
     ))
 }
@@ -76,11 +76,16 @@ pub(super) async fn member_of(api: &ConsulApi, client: &Request, datacenter: &st
 }
 
 /// Answers from the copy, which a blocking query waits for.
-pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
-    let consistency = request.params.consistency().map_err(Answer::bad)?;
-    let waiting = request.params.waiting().map_err(Answer::bad)?;
+pub(super) async fn copied(
+    api: &ConsulApi,
+    request: &Request,
+    datacenter: &str,
+) -> Result<Response, Response> {
+    let consistency = request.params.consistency().map_err(Response::bad)?;
+    let waiting = request.params.waiting().map_err(Response::bad)?;
     // Clients with one token share the copy, wherever they are.
-    let question = api.lookups.encode_for_gateway(request, request.params.clone().without(AT_HOME), None);
+    let question =
+        api.lookups.encode_for_gateway(request, request.params.clone().without(LOCAL_PARAMS), None);
     let read = |read| api.federation.read(datacenter, question.clone(), read);
     let now = if consistency == "consistent" { Read::Current } else { Read::Last };
     let mut reading = read(now).await;
@@ -112,7 +117,11 @@ pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str)
 }
 
 /// Passes a request on as it is.
-pub(super) async fn passed(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
+pub(super) async fn passed(
+    api: &ConsulApi,
+    request: &Request,
+    datacenter: &str,
+) -> Result<Response, Response> {
     let mode = match request.params.waiting() {
         _ if request.method != Method::GET => Mode::Write,
         Ok(Some(_)) => Mode::Wait,
@@ -128,16 +137,16 @@ pub(super) async fn passed(api: &ConsulApi, request: &Request, datacenter: &str)
     decoded(api, request, datacenter, &reading.await.map_err(|error| failure(api, datacenter, &error))?.body)
 }
 
-fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -> Result<Answer, Answer> {
+fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -> Result<Response, Response> {
     let unreadable =
-        |error| Answer::refused(format!("the answer of the other datacenter cannot be read: {error}"));
+        |error| Response::refused(format!("the answer of the other datacenter cannot be read: {error}"));
     let mut answer = read_answer(body).map_err(unreadable)?;
     // Another datacentre must not set cookies or redirect this agent's clients.
     answer
         .headers
         .retain(|(name, _)| ["x-consul-", "x-tidings-"].iter().any(|it| name.as_str().starts_with(it)));
     if answer.status == StatusCode::FORBIDDEN && api.lookups.withholds_token(request.credentials) {
-        return Err(Answer::refused(
+        return Err(Response::refused(
             "a token is not passed on to a gateway while this agent's gossip is not encrypted: set 'encrypt_key'",
         ));
     }
@@ -152,10 +161,10 @@ fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -
     Ok(if api.federation.translates() { answer.with("x-consul-translate-addresses", true) } else { answer })
 }
 
-fn failure(api: &ConsulApi, datacenter: &str, error: &BorderError) -> Answer {
+fn failure(api: &ConsulApi, datacenter: &str, error: &BorderError) -> Response {
     match error {
         BorderError::NoPath => no_path(api, datacenter),
-        BorderError::Busy(..) => Answer::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
-        _ => Answer::refused(error.to_string()),
+        BorderError::Busy(..) => Response::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
+        _ => Response::refused(error.to_string()),
     }
 }

@@ -15,10 +15,10 @@ use super::{acl, events, status, unsupported};
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};
 use crate::catalog::Watch;
-use crate::web::answer::Answer;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
-type Handler = for<'a> fn(&'a ConsulApi, &'a Request) -> Pin<Box<dyn Future<Output = Answer> + Send + 'a>>;
+type Handler = for<'a> fn(&'a ConsulApi, &'a Request) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>>;
 
 pub(super) struct Endpoint {
     /// `None`: the handler checks the method itself.
@@ -64,7 +64,7 @@ macro_rules! route {
             method: $method,
             path: $path,
             need: $need,
-            handler: |api, request| Box::pin(async move { Answer::from($handler(api, request).await) }),
+            handler: |api, request| Box::pin(async move { Response::from($handler(api, request).await) }),
             watched: None,
             stored: false,
             crossing: None,

@@ -92,9 +92,9 @@ impl Bound {
 /// The requests between members that the server takes part in.
 pub(crate) struct MemberRequests {
     /// Those of this cluster's members, if this agent hosts the store or is a gateway.
-    pub(crate) home: Option<mpsc::Receiver<MemberRequest>>,
+    pub(crate) lan: Option<mpsc::Receiver<MemberRequest>>,
     /// Those of other datacentres, if it is a gateway.
-    pub(crate) across: Option<mpsc::Receiver<MemberRequest>>,
+    pub(crate) wan: Option<mpsc::Receiver<MemberRequest>>,
     /// The store's share of the node's requests.
     pub(crate) bounds: Requests,
 }
@@ -102,17 +102,17 @@ pub(crate) struct MemberRequests {
 impl MemberRequests {
     fn serve(self, api: &Arc<ConsulApi>) -> impl Iterator<Item = JoinHandle<()>> + use<> {
         let shared = (Arc::clone(api), Arc::new(WaitLimits::new(api, self.bounds.open_max)));
-        let home = self.home.map(|requests| {
+        let lan = self.lan.map(|requests| {
             let (api, limits) = shared.clone();
             tokio::spawn(serve_all(requests, move |it| forwarded::answer(api.clone(), limits.clone(), it)))
         });
-        let across = self.across.map(|requests| {
+        let wan = self.wan.map(|requests| {
             let (api, limits) = shared;
             tokio::spawn(serve_all(requests, move |it| {
                 gateway_server::answer(api.clone(), limits.clone(), it)
             }))
         });
-        home.into_iter().chain(across)
+        lan.into_iter().chain(wan)
     }
 }
 
@@ -166,7 +166,7 @@ impl Server {
     pub fn start(listener: TcpListener, setup: impl Into<Setup>) -> std::io::Result<Server> {
         let setup: Setup = setup.into();
         let bounds = setup.directory.node().config().requests.clone();
-        let members = MemberRequests { home: None, across: None, bounds };
+        let members = MemberRequests { lan: None, wan: None, bounds };
         // There is no agent that would track the store.
         let (catalog, log) = (setup.directory.clone(), setup.control.log().clone());
         let tracking = setup.control.store().start(catalog, setup.store.0.as_ref(), None, None, log);
@@ -210,7 +210,7 @@ impl Server {
         tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
         let history = History::new(unix_time::millis());
         // Without a socket only other datacentres can read it.
-        if listener.is_some() || members.across.is_some() {
+        if listener.is_some() || members.wan.is_some() {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });

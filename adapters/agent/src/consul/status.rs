@@ -8,9 +8,9 @@ use tidings_core::Status;
 
 use super::api::ConsulApi;
 use crate::control::join_state::Readiness;
-use crate::web::answer::Answer;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
 /// The addresses of all live members, sorted.
 fn alive(api: &ConsulApi) -> Vec<SocketAddr> {
@@ -23,16 +23,16 @@ fn alive(api: &ConsulApi) -> Vec<SocketAddr> {
 
 /// There is no leader, but clients request its address to see whether the cluster works. Returns the first member's,
 /// which is the same at all agents that know the same members.
-pub(super) async fn leader(api: &ConsulApi, _: &Request) -> Answer {
-    Answer::json(json!(alive(api).first().map(SocketAddr::to_string).unwrap_or_default()))
+pub(super) async fn leader(api: &ConsulApi, _: &Request) -> Response {
+    Response::json(json!(alive(api).first().map(SocketAddr::to_string).unwrap_or_default()))
 }
 
-pub(super) async fn peers(api: &ConsulApi, _: &Request) -> Answer {
-    Answer::json(alive(api).iter().map(|addr| Value::from(addr.to_string())).collect())
+pub(super) async fn peers(api: &ConsulApi, _: &Request) -> Response {
+    Response::json(alive(api).iter().map(|addr| Value::from(addr.to_string())).collect())
 }
 
 /// The readiness probe. Load balancers send no token, so the response names no member or address.
-pub(super) async fn ready(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn ready(api: &ConsulApi, request: &Request) -> Response {
     if !matches!(request.method, Method::GET | Method::HEAD) {
         return not_allowed(request, "OPTIONS,GET,HEAD");
     }
@@ -42,5 +42,5 @@ pub(super) async fn ready(api: &ConsulApi, request: &Request) -> Answer {
         Readiness::Syncing => (StatusCode::SERVICE_UNAVAILABLE, "syncing"),
         Readiness::Leaving => (StatusCode::SERVICE_UNAVAILABLE, "leaving"),
     };
-    Answer { status, ..Answer::json(json!({"State": state})) }
+    Response { status, ..Response::json(json!({"State": state})) }
 }

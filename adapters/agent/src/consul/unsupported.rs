@@ -4,17 +4,17 @@ use http::StatusCode;
 use serde_json::json;
 
 use super::api::ConsulApi;
-use crate::web::answer::Answer;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
 /// Keys, sessions, locks and transactions where there is no store. A client would take 404 for an absent key.
-pub(super) fn store() -> Answer {
+pub(super) fn store() -> Response {
     let message = "key/value entries, sessions, locks and transactions need a consistent store, which this agent \
                  does not have: start one agent of the cluster with -store";
-    Answer::error(StatusCode::NOT_IMPLEMENTED, message)
+    Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
 /// The instances of a service mesh: there are none.
-pub(super) async fn mesh(_: &ConsulApi, _: &Request) -> Answer {
-    Answer::json(json!([]))
+pub(super) async fn mesh(_: &ConsulApi, _: &Request) -> Response {
+    Response::json(json!([]))
 }

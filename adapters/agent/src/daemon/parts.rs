@@ -73,11 +73,11 @@ impl BoundParts {
         let store = OpenStore::build(config, data.as_ref(), log)?;
         let gateway =
             registry.wan.gateway.as_ref().map(|it| Gateway::start(it, core, &registry.datacenter, log));
-        let (gateway, across) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
-        let home = (store.id.is_some() || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
-        let (sender, home) = home.unzip();
+        let (gateway, wan) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
+        let lan = (store.id.is_some() || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
+        let (sender, lan) = lan.unzip();
         options.requests = sender;
-        let requests = MemberRequests { home, across, bounds: core.requests.clone() };
+        let requests = MemberRequests { lan, wan, bounds: core.requests.clone() };
         federation::reserve_requests(&mut core.requests, gateway.is_some());
         writer.spawn(options);
         let checks = registry.is_on().then(|| ProbeQueue::build(options));
@@ -138,7 +138,7 @@ impl BoundParts {
                 Some(dns.serve(registry, Arc::clone(&lookups)).map_err(StartError::listen(Interface::Dns))?);
         }
         // DNS needs it too, because it keeps the prepared queries in sync with the store.
-        if self.http.is_some() || self.members.home.is_some() || parts.dns.is_some() {
+        if self.http.is_some() || self.members.lan.is_some() || parts.dns.is_some() {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
             let server = http.serve(registry, lookups, operator, parts.dns.as_ref(), store, self.members);
@@ -224,7 +224,7 @@ impl Parts {
         Ok(())
     }
 
-    /// Announces the store again, with whether this agent judges the requests for it.
+    /// Announces the store again, with whether this agent authorizes the requests for it.
     pub(super) async fn announce_store(&self, control: &Control) {
         if self.store_id.is_some() {
             announce(control, self.store_id.as_deref(), None).await;

@@ -49,7 +49,7 @@ pub(crate) struct Announced {
 
 /// An answer, and whether to multicast it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct MdnsResponse {
     pub(crate) message: Vec<u8>,
     pub(crate) is_for_all: bool,
 }
@@ -88,7 +88,7 @@ impl Cluster {
     }
 
     /// The answer to a message from this port; `None`: it has no matching question.
-    pub(crate) fn answer(&self, member: &Announced, message: &[u8], port: u16) -> Option<Answer> {
+    pub(crate) fn answer(&self, member: &Announced, message: &[u8], port: u16) -> Option<MdnsResponse> {
         let head = Head::of(message)?;
         if head.bits & (bit::RESPONSE | bit::OPCODE) != 0 {
             return None;
@@ -115,7 +115,7 @@ impl Cluster {
             // A querier on another port is a legacy resolver, which expects its question echoed (RFC 6762, 6).
             let style = Style { compress: true, recursion: false, question: port != PORT };
             let message = encode(&request, &part, style);
-            return Some(Answer { message, is_for_all });
+            return Some(MdnsResponse { message, is_for_all });
         }
         None
     }

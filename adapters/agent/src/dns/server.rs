@@ -252,25 +252,25 @@ impl Serving {
         responder: &Arc<Responder>,
         query: &[u8],
         transport: Transport,
-    ) -> Option<Answer<impl Future<Output = Vec<u8>> + use<>>> {
+    ) -> Option<PendingResponse<impl Future<Output = Vec<u8>> + use<>>> {
         let pending = match responder.respond(query, transport) {
             Response::Nothing => return None,
-            Response::Ready(answer) => return Some(Answer::Ready(answer)),
+            Response::Ready(answer) => return Some(PendingResponse::Ready(answer)),
             Response::Later(pending) => pending,
         };
         let Ok(permit) = Arc::clone(&self.recursions).try_acquire_owned() else {
-            return Some(Answer::Ready(responder.alone(pending)));
+            return Some(PendingResponse::Ready(responder.alone(pending)));
         };
         let responder = Arc::clone(responder);
         // Boxed, so that answers from the catalog do not move a large future around.
-        Some(Answer::Recursive(Box::pin(async move {
+        Some(PendingResponse::Recursive(Box::pin(async move {
             let _permit = permit;
             responder.finish(pending).await
         })))
     }
 }
 
-enum Answer<F> {
+enum PendingResponse<F> {
     Ready(Vec<u8>),
     Recursive(F),
 }
@@ -299,8 +299,8 @@ async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
             };
             match serving.respond(&responder, &query[..len], client.transport()) {
                 None => {}
-                Some(Answer::Ready(answer)) => socket.answer(client, &answer).await,
-                Some(Answer::Recursive(answer)) => {
+                Some(PendingResponse::Ready(answer)) => socket.answer(client, &answer).await,
+                Some(PendingResponse::Recursive(answer)) => {
                     let socket = Arc::clone(&socket);
                     waiting.spawn(async move { socket.answer(client, &answer.await).await });
                 }
@@ -340,8 +340,8 @@ async fn serve_connection(mut stream: TcpStream, serving: Arc<Serving>) -> io::R
         while let Some(query) = question(&mut received)? {
             match serving.respond(&serving.responder(), &query, Transport::Tcp) {
                 None => return Ok(()),
-                Some(Answer::Ready(answer)) => send(&mut stream, &answer, idle).await?,
-                Some(Answer::Recursive(answer)) => _ = waiting.spawn(answer),
+                Some(PendingResponse::Ready(answer)) => send(&mut stream, &answer, idle).await?,
+                Some(PendingResponse::Recursive(answer)) => _ = waiting.spawn(answer),
             }
             deadline = Instant::now() + idle;
         }

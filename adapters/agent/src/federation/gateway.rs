@@ -89,7 +89,7 @@ impl Gateway {
     /// Joins the pool, and keeps the routes and their announcement up to date.
     pub(super) async fn run(&self, federation: &Federation, catalog: &LiveCatalog) {
         let (mut events, mut pool) = (self.node.subscribe(), self.node.changes());
-        let mut home = catalog.watch(Watch::Service(GATEWAY_SERVICE.into()));
+        let mut local_gateways = catalog.watch(Watch::Service(GATEWAY_SERVICE.into()));
         let conditions = ConditionLog::new(self.log.clone(), "wan");
         // Other datacentres must not be answered from an empty catalog.
         catalog.synced().await;
@@ -107,7 +107,7 @@ impl Gateway {
             tokio::select! {
                 _ = ticks.tick() => {}
                 Ok(()) = pool.changed() => {}
-                Ok(()) = home.changed() => {}
+                Ok(()) = local_gateways.changed() => {}
                 Some(notice) = events.next() => if let Notice::Event(event) = notice {
                     is_joined |= matches!(&*event, Event::SeedsTried(_));
                     self.on_event(&event, &conditions);
@@ -127,7 +127,7 @@ impl Gateway {
     ) -> Result<(), tidings_tokio::Error> {
         let routes = self.node.inspect(Routes::of_pool).await?;
         federation.0.driver.set_routes(routes.clone());
-        federation.read_home(catalog);
+        federation.update_local_gateways(catalog);
         let commands = policy.wan_commands(&catalog.node().view(), &catalog.catalog());
         for command in commands {
             // A tag update is acknowledged only after its broadcast, and the routes must not wait for that. Yielding

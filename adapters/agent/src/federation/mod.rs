@@ -55,14 +55,14 @@ struct Inner {
     gateway: Option<Gateway>,
     driver: Driver,
     /// The gateways of this cluster.
-    home: Mutex<Vec<HomeGateway>>,
+    local_gateways: Mutex<Vec<LocalGateway>>,
     /// Whether a datacentre without a route can be taken as unknown: not just after the start.
     settled: watch::Sender<bool>,
 }
 
 /// A gateway of this cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HomeGateway {
+pub(crate) struct LocalGateway {
     pub(crate) name: Text,
     pub(crate) is_alive: bool,
     /// Its address in this cluster.
@@ -81,13 +81,13 @@ impl Federation {
             Some(gateway) => Driver::new(gateway.node().clone(), Limits::GATEWAY),
             None => Driver::new(lan.clone(), Limits::AGENT),
         };
-        let (home, settled) = (Mutex::default(), watch::Sender::new(true));
+        let (local_gateways, settled) = (Mutex::default(), watch::Sender::new(true));
         Federation(Arc::new(Inner {
             datacenter: datacenter.to_owned(),
             translates,
             gateway,
             driver,
-            home,
+            local_gateways,
             settled,
         }))
     }
@@ -122,7 +122,7 @@ impl Federation {
         catalog.synced().await;
         loop {
             let routes = Routes::of_announcements(Routes::announced(&node.view(), &catalog.catalog()));
-            self.read_home(catalog);
+            self.update_local_gateways(catalog);
             self.0.driver.set_routes(routes);
             self.settle();
             if changed.changed().await.is_err() {
@@ -131,14 +131,14 @@ impl Federation {
         }
     }
 
-    fn read_home(&self, catalog: &LiveCatalog) {
+    fn update_local_gateways(&self, catalog: &LiveCatalog) {
         let (view, catalog) = (catalog.node().view(), catalog.catalog());
-        let gateways = Routes::announced(&view, &catalog).into_iter().map(|(member, _)| HomeGateway {
+        let gateways = Routes::announced(&view, &catalog).into_iter().map(|(member, _)| LocalGateway {
             name: member.name().into(),
             is_alive: member.status() == Status::Alive,
             ip: member.addr().ip(),
         });
-        *lock(&self.0.home) = gateways.collect();
+        *lock(&self.0.local_gateways) = gateways.collect();
     }
 
     fn settle(&self) {
@@ -176,16 +176,16 @@ impl Federation {
     /// This agent is no gateway; the message names those that are.
     pub(crate) fn control<'a>(
         &'a self,
-        home: &'a Control,
+        lan: &'a Control,
         wan: bool,
         caller: &Caller,
     ) -> Result<&'a Control, String> {
         if !wan {
-            return Ok(home);
+            return Ok(lan);
         }
         self.gateway().map(Gateway::control).ok_or_else(|| {
             let visible =
-                self.home_gateways().into_iter().filter(|it| caller.sees(Resource::Node, &*it.name));
+                self.local_gateways().into_iter().filter(|it| caller.sees(Resource::Node, &*it.name));
             let names: Vec<String> = visible.map(|it| format!("{:?}", it.name)).collect();
             if names.is_empty() {
                 "this agent is no gateway, and none of its cluster is known: start one with -wan-bind"
@@ -197,19 +197,19 @@ impl Federation {
     }
 
     /// The commands of the pool that has a member of this name; those of the cluster if neither has.
-    pub(crate) fn control_of<'a>(&'a self, home: &'a Control, member: &str) -> &'a Control {
+    pub(crate) fn control_of<'a>(&'a self, lan: &'a Control, member: &str) -> &'a Control {
         let has = |control: &&Control| control.node().view().get(member).is_some();
-        [home].into_iter().chain(self.gateway().map(Gateway::control)).find(has).unwrap_or(home)
+        [lan].into_iter().chain(self.gateway().map(Gateway::control)).find(has).unwrap_or(lan)
     }
 
     /// The gateways of this cluster, by name.
-    pub(crate) fn home_gateways(&self) -> Vec<HomeGateway> {
-        lock(&self.0.home).clone()
+    pub(crate) fn local_gateways(&self) -> Vec<LocalGateway> {
+        lock(&self.0.local_gateways).clone()
     }
 
     /// Whether the way to every gateway that this agent may ask is private. The WAN pool always is.
     pub(crate) fn is_private(&self, is_private: impl Fn(IpAddr) -> bool) -> bool {
-        self.gateway().is_some() || lock(&self.0.home).iter().all(|gateway| is_private(gateway.ip))
+        self.gateway().is_some() || lock(&self.0.local_gateways).iter().all(|gateway| is_private(gateway.ip))
     }
 
     pub(crate) fn routes(&self) -> Routes {
@@ -249,8 +249,8 @@ impl Federation {
 
     /// Gauges and counters, under their names in the metrics. None where there is no border.
     pub(crate) fn metrics(&self) -> [Vec<(&'static str, u64)>; 2] {
-        let (routes, home) = (self.routes(), self.home_gateways());
-        if home.is_empty() && self.gateway().is_none() {
+        let (routes, local_gateways) = (self.routes(), self.local_gateways());
+        if local_gateways.is_empty() && self.gateway().is_none() {
             return Default::default();
         }
         let routes = routes.by_distance();
@@ -260,7 +260,7 @@ impl Federation {
         let gauges = [
             ("wan.datacenters", routes.len()),
             ("wan.datacenters.unreachable", routes.iter().filter(|(_, it)| it.gateways.is_empty()).count()),
-            ("wan.gateways", home.iter().filter(|gateway| gateway.is_alive).count()),
+            ("wan.gateways", local_gateways.iter().filter(|gateway| gateway.is_alive).count()),
             ("wan.copies", copies),
             ("wan.copies.stale", stale),
             ("wan.copies.bytes", bytes),

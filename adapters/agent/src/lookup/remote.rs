@@ -14,9 +14,9 @@ use super::execute::Execution;
 use super::{LookupError, Lookups};
 use crate::access::{Credentials, Identity, Level, Resource};
 use crate::store::forward::{read_answer, write_request_as};
-use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 /// The parameter that requests `wan` addresses.
 pub(crate) const TRANSLATE: &str = "wan-addresses";
@@ -88,12 +88,12 @@ impl Lookups {
             .await
             .map_err(|_| LookupError::Unavailable)?;
         match read_answer(&reading.body) {
-            Ok(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+            Ok(Response { status: StatusCode::OK, body: Body::Written(json), .. }) => {
                 let value = serde_json::from_slice(json.plain()).map_err(|_| LookupError::Unavailable)?;
                 Ok(Some(Cached { value, is_stale: !reading.age.is_zero() }))
             }
             // 301 and 400: no path can hold the name.
-            Ok(Answer { status, .. }) if matches!(status.as_u16(), 301 | 400 | 403 | 404) => Ok(None),
+            Ok(Response { status, .. }) if matches!(status.as_u16(), 301 | 400 | 403 | 404) => Ok(None),
             _ => Err(LookupError::Unavailable),
         }
     }

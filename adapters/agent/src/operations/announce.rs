@@ -27,7 +27,7 @@ pub(crate) struct Request {
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Answer {
+pub(crate) struct DeliveryReport {
     /// The event's Lamport time.
     pub(crate) ltime: u64,
     /// Live members that support receipts.
@@ -42,10 +42,10 @@ pub(crate) struct Answer {
     pub(crate) cannot_say: Vec<String>,
 }
 
-impl From<EventReceipts> for Answer {
+impl From<EventReceipts> for DeliveryReport {
     fn from(report: EventReceipts) -> Self {
         let names = |names: Vec<std::sync::Arc<str>>| names.iter().map(ToString::to_string).collect();
-        Answer {
+        DeliveryReport {
             ltime: report.ltime.0,
             members: report.have + report.lack.len() + report.silent.len(),
             have: report.have,
@@ -56,7 +56,7 @@ impl From<EventReceipts> for Answer {
     }
 }
 
-pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, OperationError> {
+pub(crate) async fn run(operator: Operator, request: Request) -> Result<DeliveryReport, OperationError> {
     let Request { name, payload, payload_base64, coalesce, wait } = request;
     authorize::require_event(&operator.caller, &name)?;
     if name.is_empty() {
@@ -81,7 +81,7 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, 
     log.debug("agent", format_args!("Requesting user event send: {name}, with receipts"));
     let command = Command::Announce { name, payload: payload.into(), coalesce, within };
     match operator.control.node().command(command).await {
-        Ok(Reply::Heard(report)) => Ok(Answer::from(*report)),
+        Ok(Reply::Heard(report)) => Ok(DeliveryReport::from(*report)),
         Ok(other) => Err(OperationError::Failed(format!("an unexpected answer: {other:?}"))),
         Err(error) => {
             log.warn("agent", format_args!("failed to send user event: {error}"));

@@ -19,9 +19,9 @@ use super::serf::Nothing;
 use crate::access::Resource;
 use crate::federation::Federation;
 use crate::store::forward::{read_answer, write_request};
-use crate::web::answer::Body;
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::Body;
 
 /// The path at which a gateway gives its findings to other members. HTTP does not serve it.
 pub(crate) const FINDINGS: &str = "/member/gateway/findings";
@@ -37,7 +37,7 @@ const PROBE_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Answer {
+pub(crate) struct DatacenterList {
     /// This one first, then by distance.
     pub(crate) datacenters: Vec<Datacenter>,
 }
@@ -54,19 +54,19 @@ pub(crate) struct Datacenter {
     pub(crate) gateways: Vec<String>,
 }
 
-pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, OperationError> {
+pub(super) async fn list(operator: Operator, _: Nothing) -> Result<DatacenterList, OperationError> {
     let federation = &operator.federation;
     federation.settled().await;
     let sees = |name: &String| operator.caller.sees(Resource::Node, name);
     let sees_route = |name: &String| {
         if federation.gateway().is_some() { operator.caller.sees_gateway(name) } else { sees(name) }
     };
-    let home = federation.home_gateways().into_iter().filter(|gateway| gateway.is_alive);
+    let local = federation.local_gateways().into_iter().filter(|gateway| gateway.is_alive);
     let own = Datacenter {
         name: federation.datacenter().to_owned(),
         state: "local".to_owned(),
         round_trip: 0,
-        gateways: home.map(|gateway| gateway.name.to_string()).filter(sees).collect(),
+        gateways: local.map(|gateway| gateway.name.to_string()).filter(sees).collect(),
     };
     let routes = federation.routes();
     let unresponsive = unresponsive(federation, &routes).await;
@@ -83,7 +83,7 @@ pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, Opera
             gateways: gateways.iter().map(ToString::to_string).filter(sees_route).collect(),
         }
     });
-    Ok(Answer { datacenters: [own].into_iter().chain(others).collect() })
+    Ok(DatacenterList { datacenters: [own].into_iter().chain(others).collect() })
 }
 
 /// The datacenters that have a route, but do not respond to a request now. Gossip alone would not show a cut link until
@@ -116,10 +116,10 @@ async fn unresponsive(federation: &Federation, routes: &Routes) -> BTreeSet<Text
 /// What this cluster's gateways find wrong. Each has its own view of the pool; the first also examines it.
 pub(super) async fn findings(operator: &Operator) -> Vec<Finding> {
     let (federation, lan) = (&operator.federation, operator.control.node());
-    let home = federation.home_gateways();
-    let alive: Vec<_> = home.iter().filter(|gateway| gateway.is_alive).map(|it| it.name.clone()).collect();
-    if alive.is_empty() && !home.is_empty() {
-        let members = home.iter().map(|gateway| gateway.name.to_string()).collect();
+    let local = federation.local_gateways();
+    let alive: Vec<_> = local.iter().filter(|gateway| gateway.is_alive).map(|it| it.name.clone()).collect();
+    if alive.is_empty() && !local.is_empty() {
+        let members = local.iter().map(|gateway| gateway.name.to_string()).collect();
         let seen = "All gateways of this datacenter have failed: other datacenters cannot be asked.";
         return vec![Finding::new(
             "gateway",

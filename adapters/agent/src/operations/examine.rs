@@ -20,7 +20,7 @@ pub(crate) struct Request {}
 /// A [`Diagnosis`] as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Answer {
+pub(crate) struct DoctorReport {
     /// A problem of the store first, then the most severe ones. Resolved ones come last.
     pub(crate) findings: Vec<Finding>,
     /// The number of omitted findings.
@@ -34,13 +34,13 @@ pub(crate) struct Answer {
     pub(crate) untried: Vec<String>,
 }
 
-pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer, OperationError> {
+pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorReport, OperationError> {
     let control = &operator.control;
-    let home = control.node().command(Command::Examine);
-    let (home, store, border) = tokio::join!(home, store::finding(control), datacenters::findings(&operator));
-    match home {
+    let lan = control.node().command(Command::Examine);
+    let (lan, store, border) = tokio::join!(lan, store::finding(control), datacenters::findings(&operator));
+    match lan {
         Ok(Reply::Examined(evidence)) => {
-            let mut answer = Answer::from(diagnose(&evidence));
+            let mut answer = DoctorReport::from(diagnose(&evidence));
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
             answer.findings.extend(access::finding(control).into_iter().chain(border));
             answer.findings.sort_by_key(|finding| finding.past);
@@ -51,10 +51,10 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer,
     }
 }
 
-impl From<Diagnosis> for Answer {
+impl From<Diagnosis> for DoctorReport {
     fn from(diagnosis: Diagnosis) -> Self {
         let Diagnosis { findings, more, members, witnesses, silent, mute, untried, .. } = diagnosis;
         let findings = findings.into_iter().map(Finding::from).collect();
-        Answer { findings, more, members, witnesses, silent, mute, untried }
+        DoctorReport { findings, more, members, witnesses, silent, mute, untried }
     }
 }

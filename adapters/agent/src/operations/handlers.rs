@@ -14,28 +14,31 @@ pub(crate) struct Request {}
 /// All handlers, or those that were added or removed.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Answer {
+pub(crate) struct HandlerList {
     pub(crate) handlers: Vec<Report>,
 }
 
-pub(crate) async fn list(operator: Operator, _request: Request) -> Result<Answer, OperationError> {
-    Ok(Answer { handlers: operator.handlers.list() })
+pub(crate) async fn list(operator: Operator, _request: Request) -> Result<HandlerList, OperationError> {
+    Ok(HandlerList { handlers: operator.handlers.list() })
 }
 
 /// Takes an object as in the setting `event_handlers`.
-pub(crate) async fn add(operator: Operator, handler: Map<String, Value>) -> Result<Answer, OperationError> {
+pub(crate) async fn add(
+    operator: Operator,
+    handler: Map<String, Value>,
+) -> Result<HandlerList, OperationError> {
     let (filter, spec) = HandlerSpec::from_object(handler).map_err(OperationError::Invalid)?;
     let handlers =
         operator.handlers.add(filter.as_deref().unwrap_or("*"), &spec).map_err(OperationError::Failed)?;
-    Ok(Answer { handlers })
+    Ok(HandlerList { handlers })
 }
 
 /// Takes the same object. Without a filter it removes all handlers with this target.
 pub(crate) async fn remove(
     operator: Operator,
     handler: Map<String, Value>,
-) -> Result<Answer, OperationError> {
+) -> Result<HandlerList, OperationError> {
     let (filter, spec) = HandlerSpec::from_object(handler).map_err(OperationError::Invalid)?;
     let handlers = operator.handlers.remove(filter.as_deref(), &spec).map_err(OperationError::Failed)?;
-    Ok(Answer { handlers })
+    Ok(HandlerList { handlers })
 }

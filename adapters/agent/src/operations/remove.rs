@@ -17,7 +17,7 @@ pub(crate) struct Request {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Answer {
+pub(crate) struct RemovalSummary {
     pub(crate) name: String,
     /// Its status at this member; `none`: unknown.
     pub(crate) status: String,
@@ -44,10 +44,10 @@ pub(crate) struct MemberView {
     pub(crate) status: String,
 }
 
-impl From<RemovalReport> for Answer {
-    fn from(report: RemovalReport) -> Answer {
+impl From<RemovalReport> for RemovalSummary {
+    fn from(report: RemovalReport) -> RemovalSummary {
         let held = |(by, status): (String, Status)| MemberView { by, status: status.to_string() };
-        Answer {
+        RemovalSummary {
             name: report.node,
             status: report.status.to_string(),
             objected: report.objected,
@@ -60,20 +60,20 @@ impl From<RemovalReport> for Answer {
     }
 }
 
-pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, OperationError> {
+pub(crate) async fn run(operator: Operator, request: Request) -> Result<RemovalSummary, OperationError> {
     if request.name.is_empty() {
         return Err(OperationError::Invalid("\"name\" is missing: the member to remove".to_owned()));
     }
     let control = operator.federation.control_of(&operator.control, &request.name);
     let store_removed = control.store().force_leave(&request.name);
     match control.remove(request.name.clone(), request.prune).await {
-        Ok(report) => Ok(Answer { store_removed, ..report.into() }),
+        Ok(report) => Ok(RemovalSummary { store_removed, ..report.into() }),
         // Agents remember a store after its host was reaped.
-        Err(Error::Command(CommandError::UnknownMember(_))) if store_removed => Ok(Answer {
+        Err(Error::Command(CommandError::UnknownMember(_))) if store_removed => Ok(RemovalSummary {
             name: request.name,
             status: Status::None.to_string(),
             store_removed,
-            ..Answer::default()
+            ..RemovalSummary::default()
         }),
         Err(error) => Err(error.into()),
     }

@@ -40,7 +40,7 @@ pub(super) fn record(caller: &Caller, command: &str, name: &str, is_change: bool
 
 impl Connection<'_> {
     /// Executes a request with the client's current rights, or refuses it.
-    pub(super) fn execute_judged(&mut self, seq: u64, request: Request) -> Result<(), Close> {
+    pub(super) fn execute_if_allowed(&mut self, seq: u64, request: Request) -> Result<(), Close> {
         let command = request.command();
         let (need, is_change) = permission(command);
         if need == Nothing {
@@ -60,8 +60,8 @@ impl Connection<'_> {
             self.append(&empty_body(command));
             return Ok(());
         }
-        let result = match self.judge(need, &request, &name) {
-            // Its operation is judged and logged when it runs.
+        let result = match self.authorize(need, &request, &name) {
+            // Its operation is authorized and logged when it runs.
             Ok(()) if command == Command::Call => return self.execute(seq, request),
             Ok(()) => self.execute(seq, request),
             Err(denied) => {
@@ -74,7 +74,7 @@ impl Connection<'_> {
         result
     }
 
-    fn judge(&self, need: Need, request: &Request, name: &str) -> Result<(), Denied> {
+    fn authorize(&self, need: Need, request: &Request, name: &str) -> Result<(), Denied> {
         let caller = &self.caller;
         caller.check_command(need, name)?;
         self.check_token()?;

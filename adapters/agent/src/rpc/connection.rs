@@ -291,7 +291,7 @@ impl<'a> Connection<'a> {
         self.begun = None;
         let Some(command) = self.awaiting.take() else { return self.on_header(object) };
         match command.decode_request(object) {
-            Ok(request) => self.execute_judged(self.header.seq, request),
+            Ok(request) => self.execute_if_allowed(self.header.seq, request),
             Err(error) => Err(self.close_on(format_args!("decode of {} failed: {error}", command.as_str()))),
         }
     }
@@ -325,7 +325,7 @@ impl<'a> Connection<'a> {
             }
             Some(command) => {
                 let request = command.decode_request(&[]).map_err(|_| Close)?;
-                self.execute_judged(seq, request)
+                self.execute_if_allowed(seq, request)
             }
         }
     }

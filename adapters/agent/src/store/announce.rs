@@ -25,7 +25,7 @@ const ID_LEN: usize = 36;
 const STAYS: (&str, &str) = ("on_stop", "stay");
 /// The metadata key of the time at which a signal stopped the host.
 const STOPPED: &str = "stopped";
-/// The metadata key by which an agent with rules announces that it judges forwarded requests, and its values.
+/// The metadata key by which an agent with rules announces that it authorizes forwarded requests, and its values.
 const ACCESS: &str = "access";
 const MODES: [(Mode, &str); 2] = [(Mode::Trial, "trial"), (Mode::Enforced, "enforced")];
 
@@ -93,7 +93,7 @@ pub(super) fn all(catalog: &LiveCatalog, own_id: Option<&str>) -> Vec<Announceme
     hosts.iter().filter_map(read).collect()
 }
 
-/// How far the agent with the store judges forwarded requests.
+/// How far the agent with the store authorizes forwarded requests.
 pub(super) fn mode_of(catalog: &LiveCatalog, holder: &str) -> Mode {
     let catalog = catalog.catalog();
     let service = catalog.node(holder).and_then(|node| node.service(SERVICE)?.record().service());

@@ -3,8 +3,8 @@
 
 use http::StatusCode;
 
-use crate::web::answer::{Answer, Body};
 use crate::web::paths::redirect;
+use crate::web::response::{Body, Response};
 
 const HOME: &str = "/ui/";
 const INDEX: &str = include_str!("assets/page.html");
@@ -58,10 +58,10 @@ pub(crate) fn has(path: &str) -> bool {
 }
 
 /// Serves a file. Links into Consul's UI are redirected to the equivalent view.
-pub(crate) fn answer(path: &str) -> Answer {
+pub(crate) fn answer(path: &str) -> Response {
     let inside = path.strip_prefix(HOME);
     match (inside.and_then(file), inside) {
-        (Some((kind, text)), _) => Answer::new(StatusCode::OK, Body::Other(kind, text.as_bytes().into()))
+        (Some((kind, text)), _) => Response::new(StatusCode::OK, Body::Other(kind, text.as_bytes().into()))
             .with("content-security-policy", POLICY)
             .with("x-content-type-options", "nosniff")
             .with("referrer-policy", "no-referrer")

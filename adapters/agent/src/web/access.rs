@@ -3,9 +3,9 @@
 use http::header::{AUTHORIZATION, HOST, ORIGIN};
 use http::{HeaderMap, Method, StatusCode};
 
-use super::answer::Answer;
 use super::params::Params;
 use super::request::Head;
+use super::response::Response;
 use crate::access::{Credentials, Gate, HTTP_TOKEN, Identity, Mode};
 use crate::util::text::constant_time_eq;
 
@@ -29,7 +29,7 @@ pub(super) const fn reads(method: &Method) -> bool {
 impl Access<'_> {
     /// The error response, if the request is not admitted. Rules that are enforced decide alone, and later. Beside rules
     /// on trial these settings still hold, but any valid token counts as `http_token`.
-    pub(crate) fn admit(self, gate: &Gate, head: &Head<'_>) -> Option<Answer> {
+    pub(crate) fn admit(self, gate: &Gate, head: &Head<'_>) -> Option<Response> {
         match gate.mode() {
             Mode::Off => self.refusal(head),
             Mode::Trial if !self.has_token(gate, head) => {
@@ -52,7 +52,7 @@ impl Access<'_> {
 
     /// Refuses a change without a token that comes from a page of another site. Its name may lead to this host (DNS
     /// rebinding), and then it looks like the agent's own page.
-    pub(crate) fn refuse_page(self, gate: &Gate, head: &Head<'_>) -> Option<Answer> {
+    pub(crate) fn refuse_page(self, gate: &Gate, head: &Head<'_>) -> Option<Response> {
         let origin =
             String::from_utf8_lossy(head.headers.get(ORIGIN).filter(|_| !reads(head.method))?.as_bytes());
         let authority =
@@ -67,12 +67,12 @@ impl Access<'_> {
                  host name to 'http_hosts'"
             )
         };
-        (!is_allowed).then(|| Answer::error(StatusCode::FORBIDDEN, message()))
+        (!is_allowed).then(|| Response::error(StatusCode::FORBIDDEN, message()))
     }
 
     /// The error response, if the request is not allowed.
-    fn refusal(self, head: &Head<'_>) -> Option<Answer> {
-        let denied = |message: &str| Some(Answer::error(StatusCode::FORBIDDEN, message));
+    fn refusal(self, head: &Head<'_>) -> Option<Response> {
+        let denied = |message: &str| Some(Response::error(StatusCode::FORBIDDEN, message));
         if head.from.certified {
             return None;
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::answer::Answer;
+use super::response::Response;
 use crate::log::{ConditionLog, Log};
 use crate::util::clients::{Client, ClientSlot, Clients};
 use crate::util::listen::{Files, files_left};
@@ -65,8 +65,8 @@ pub(super) struct UnderWay {
     waits: bool,
 }
 
-fn too_many(reason: &str) -> Answer {
-    Answer::error(StatusCode::TOO_MANY_REQUESTS, reason)
+fn too_many(reason: &str) -> Response {
+    Response::error(StatusCode::TOO_MANY_REQUESTS, reason)
 }
 
 impl Admission {
@@ -135,7 +135,7 @@ impl Admitted {
     ///
     /// # Errors
     /// The client is over a limit.
-    pub(super) fn begin(&self) -> Result<UnderWay, Answer> {
+    pub(super) fn begin(&self) -> Result<UnderWay, Response> {
         let (admission, ip) = (&self.admission, self.ip);
         if self.is_refused() {
             return Err(too_many(FEW_FILES));
@@ -186,7 +186,7 @@ impl UnderWay {
     ///
     /// # Errors
     /// The client has too many of these.
-    pub(super) fn wait(&mut self) -> Result<(), Answer> {
+    pub(super) fn wait(&mut self) -> Result<(), Response> {
         let (ip, most) = (self.ip, self.admission.waiting_max);
         let may_wait = self.files == Files::Enough;
         self.waits = self.waits

@@ -4,19 +4,19 @@ use bytes::Bytes;
 use http::header::{
     ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, VARY,
 };
-use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use tokio::sync::oneshot;
 
 use super::access::{credentials, reads};
 use super::admission::{Admitted, UnderWay};
-use super::answer::{self, Answer, Body};
 use super::half_close::ClientStream;
 use super::limits::Limits;
 use super::params::{self, Params};
 use super::progress::Progress;
 use super::request::{Api, Head, Peer, Request};
+use super::response::{self, Body, Response};
 use super::streaming_body::{Outgoing, Payload};
 use super::written::{compress, indented};
 use crate::access::Caller;
@@ -29,7 +29,7 @@ pub(crate) struct Style {
 }
 
 /// A response, and what is to be dropped when it has been sent.
-pub(super) type Sent = (Response<Outgoing>, Option<oneshot::Sender<()>>);
+pub(super) type Sent = (http::Response<Outgoing>, Option<oneshot::Sender<()>>);
 
 /// Reads a request and encodes its response. `None`: the client hung up during a blocking query.
 pub(super) async fn respond<A: Api>(
@@ -60,7 +60,7 @@ pub(super) async fn respond<A: Api>(
     let limits = Limits { body_max: large.as_ref().map_or(limits.body_max, |it| it.bytes_max), ..limits };
     let body = match admission {
         Ok(()) => match head.uri.query().and_then(params::find_invalid) {
-            Some(name) => Err(Answer::bad(format!("the parameter {name:?} is not valid UTF-8"))),
+            Some(name) => Err(Response::bad(format!("the parameter {name:?} is not valid UTF-8"))),
             None => read(body, limits).await,
         },
         Err(refusal) => Err(refusal),
@@ -113,7 +113,7 @@ fn admit<A: Api>(
     admitted: &Admitted,
     head: &Head<'_>,
     under_way: &mut Option<UnderWay>,
-) -> Result<(), Answer> {
+) -> Result<(), Response> {
     let under_way = under_way.insert(admitted.begin()?);
     if let Some(refusal) = api.refusal(head) {
         return Err(refusal);
@@ -129,10 +129,10 @@ fn is_blocking(head: &Head<'_>) -> bool {
 ///
 /// # Errors
 /// The body is too large, stalled or incomplete.
-async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Answer> {
+async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Response> {
     let too_large = || {
         let message = format!("Request body too large, max size: {} bytes", limits.body_max);
-        Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message)
+        Response::error(StatusCode::PAYLOAD_TOO_LARGE, message)
     };
     // A client that announces too much need not send it.
     if body.size_hint().lower() > limits.body_max as u64 {
@@ -150,11 +150,11 @@ async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Answer> {
                 bytes.extend_from_slice(&data);
             }
             Ok(None) => return Ok(bytes),
-            Ok(Some(Err(error))) => return Err(Answer::bad(format!("cannot read the body: {error}"))),
+            Ok(Some(Err(error))) => return Err(Response::bad(format!("cannot read the body: {error}"))),
             Err(_) => {
                 let message =
                     format!("the body has stalled, or is sent too slowly: {} bytes received", bytes.len());
-                return Err(Answer::error(StatusCode::REQUEST_TIMEOUT, message));
+                return Err(Response::error(StatusCode::REQUEST_TIMEOUT, message));
             }
         }
     }
@@ -199,16 +199,20 @@ fn accepts_gzip(accepted: &str) -> bool {
     accepted.split(',').any(accepts)
 }
 
-fn written(mut answer: Answer, pretty: bool, gzip: bool) -> (Response<Payload>, Option<oneshot::Sender<()>>) {
+fn written(
+    mut answer: Response,
+    pretty: bool,
+    gzip: bool,
+) -> (http::Response<Payload>, Option<oneshot::Sender<()>>) {
     let last = answer.last.take();
     let mut response = match answer.body {
         Body::Log { lines, json } => {
-            let mut response = Response::new(Payload::Log { lines, json });
+            let mut response = http::Response::new(Payload::Log { lines, json });
             response.headers_mut().insert(VARY, HeaderValue::from_static("Accept-Encoding"));
             response
         }
         Body::Lines(lines) => {
-            let mut response = Response::new(Payload::Lines(lines));
+            let mut response = http::Response::new(Payload::Lines(lines));
             let kind = HeaderValue::from_static("application/x-ndjson");
             response.headers_mut().insert(CONTENT_TYPE, kind);
             response
@@ -221,14 +225,14 @@ fn written(mut answer: Answer, pretty: bool, gzip: bool) -> (Response<Payload>, 
     (response, last)
 }
 
-fn complete(answer: Answer, pretty: bool, gzip: bool) -> Response<Payload> {
+fn complete(answer: Response, pretty: bool, gzip: bool) -> http::Response<Payload> {
     let unknown = answer.is_unknown();
     let mut zipped = false;
     let (kind, bytes) = match answer.body {
         Body::Empty | Body::Lines(_) | Body::Log { .. } => (None, Bytes::new()),
         Body::Text(text) => (Some("text/plain; charset=utf-8"), text.into()),
         Body::Json(value) => {
-            let plain = answer::written(&value);
+            let plain = response::written(&value);
             (Some("application/json"), if pretty { indented(&plain) } else { plain })
         }
         Body::Written(written) => {
@@ -238,12 +242,12 @@ fn complete(answer: Answer, pretty: bool, gzip: bool) -> Response<Payload> {
         }
         Body::Other(kind, bytes) => (Some(kind), bytes),
     };
-    let gzip = gzip && kind != Some(answer::GZIP);
+    let gzip = gzip && kind != Some(response::GZIP);
     let compressed = (gzip && !zipped && !bytes.is_empty()).then(|| compress(&bytes)).flatten();
     zipped |= compressed.is_some();
     let bytes = compressed.unwrap_or(bytes);
     let len = bytes.len();
-    let mut response = Response::new(Payload::Complete(Full::new(bytes)));
+    let mut response = http::Response::new(Payload::Complete(Full::new(bytes)));
     *response.status_mut() = answer.status;
     let headers = response.headers_mut();
     headers.extend(answer.headers);

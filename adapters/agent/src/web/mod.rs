@@ -3,7 +3,6 @@
 
 pub(crate) mod access;
 mod admission;
-pub(crate) mod answer;
 mod drain;
 mod exchange;
 mod half_close;
@@ -13,15 +12,16 @@ pub(crate) mod params;
 pub(crate) mod paths;
 mod progress;
 pub(crate) mod request;
+pub(crate) mod response;
 mod rules;
 mod server;
 mod streaming_body;
 mod written;
 
-pub(crate) use self::answer::{Answer, Body};
 pub(crate) use self::exchange::Style;
 pub use self::limits::Limits;
 pub(crate) use self::request::{Api, Head, Request};
+pub(crate) use self::response::{Body, Response};
 pub use self::rules::Rules;
 pub(crate) use self::server::serve;
 pub(crate) use self::written::EncodedJson;

@@ -2,23 +2,23 @@
 
 use http::{Method, StatusCode};
 
-use super::answer::{Answer, Body};
 use super::request::Request;
+use super::response::{Body, Response};
 
 /// A 301 with the short page that Go's server sends.
-pub(crate) fn redirect(location: &str) -> Answer {
+pub(crate) fn redirect(location: &str) -> Response {
     let link = format!("<a href=\"{location}\">Moved Permanently</a>.\n\n");
-    Answer::new(StatusCode::MOVED_PERMANENTLY, Body::Other("text/html; charset=utf-8", link.into()))
+    Response::new(StatusCode::MOVED_PERMANENTLY, Body::Other("text/html; charset=utf-8", link.into()))
         .with("location", location)
 }
 
 /// Redirects a request to `path`, with its parameters. Only GET and HEAD get a body.
-pub(crate) fn moved(request: &Request, path: String) -> Answer {
+pub(crate) fn moved(request: &Request, path: String) -> Response {
     let answer = redirect(&request.params.behind(path));
     if matches!(request.method, Method::GET | Method::HEAD) {
         answer
     } else {
-        Answer { body: Body::Empty, ..answer }
+        Response { body: Body::Empty, ..answer }
     }
 }
 
@@ -42,10 +42,10 @@ pub(crate) fn cleaned(path: &str) -> Option<String> {
 }
 
 /// A 405 that lists the allowed methods, or a 200 with that list for OPTIONS.
-pub(crate) fn not_allowed(request: &Request, allow: &str) -> Answer {
+pub(crate) fn not_allowed(request: &Request, allow: &str) -> Response {
     if request.method == Method::OPTIONS {
-        return Answer::done().with("allow", allow);
+        return Response::done().with("allow", allow);
     }
     let message = format!("method {} not allowed", request.method);
-    Answer::error(StatusCode::METHOD_NOT_ALLOWED, message).with("allow", allow)
+    Response::error(StatusCode::METHOD_NOT_ALLOWED, message).with("allow", allow)
 }

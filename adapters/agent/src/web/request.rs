@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::answer::Answer;
 use super::params::Params;
+use super::response::Response;
 use crate::access::{Caller, Credentials, ProofCache};
 use crate::log::Log;
 
@@ -84,13 +84,13 @@ pub(crate) trait Api: Send + Sync + 'static {
     fn log(&self) -> &Log;
 
     /// Refuses a request before its body is read, or returns `None`.
-    fn refusal(&self, head: &Head<'_>) -> Option<Answer>;
+    fn refusal(&self, head: &Head<'_>) -> Option<Response>;
 
     /// Whether a request that was not refused may have a larger body than others.
     ///
     /// # Errors
     /// Too many such requests are under way.
-    fn large_body(&self, _head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
+    fn large_body(&self, _head: &Head<'_>) -> Result<Option<LargeBody>, Response> {
         Ok(None)
     }
 
@@ -105,5 +105,5 @@ pub(crate) trait Api: Send + Sync + 'static {
     }
 
     /// Handles a complete request.
-    fn answer(&self, request: Request) -> impl Future<Output = Answer> + Send;
+    fn answer(&self, request: Request) -> impl Future<Output = Response> + Send;
 }

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 
 use super::access::reads;
-use super::answer::Answer;
 use super::params::argument;
+use super::response::Response;
 
 /// The configured HTTP rules. The default allows everything to clients on this host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -111,8 +111,8 @@ impl Rules {
     }
 
     /// The error response, if the request is not allowed.
-    pub(crate) fn refusal(&self, from: IpAddr, method: &Method, path: &str) -> Option<Answer> {
-        let forbidden = |message: &str| Some(Answer::error(StatusCode::FORBIDDEN, message));
+    pub(crate) fn refusal(&self, from: IpAddr, method: &Method, path: &str) -> Option<Response> {
+        let forbidden = |message: &str| Some(Response::error(StatusCode::FORBIDDEN, message));
         // Match the decoded path, however it was escaped.
         let understood = argument(path);
         if self.blocked.iter().any(|blocked| understood.starts_with(blocked.as_str())) {

@@ -27,7 +27,7 @@ fn contents(dir: &Path) -> Vec<u8> {
 }
 
 #[test]
-fn the_agent_with_the_store_judges_and_no_secret_is_left_anywhere() {
+fn the_store_host_authorizes_and_no_secret_is_left_anywhere() {
     let rules = config(&[("ci", CI), ("reader", r#"key_prefix "other/" { policy = "read" }"#)]);
     let store = Node::start("alpha", &rules, STORE);
     let (beta, forgotten) = (join("beta", &rules, &store), join("gamma", &json!({}), &store));

@@ -1,4 +1,4 @@
-//! The gateway of another datacentre judges by its own rules.
+//! The gateway of another datacentre authorizes by its own rules.
 
 use serde_json::{Value, json};
 use tidings_test_support::wait::until;
@@ -29,7 +29,7 @@ async fn rcode(agent: &Node, name: &str) -> &'static str {
 }
 
 #[test]
-fn tokens_are_judged_there_and_keys_cross_with_them() {
+fn the_remote_gateway_authorizes_tokens_and_serves_keys_to_them() {
     let (wan, gossip) = (own_addr().to_string(), own_addr());
     let rules = config(&[("ci", CI), ("reader", LOOKUP), ("dns", WEB_ONLY), ("not-g2", NOT_G2)]);
     let gateway = Node::start(

@@ -182,7 +182,7 @@ fn hidden_keys_neither_end_a_page_nor_show_in_its_cursor() {
 }
 
 #[test]
-fn a_blocking_query_is_judged_when_it_is_answered() {
+fn a_blocking_query_is_authorized_when_it_returns() {
     let node = start(&[("most", MOST), ("lookup", LOOKUP)]);
     let wait = |token, path: &str| {
         let index = &node.get(token, path).headers["x-consul-index"];

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use crate::support::Process;
 use crate::support::start_tidings;
-use crate::support::web::{Answer, parse};
+use crate::support::web::{Response, parse};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The token that every configuration here has, and that may do everything.
@@ -86,22 +86,22 @@ impl Node {
     }
 
     /// Replaces the configuration, and waits until the agent has taken or refused it.
-    fn reload(&self, config: &Value) -> Answer {
+    fn reload(&self, config: &Value) -> Response {
         std::fs::write(self.dir.path().join("config.json"), config.to_string()).unwrap();
         self.call(OPERATOR, "PUT", "/v1/agent/reload", "")
     }
 
-    fn call(&self, token: &str, method: &str, path: &str, body: &str) -> Answer {
+    fn call(&self, token: &str, method: &str, path: &str, body: &str) -> Response {
         read_answer(&mut open(self.http, token, method, path, &[], body))
     }
 
-    fn get(&self, token: &str, path: &str) -> Answer {
+    fn get(&self, token: &str, path: &str) -> Response {
         self.call(token, "GET", path, "")
     }
 
     /// A change by the operator, which must succeed.
     #[track_caller]
-    fn put(&self, path: &str, body: &str) -> Answer {
+    fn put(&self, path: &str, body: &str) -> Response {
         let answer = self.call(OPERATOR, "PUT", path, body);
         assert_eq!(answer.status, 200, "{path}: {}", answer.text());
         answer
@@ -167,7 +167,7 @@ fn read_until(stream: &mut TcpStream, end: &str) -> String {
 }
 
 /// Reads an answer; of a stream only the head.
-fn read_answer(stream: &mut TcpStream) -> Answer {
+fn read_answer(stream: &mut TcpStream) -> Response {
     let mut answer = parse(read_until(stream, "\r\n\r\n").as_bytes());
     answer.body = vec![0; answer.headers.get("content-length").map_or(0, |length| length.parse().unwrap())];
     stream.read_exact(&mut answer.body).unwrap();
@@ -175,6 +175,6 @@ fn read_answer(stream: &mut TcpStream) -> Answer {
 }
 
 #[track_caller]
-fn assert_refused(answer: &Answer, text: &str) {
+fn assert_refused(answer: &Response, text: &str) {
     assert!(answer.status == 403 && answer.text().contains(text), "{} {}", answer.status, answer.text());
 }

@@ -6,14 +6,13 @@ mod queries;
 mod wrong;
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings::start::Agent;
 use tidings_test_support::wait::poll_async;
 
 use crate::dns::client::Question;
-use crate::support::web::{Answer, get, put};
+use crate::support::web::{Response, get, put};
 use crate::support::{Spec, cluster, own_addr};
 
 const WAN_KEY: &str = "-wan-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
@@ -65,7 +64,7 @@ pub(crate) fn http(agent: &Agent) -> SocketAddr {
 }
 
 /// Repeats a request until its answer is as expected.
-pub(crate) async fn until(addr: SocketAddr, path: &str, holds: impl Fn(&Answer) -> bool) -> Answer {
+pub(crate) async fn until(addr: SocketAddr, path: &str, holds: impl Fn(&Response) -> bool) -> Response {
     poll_async(async || {
         let answer = get(addr, path).await;
         if holds(&answer) {

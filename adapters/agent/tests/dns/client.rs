@@ -96,7 +96,7 @@ impl Question {
     }
 
     /// Sends the query, and waits for the answer.
-    pub(crate) async fn send(&self, server: SocketAddr) -> Answer {
+    pub(crate) async fn send(&self, server: SocketAddr) -> DnsResponse {
         let exchange = async {
             if self.tcp {
                 by_stream(server, &self.bytes()).await
@@ -105,18 +105,18 @@ impl Question {
             }
         };
         let bytes = tokio::time::timeout(TIMEOUT, exchange).await.expect("no answer");
-        Answer { size: bytes.len(), message: Message::from_vec(&bytes).unwrap() }
+        DnsResponse { size: bytes.len(), message: Message::from_vec(&bytes).unwrap() }
     }
 }
 
 /// An answer.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct DnsResponse {
     pub(crate) size: usize,
     pub(crate) message: Message,
 }
 
-impl Answer {
+impl DnsResponse {
     pub(crate) fn rcode(&self) -> &'static str {
         match u16::from(self.message.metadata.response_code) {
             0 => "NOERROR",

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use serde_json::Value;
 use tidings::start::Agent;
 
-use super::client::{Answer, Question, dns, put, spec};
+use super::client::{DnsResponse, Question, dns, put, spec};
 use crate::support::web::send;
 use crate::support::{Spec, agent, cluster, differences};
 
@@ -35,7 +35,7 @@ fn settled<'a>(records: impl IntoIterator<Item = &'a str>) -> BTreeSet<String> {
 }
 
 /// What differs from a recording, if something does.
-fn difference(case: &Value, answer: &Answer) -> Option<String> {
+fn difference(case: &Value, answer: &DnsResponse) -> Option<String> {
     let id = case["id"].as_str().unwrap();
     if answer.rcode() != case["rcode"] {
         return Some(format!("{} for {}", answer.rcode(), case["rcode"]));

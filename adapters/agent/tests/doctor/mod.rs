@@ -8,7 +8,6 @@ mod store;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use serde_json::Value;
 use tidings_test_support::wait::poll;

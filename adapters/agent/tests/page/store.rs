@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::agent;
 use super::browser::Browser;
-use crate::support::web::{Answer, request};
+use crate::support::web::{Response, request};
 
 const PREFIX: &str = "/ops/tidings";
 
@@ -37,7 +37,7 @@ fn proxy(agent: SocketAddr) -> SocketAddr {
 }
 
 /// Sends a request with the token, which is not ASCII.
-fn call(addr: SocketAddr, method: &str, path: &str, body: &str) -> Answer {
+fn call(addr: SocketAddr, method: &str, path: &str, body: &str) -> Response {
     let separator = if path.contains('?') { '&' } else { '?' };
     request(addr, method, &format!("{path}{separator}token=s3cr%E2%82%ACt"), body)
 }

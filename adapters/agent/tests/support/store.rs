@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 
 use super::differences::{reason, recorded};
 use super::unrecorded::{When, steps};
-use super::web::{Answer, send, send_bytes};
+use super::web::{Response, send, send_bytes};
 
 /// After so long happens what a recorded request waits for.
 const MEANWHILE: Duration = Duration::from_millis(400);
@@ -83,7 +83,7 @@ impl Replay {
         let cases = recorded(recording);
         let place =
             |id: &str| cases.iter().position(|case| case["id"] == id).unwrap_or_else(|| panic!("{id}"));
-        let mut waiting: Vec<(Value, JoinHandle<Answer>)> = Vec::new();
+        let mut waiting: Vec<(Value, JoinHandle<Response>)> = Vec::new();
         let mut target = Vec::new();
         for case in &cases[place(from)..=place(to)] {
             let id = case["id"].as_str().unwrap();
@@ -136,7 +136,7 @@ impl Replay {
     }
 
     /// Whether there is what a request waits for.
-    async fn has_come(&self, case: &Value, answer: &JoinHandle<Answer>) -> bool {
+    async fn has_come(&self, case: &Value, answer: &JoinHandle<Response>) -> bool {
         if self.indexes_are == Indexes::OfMoments {
             // Only the answer itself shows it.
             tokio::time::sleep(ARRIVAL / 4).await;
@@ -234,7 +234,7 @@ impl Replay {
         .await;
     }
 
-    fn learn(&mut self, recorded: &str, answer: &Answer) {
+    fn learn(&mut self, recorded: &str, answer: &Response) {
         let ours = answer.json()["ID"].as_str().unwrap().to_owned();
         self.ids.insert(recorded.to_owned(), ours);
         self.times.insert(recorded.to_owned(), Instant::now());
@@ -262,7 +262,7 @@ impl Replay {
     }
 
     /// Sends the recorded request.
-    fn send_case(&self, case: &Value) -> impl Future<Output = Answer> + Send + use<> {
+    fn send_case(&self, case: &Value) -> impl Future<Output = Response> + Send + use<> {
         let (path, query) = case["path"].as_str().unwrap().split_once('?').unzip();
         let mut path = self.translated(path.unwrap_or(case["path"].as_str().unwrap()));
         if let Some(start) = path.find("kkkk").filter(|_| path.contains("...")) {
@@ -391,7 +391,7 @@ impl Replay {
         self.note(recording, case, difference);
     }
 
-    fn compare(&mut self, recording: &str, case: &Value, answer: &Answer) {
+    fn compare(&mut self, recording: &str, case: &Value, answer: &Response) {
         let made = case["path"] == "/v1/session/create" && answer.status == 200;
         if let (true, Some(id)) = (made, case["body"]["ID"].as_str()) {
             self.learn(id, answer);
@@ -416,7 +416,7 @@ impl Replay {
         }
     }
 
-    fn of_answer(&mut self, case: &Value, answer: &Answer) -> Option<String> {
+    fn of_answer(&mut self, case: &Value, answer: &Response) -> Option<String> {
         if json!(answer.status) != case["status"] {
             return Some(format!("status {} for {}: {}", answer.status, case["status"], answer.text()));
         }
@@ -460,7 +460,7 @@ impl Replay {
     }
 
     /// The index of an answer: that of the requested key, or none that is older than all that is known.
-    fn of_moment(&mut self, case: &Value, answer: &Answer, expected: u64, found: u64) -> Option<String> {
+    fn of_moment(&mut self, case: &Value, answer: &Response, expected: u64, found: u64) -> Option<String> {
         self.moments.insert(expected, found);
         let path = case["path"].as_str().unwrap();
         let is_key = path.starts_with("/v1/kv/") && !path.contains("recurse") && !path.contains("keys");

@@ -13,13 +13,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An answer as a client reads it.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -36,7 +36,7 @@ pub(crate) async fn send(
     path: &str,
     headers: &[(&str, &str)],
     body: &str,
-) -> Answer {
+) -> Response {
     send_bytes(addr, method, path, headers, body.as_bytes()).await
 }
 
@@ -47,7 +47,7 @@ pub(crate) async fn send_bytes(
     path: &str,
     headers: &[(&str, &str)],
     body: &[u8],
-) -> Answer {
+) -> Response {
     let mut request = format!("{method} {path} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n");
     for (name, value) in headers {
         request += &format!("{name}: {value}\r\n");
@@ -89,7 +89,7 @@ pub(crate) async fn attempt(
     path: &str,
     body: &str,
     within: Duration,
-) -> Result<Answer, Unanswered> {
+) -> Result<Response, Unanswered> {
     let connecting = tokio::time::timeout(within, TcpStream::connect(addr)).await;
     let Ok(Ok(mut stream)) = connecting else { return Err(Unanswered::NotSent) };
     let len = body.len();
@@ -103,33 +103,33 @@ pub(crate) async fn attempt(
         bytes.windows(4).any(|four| four == b"\r\n\r\n").then(|| parse(&bytes))
     };
     let answer = tokio::time::timeout(within, answered).await.ok().flatten();
-    let is_whole = |answer: &Answer| {
+    let is_whole = |answer: &Response| {
         answer.headers.get("content-length").is_none_or(|len| *len == answer.body.len().to_string())
     };
     answer.filter(is_whole).ok_or(Unanswered::Lost)
 }
 
-pub(crate) async fn get(addr: SocketAddr, path: &str) -> Answer {
+pub(crate) async fn get(addr: SocketAddr, path: &str) -> Response {
     send(addr, "GET", path, &[], "").await
 }
 
-pub(crate) async fn put(addr: SocketAddr, path: &str, body: &str) -> Answer {
+pub(crate) async fn put(addr: SocketAddr, path: &str, body: &str) -> Response {
     send(addr, "PUT", path, &[], body).await
 }
 
 /// A blocking request, for tests without a runtime.
 #[tokio::main(flavor = "current_thread")]
-pub(crate) async fn request(addr: SocketAddr, method: &str, path: &str, body: &str) -> Answer {
+pub(crate) async fn request(addr: SocketAddr, method: &str, path: &str, body: &str) -> Response {
     send(addr, method, path, &[], body).await
 }
 
 /// An answer from its bytes.
-pub(crate) fn parse(bytes: &[u8]) -> Answer {
+pub(crate) fn parse(bytes: &[u8]) -> Response {
     let end = bytes.windows(4).position(|four| four == b"\r\n\r\n").expect("a head");
     let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
     let mut lines = head.lines();
     let status = lines.next().unwrap().split(' ').nth(1).unwrap().parse().unwrap();
     let headers = lines.filter_map(|line| line.split_once(": "));
     let headers = headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
-    Answer { status, headers, body: bytes[end + 4..].to_vec() }
+    Response { status, headers, body: bytes[end + 4..].to_vec() }
 }

@@ -41,7 +41,7 @@ pub(super) enum Phase {
 }
 
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct CachedResponse {
     pub(super) body: Bytes,
     pub(super) digest: u64,
     pub(super) index: u64,
@@ -55,7 +55,7 @@ pub(super) struct Entry {
     pub(super) question: Bytes,
     /// `Current` for a copy.
     pub(super) mode: Mode,
-    pub(super) answer: Option<Answer>,
+    pub(super) answer: Option<CachedResponse>,
     pub(super) phase: Phase,
     pub(super) sends: Vec<SendId>,
     pub(super) readers: BTreeMap<ReaderId, (Reader, Need)>,

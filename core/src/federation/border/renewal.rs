@@ -7,7 +7,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::Border;
-use super::entry::{Answer, EntryId, Phase};
+use super::entry::{CachedResponse, EntryId, Phase};
 use crate::federation::attempt::Attempt;
 use crate::federation::message::{Fetch, Fetched, Mode, Outcome, digest};
 use crate::federation::reading::{BorderError, BorderOutput, Reading, SendId};
@@ -173,7 +173,8 @@ impl Border {
         }
         self.index += u64::from(unchanged.is_none());
         self.stats.bytes -= entry.bytes();
-        entry.answer = Some(Answer { body, digest, index: unchanged.unwrap_or(self.index), contact: now });
+        entry.answer =
+            Some(CachedResponse { body, digest, index: unchanged.unwrap_or(self.index), contact: now });
         self.stats.bytes += entry.bytes();
         self.watch(now, id, gateway);
         self.wake(now, id);

@@ -12,7 +12,7 @@ use tidings_sim::{Rider, RiderInput, RiderOutput, RiderStream, SeededRng};
 
 use super::Setup;
 use super::api::{self, Call, SessionFields, answer};
-use super::connection::{Answer, Request};
+use super::connection::{Request, Response};
 use super::etcd::{self, Etcd};
 use super::history::{Shared, Stage};
 use crate::clock::Clock;
@@ -63,7 +63,7 @@ struct BlockingQuery {
     until: Time,
 }
 
-type Reply = (RiderStream, Answer);
+type Reply = (RiderStream, Response);
 
 pub(super) struct Agent {
     setup: Setup,

@@ -9,7 +9,7 @@ use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use tidings_core::store::{Behavior, Condition, Entry, Operation, SessionId, Store};
 
-use super::connection::{Answer, Request};
+use super::connection::{Request, Response};
 
 /// What a client requests.
 pub(super) enum Call {
@@ -123,14 +123,14 @@ pub(super) fn index(store: &Store, key: &[u8], is_prefix: bool) -> u64 {
     if is_prefix { store.prefix_index(key) } else { store.index_of(key) }
 }
 
-pub(super) fn read(store: &Store, key: &[u8], is_prefix: bool) -> Answer {
+pub(super) fn read(store: &Store, key: &[u8], is_prefix: bool) -> Response {
     let entries = store.with_prefix(key).filter(|entry| is_prefix || entry.key == key);
     let entries: Vec<EntryJson<'_>> = entries.map(EntryJson::from).collect();
     let status = if entries.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
     let body = serde_json::to_vec(&entries).expect("entries can be written").into();
-    Answer { status, index: index(store, key, is_prefix).max(1), body }
+    Response { status, index: index(store, key, is_prefix).max(1), body }
 }
 
-pub(super) fn answer(status: StatusCode, body: impl Into<Bytes>) -> Answer {
-    Answer { status, index: 0, body: body.into() }
+pub(super) fn answer(status: StatusCode, body: impl Into<Bytes>) -> Response {
+    Response { status, index: 0, body: body.into() }
 }

@@ -36,22 +36,22 @@ impl Request {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) status: StatusCode,
     pub(super) index: u64,
     pub(super) body: Bytes,
 }
 
-impl Answer {
+impl Response {
     pub(super) fn encode(&self) -> Bytes {
         let head = format!("{} {}\n", self.status.as_u16(), self.index);
         [head.as_bytes(), &self.body].concat().into()
     }
 
-    fn decode(bytes: &[u8]) -> Answer {
+    fn decode(bytes: &[u8]) -> Response {
         let (head, body) = parts(bytes);
         let (status, index) = head.split_once(' ').expect("an answer has an index");
-        Answer {
+        Response {
             status: status.parse().expect("an answer has a status"),
             index: index.parse().expect("an index is a number"),
             body: Bytes::copy_from_slice(body),
@@ -75,7 +75,7 @@ pub(super) struct Connection {
 struct State {
     requests: u64,
     /// What has come for the requests under way.
-    answers: BTreeMap<u64, Option<Result<Answer, String>>>,
+    answers: BTreeMap<u64, Option<Result<Response, String>>>,
     out: VecDeque<RiderOutput>,
 }
 
@@ -91,7 +91,7 @@ impl Connection {
     pub(super) fn on_stream(&self, id: RiderStream, event: StreamEvent<'_>) {
         let RiderStream::Dialled(id) = id else { return };
         let answer = match event {
-            StreamEvent::Data(bytes) => Ok(Answer::decode(bytes)),
+            StreamEvent::Data(bytes) => Ok(Response::decode(bytes)),
             StreamEvent::Failed(reason) => Err(reason.to_owned()),
             StreamEvent::Closed => Err("the agent has closed the connection".to_owned()),
             _ => return,
@@ -124,7 +124,7 @@ struct Exchange {
 }
 
 impl Exchange {
-    async fn answer(self) -> Result<Answer, String> {
+    async fn answer(self) -> Result<Response, String> {
         poll_fn(|_| {
             let answer = self.connection.state().answers.get_mut(&self.id).and_then(Option::take);
             answer.map_or(Poll::Pending, Poll::Ready)
@@ -155,7 +155,7 @@ impl Transport for Connection {
             let exchange = self.begin(&Request { method, path: path.to_owned(), body });
             let answer = time::timeout(time_limit, exchange.answer()).await;
             let answer = answer.ok_or_else(|| HttpError::Timeout(self.agent.to_string()))?;
-            let Answer { status, index, body } =
+            let Response { status, index, body } =
                 answer.map_err(|reason| HttpError::Protocol(reason.into()))?;
             let headers = HeaderMap::from_iter([(HeaderName::from_static("x-consul-index"), index.into())]);
             Ok(Reply { status, headers, body })

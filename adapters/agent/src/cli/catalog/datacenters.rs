@@ -6,7 +6,7 @@ use crate::cli::connection::rpc::{self, RpcFlags};
 use crate::cli::format::Format;
 use crate::cli::table;
 use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::operations::datacenters::{Answer, Datacenter};
+use crate::operations::datacenters::{Datacenter, DatacenterList};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -29,7 +29,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     no_words(&flags.words)?;
     let format = Format::parse(&flags.format)?;
     let client = flags.rpc.connect(terminal).await?;
-    let answer: Answer = rpc::operate(&client, "datacenters", &serde_json::json!({}))
+    let answer: DatacenterList = rpc::operate(&client, "datacenters", &serde_json::json!({}))
         .await
         .map_err(|error| Failure::because("Error listing the datacenters", error))?;
     let row = |it: &Datacenter| {

@@ -45,8 +45,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(Some(_)) | Err(Error::Answer(_)) => continue,
             Ok(None) | Err(_) => break,
         };
-        let home = members.iter().find(|member| member.name == from).map(|member| member.addr);
-        let routers = match reachable(&String::from_utf8_lossy(&payload), home) {
+        let member_ip = members.iter().find(|member| member.name == from).map(|member| member.addr);
+        let routers = match reachable(&String::from_utf8_lossy(&payload), member_ip) {
             Ok(addr) => read(&flags.rpc, terminal, &addr).await.map(|routers| (addr, routers)),
             Err(problem) => Err(problem),
         };
@@ -64,13 +64,15 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(0)
 }
 
-/// The address that a node at `home` answered, as it is reached from here.
-fn reachable(text: &str, home: Option<IpAddr>) -> Result<String, String> {
-    let (Ok(addr), Some(home)) = (text.parse::<SocketAddr>(), home) else { return Ok(text.to_owned()) };
+/// The address that a node at `member_ip` answered, as it is reached from here.
+fn reachable(text: &str, member_ip: Option<IpAddr>) -> Result<String, String> {
+    let (Ok(addr), Some(member_ip)) = (text.parse::<SocketAddr>(), member_ip) else {
+        return Ok(text.to_owned());
+    };
     if addr.ip().is_unspecified() {
-        return Ok(SocketAddr::new(home, addr.port()).to_string());
+        return Ok(SocketAddr::new(member_ip, addr.port()).to_string());
     }
-    if addr.ip().is_loopback() && !home.is_loopback() {
+    if addr.ip().is_loopback() && !member_ip.is_loopback() {
         // Here it would be another agent, most likely the very one to be updated.
         return Err(format!(
             "{addr} is reached from its own host only; start that agent with another -rpc-addr"
@@ -100,12 +102,12 @@ mod tests {
 
     #[test]
     fn an_answer_is_taken_as_the_node_means_it() {
-        let home: IpAddr = "10.0.0.7".parse().unwrap();
+        let member_ip: IpAddr = "10.0.0.7".parse().unwrap();
         let local: IpAddr = "127.0.0.1".parse().unwrap();
-        assert_eq!(reachable("10.0.0.8:7373", Some(home)), Ok("10.0.0.8:7373".into()));
-        assert_eq!(reachable("0.0.0.0:7373", Some(home)), Ok("10.0.0.7:7373".into()));
+        assert_eq!(reachable("10.0.0.8:7373", Some(member_ip)), Ok("10.0.0.8:7373".into()));
+        assert_eq!(reachable("0.0.0.0:7373", Some(member_ip)), Ok("10.0.0.7:7373".into()));
         assert_eq!(reachable("127.0.0.1:7373", Some(local)), Ok("127.0.0.1:7373".into()));
-        assert_eq!(reachable("host:7373", Some(home)), Ok("host:7373".into()));
-        assert!(reachable("127.0.0.1:7373", Some(home)).unwrap_err().contains("-rpc-addr"));
+        assert_eq!(reachable("host:7373", Some(member_ip)), Ok("host:7373".into()));
+        assert!(reachable("127.0.0.1:7373", Some(member_ip)).unwrap_err().contains("-rpc-addr"));
     }
 }

@@ -24,7 +24,7 @@ use crate::cli::format::Format;
 use crate::cli::terminal::{Failure, Terminal};
 use crate::util::quote::EscapedText;
 use crate::util::{go, text};
-use crate::web::answer::{REFUSED_BY, STORE_HOST};
+use crate::web::response::{REFUSED_BY, STORE_HOST};
 
 /// The port of an agent's HTTP where none is given.
 const PORT: u16 = 8500;
@@ -275,7 +275,7 @@ impl From<RequestError> for Failure {
 }
 
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct IndexedJson {
     /// The index for a blocking query; 0 if the response has none.
     pub(crate) index: u64,
     pub(crate) value: Value,
@@ -305,7 +305,7 @@ impl HttpClient {
     }
 
     /// A blocking query: returns once the index exceeds `index`, or the wait times out.
-    pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<Answer, RequestError> {
+    pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<IndexedJson, RequestError> {
         let wait = Duration::from_secs(60);
         let joint = if path.contains('?') { '&' } else { '?' };
         let path = format!("{path}{joint}index={index}&wait=60s");
@@ -323,14 +323,14 @@ impl HttpClient {
         path: &str,
         body: String,
         limit: Duration,
-    ) -> Result<Answer, RequestError> {
+    ) -> Result<IndexedJson, RequestError> {
         let reads = method == Method::GET;
         let reply = self.request(method, path, body, limit).await?.success()?;
         if reads {
             self.probe_datacenter().await;
         }
         let value = if reply.body.is_empty() { Value::Null } else { reply.json()? };
-        Ok(Answer { index: reply.index, value })
+        Ok(IndexedJson { index: reply.index, value })
     }
 
     /// Warns if the remote datacenter does not respond now. The agent takes up to 9 s to notice a cut link, and serves its

@@ -12,7 +12,7 @@ use crate::cli::connection::rpc::{RpcFlags, operate};
 use crate::cli::flags::Switch as _;
 use crate::cli::format::Format;
 use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::operations::announce::{Answer, Request};
+use crate::operations::announce::{DeliveryReport, Request};
 use crate::util::duration;
 use crate::util::quote::EscapedText;
 
@@ -68,7 +68,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(text) => request.payload = text,
             Err(bytes) => request.payload_base64 = STANDARD.encode(bytes.as_bytes()),
         }
-        let answer: Answer = operate(&client, "announce", &request).await.context("Error sending event")?;
+        let answer: DeliveryReport =
+            operate(&client, "announce", &request).await.context("Error sending event")?;
         if format == Format::Text {
             terminal.line(format_args!(
                 "Event '{}' dispatched! Coalescing enabled: {coalesce}",
@@ -92,8 +93,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 /// The receipts of an event, in one line.
-fn summary(answer: &Answer) -> String {
-    let Answer { members, have, lack, silent, cannot_say, .. } = answer;
+fn summary(answer: &DeliveryReport) -> String {
+    let DeliveryReport { members, have, lack, silent, cannot_say, .. } = answer;
     let mut text = format!("{have} of {members} members have it");
     for (what, names) in [("not yet", lack), ("no answer", silent)] {
         if !names.is_empty() {
@@ -145,7 +146,7 @@ mod tests {
         ] {
             let members = have + lack.len() + silent.len();
             let (lack, silent, cannot_say) = (names(lack), names(silent), names(cannot_say));
-            let answer = Answer { ltime: 1, members, have, lack, silent, cannot_say };
+            let answer = DeliveryReport { ltime: 1, members, have, lack, silent, cannot_say };
             assert_eq!(summary(&answer), expected);
         }
     }

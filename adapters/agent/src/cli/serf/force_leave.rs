@@ -9,7 +9,7 @@ use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::flags::Switch as _;
 use crate::cli::format::Format;
 use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::operations::remove::{Answer, Request};
+use crate::operations::remove::{RemovalSummary, Request};
 use crate::util::quote::{EscapedText, Quoted};
 
 /// Prefix of the agent's errors.
@@ -47,7 +47,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     if is_tidings(&client.stats().await.context(FAILED)?) {
         let request = Request { name: node.clone(), prune: flags.prune };
         match client.call("remove", serde_json::to_vec(&request).context(FAILED)?).await {
-            Ok(body) => answer = Some(serde_json::from_slice::<Answer>(&body).context(FAILED)?),
+            Ok(body) => answer = Some(serde_json::from_slice::<RemovalSummary>(&body).context(FAILED)?),
             // An older agent closes the connection on an unknown request.
             Err(Error::Closed) => client = flags.rpc.connect(terminal).await?,
             Err(error) => return Err(Failure::because(FAILED, error)),
@@ -84,7 +84,7 @@ async fn force_leave_unverified(client: &Client, node: &str, prune: bool) -> Res
     Ok(0)
 }
 
-impl Answer {
+impl RemovalSummary {
     /// The command's exit status.
     fn status(&self) -> u8 {
         u8::from(self.objected && !self.store_removed || self.agree != self.asked)
@@ -92,8 +92,8 @@ impl Answer {
 }
 
 /// What has happened, in one line.
-fn summary(answer: &Answer, prune: bool) -> String {
-    let Answer { name, status, objected, asked, agree, differ, silent, store_removed } = answer;
+fn summary(answer: &RemovalSummary, prune: bool) -> String {
+    let RemovalSummary { name, status, objected, asked, agree, differ, silent, store_removed } = answer;
     let state = match status.as_str() {
         _ if *objected => "is alive and has objected: it stays a member",
         "none" if prune => "is forgotten",
@@ -127,13 +127,13 @@ mod tests {
 
     #[test]
     fn the_outcome_is_summarised_in_one_line() {
-        let answer = |status: &str, objected| Answer {
+        let answer = |status: &str, objected| RemovalSummary {
             name: "web-1".into(),
             status: status.into(),
             objected,
             asked: 3,
             agree: 3,
-            ..Answer::default()
+            ..RemovalSummary::default()
         };
         for (answer, prune, expected) in [
             (answer("left", false), false, "web-1 has left; 3 of 3 members agree"),
@@ -144,7 +144,7 @@ mod tests {
                 "web-1 is alive and has objected: it stays a member; 3 of 3 members agree",
             ),
             (
-                Answer {
+                RemovalSummary {
                     agree: 1,
                     differ: vec![MemberView { by: "a\n".into(), status: "failed".into() }],
                     silent: vec!["b".into()],

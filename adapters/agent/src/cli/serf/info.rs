@@ -9,7 +9,7 @@ use crate::cli::connection::rpc::{RpcFlags, operate};
 use crate::cli::format::Format;
 use crate::cli::handlers::title;
 use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::operations::handlers::Answer;
+use crate::operations::handlers::HandlerList;
 use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
@@ -41,7 +41,7 @@ async fn add_handlers(client: &Client, stats: &mut StatsResponse) {
         return;
     }
     // An older agent does not know this.
-    let Ok(Answer { handlers }) = operate(client, "handlers", &json!({})).await else { return };
+    let Ok(HandlerList { handlers }) = operate(client, "handlers", &json!({})).await else { return };
     if !handlers.is_empty() {
         let all = handlers.iter().map(|it| (title(it), it.counts.to_string()));
         stats.insert("handlers".to_owned(), all.collect());

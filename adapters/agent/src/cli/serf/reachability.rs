@@ -73,7 +73,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         let (total, last) = (acks.total.as_secs_f64(), acks.last.as_secs_f64());
         terminal.line(format_args!("Query time: {total:.2} sec, time to last response: {last:.2} sec"))?;
     }
-    let status = judge(&live, &acks, terminal)?;
+    let status = report_missing_acks(&live, &acks, terminal)?;
     let missing: Vec<&String> = live.difference(&acks.from).collect();
     if !missing.is_empty() {
         explain(&client, &missing, terminal).await;
@@ -143,7 +143,11 @@ async fn collect(
 }
 
 /// Compares the members that answered with the live ones.
-fn judge(live: &BTreeSet<String>, acks: &Acks, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+fn report_missing_acks(
+    live: &BTreeSet<String>,
+    acks: &Acks,
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Failure> {
     if acks.has_duplicates {
         terminal.line("Duplicate responses point to a misconfiguration: node names must be unique.")?;
     }

@@ -6,10 +6,10 @@ use serde_json::{Map, Value, json};
 
 use crate::consul::api::ConsulApi;
 use crate::operations::{self, Done, OperationError, Operator, Outcome};
-use crate::web::answer::{Answer, Body};
 use crate::web::params::{Params, argument};
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 const PATH: &str = "/v1/control";
 
@@ -18,25 +18,25 @@ pub(crate) fn has(path: &str) -> bool {
     argument(path).trim_start_matches('/').starts_with(&PATH[1..])
 }
 
-fn operator(api: &ConsulApi) -> Result<&Operator, Answer> {
+fn operator(api: &ConsulApi) -> Result<&Operator, Response> {
     let off = "this agent takes no commands over HTTP ('http_control')";
     let operator = api.operator.as_ref().filter(|_| api.config.rules.has_control());
-    operator.ok_or_else(|| Answer::error(StatusCode::FORBIDDEN, off))
+    operator.ok_or_else(|| Response::error(StatusCode::FORBIDDEN, off))
 }
 
 /// Lists the operations.
-pub(crate) async fn operations(api: &ConsulApi, _: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn operations(api: &ConsulApi, _: &Request) -> Result<Response, Response> {
     operator(api)?;
     let all = operations::all().iter();
     let row = |it: &operations::Operation| json!({"name": it.name, "method": method(it).as_str()});
-    Ok(Answer::json(json!({"operations": all.map(row).collect::<Vec<_>>()})))
+    Ok(Response::json(json!({"operations": all.map(row).collect::<Vec<_>>()})))
 }
 
 const fn method(operation: &operations::Operation) -> Method {
     if operation.reads { Method::GET } else { Method::POST }
 }
 
-pub(crate) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn operate(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let operator = &Operator { caller: request.caller.clone(), ..operator(api)?.clone() };
     let operation = operations::find(&request.argument).map_err(refusal)?;
     // POST is always allowed, so that a long request can be sent as a body.
@@ -56,12 +56,12 @@ pub(crate) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer
         operation.run(operator.clone(), request.body.clone().into()).await
     };
     Ok(match outcome.map_err(refusal)? {
-        Outcome::Done(Done { body, last }) => Answer { last, ..Answer::written(body.into()) },
-        Outcome::Lines(lines) => Answer::new(StatusCode::OK, Body::Lines(lines)),
+        Outcome::Done(Done { body, last }) => Response { last, ..Response::written(body.into()) },
+        Outcome::Lines(lines) => Response::new(StatusCode::OK, Body::Lines(lines)),
     })
 }
 
-fn refusal(error: OperationError) -> Answer {
+fn refusal(error: OperationError) -> Response {
     let status = match error {
         OperationError::Denied(denied) => return denied.into(),
         OperationError::Unknown(_) => StatusCode::NOT_FOUND,
@@ -70,7 +70,7 @@ fn refusal(error: OperationError) -> Answer {
             StatusCode::INTERNAL_SERVER_ERROR
         }
     };
-    Answer::error(status, error.to_string())
+    Response::error(status, error.to_string())
 }
 
 /// Converts parameters to a JSON object: `tags.role=web` is the field `role` of the object `tags`. With `typed`, numbers

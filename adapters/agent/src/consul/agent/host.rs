@@ -9,8 +9,8 @@ use serde_json::{Map, Value, json};
 use crate::consul::api::ConsulApi;
 use crate::util::hostname::hostname;
 use crate::util::unix_time;
-use crate::web::answer::Answer;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
 /// Memory figures: the API's name, and that in `/proc/meminfo` (in KiB).
 const MEMORY: [(&str, &str); 32] = [
@@ -49,9 +49,9 @@ const MEMORY: [(&str, &str); 32] = [
 ];
 
 /// Reads a few files in `/proc`, which does not block.
-pub(crate) async fn host(api: &ConsulApi, _: &Request) -> Answer {
+pub(crate) async fn host(api: &ConsulApi, _: &Request) -> Response {
     let now = unix_time::now();
-    Answer::json(json!({
+    Response::json(json!({
         "Memory": memory(&read("/proc/meminfo")),
         "CPU": processors(&read("/proc/cpuinfo")),
         "Host": system(api, now.as_secs()),

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use crate::web::EncodedJson;
 
 #[derive(Default)]
-pub(crate) struct LatestResponse(pub(crate) Mutex<Option<Response>>);
+pub(crate) struct LatestResponse(pub(crate) Mutex<Option<EncodedOverview>>);
 
 /// A response, for clients with this index and these rights.
-pub(crate) struct Response {
+pub(crate) struct EncodedOverview {
     pub(crate) known: u64,
     pub(crate) rights: (u64, usize),
     pub(crate) index: u64,

@@ -13,8 +13,8 @@ use crate::consul::catalog::is_shown;
 use crate::counters::table::{self, Kind};
 use crate::counters::{self};
 use crate::store::tracker::StoreState;
-use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 const PREFIX: &str = "tidings";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -94,7 +94,7 @@ fn store_gauges(api: &ConsulApi) -> [(&'static str, u64); 2] {
     [("store.hosts", hosts as u64), ("store.hosts.failed", failed as u64)]
 }
 
-pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Response {
     if request.as_metrics {
         return prometheus(api, request).await;
     }
@@ -102,7 +102,7 @@ pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Answer {
     let gauge = |(name, value): &(&str, u64)| json!({ "Name": format!("{PREFIX}.{name}"), "Value": value, "Labels": {} });
     let counter = |(name, count, sum): &(&str, u64, u64)| json!({ "Name": format!("{PREFIX}.{name}"), "Count": count, "Sum": sum, "Labels": {} });
     let timestamp = chrono::Utc::now().format("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
-    Answer::json(json!({
+    Response::json(json!({
         "Timestamp": timestamp,
         "Gauges": gauges.iter().map(gauge).collect::<Value>(),
         "Points": [],
@@ -111,7 +111,7 @@ pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Answer {
     }))
 }
 
-pub(crate) async fn prometheus(api: &ConsulApi, _: &Request) -> Answer {
+pub(crate) async fn prometheus(api: &ConsulApi, _: &Request) -> Response {
     let Counted { gauges, counters } = Counted::now(api).await;
     let mut text = String::new();
     let mut write = |name: &str, kind: Kind, value: u64| {
@@ -123,5 +123,5 @@ pub(crate) async fn prometheus(api: &ConsulApi, _: &Request) -> Answer {
     };
     gauges.iter().for_each(|(name, value)| write(name, Kind::Gauge, *value));
     counters.iter().for_each(|(name, _, sum)| write(name, Kind::Counter, *sum));
-    Answer::new(StatusCode::OK, Body::Other(PROMETHEUS, text.into()))
+    Response::new(StatusCode::OK, Body::Other(PROMETHEUS, text.into()))
 }

@@ -22,8 +22,8 @@ use crate::log::Level;
 use crate::operations::stats;
 use crate::util::quote::redacted;
 use crate::util::version::{COMMIT, VERSION as OWN_VERSION};
-use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 /// The version of Consul whose API this is. Clients compare it with the one that they need.
 const VERSION: &str = "1.8.7";
@@ -31,7 +31,7 @@ const VERSION: &str = "1.8.7";
 const BUILD: &str = "1.8.7:";
 
 /// The agent's identity, configuration and counters.
-pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
+pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
     let node = api.control.node();
     let (config, name) = (node.config().clone(), api.name().to_owned());
     let id = config.registry.node.as_ref().map(|info| info.id.to_string()).unwrap_or_default();
@@ -49,7 +49,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
     };
     let stats = node.stats().await.unwrap_or_default();
     let datacenters = 1 + api.federation.routes().by_distance().len();
-    Answer::json(json!({
+    Response::json(json!({
         "Config": {
             "Datacenter": api.registry.datacenter,
             "NodeName": name,
@@ -91,8 +91,8 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
     }))
 }
 
-pub(super) async fn version(_: &ConsulApi, _: &Request) -> Answer {
-    Answer::json(json!({
+pub(super) async fn version(_: &ConsulApi, _: &Request) -> Response {
+    Response::json(json!({
         "SHA": "",
         "BuildDate": "",
         "HumanVersion": VERSION,
@@ -144,10 +144,10 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
     })
 }
 
-pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn members(api: &ConsulApi, request: &Request) -> Response {
     if request.params.non_empty("wan").is_some() {
         // Only gateways are in the WAN pool, as only Consul's servers are.
-        let Some(gateway) = api.federation.gateway() else { return Answer::json(Value::Null) };
+        let Some(gateway) = api.federation.gateway() else { return Response::json(Value::Null) };
         let in_pool = |it: &Member| {
             let mut entry = member(api, it);
             entry["Tags"]["dc"] = json!(datacenter_of(it.name()).unwrap_or_default());
@@ -155,16 +155,16 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
         };
         let view = gateway.node().view();
         let visible = view.iter().filter(|it| request.caller.sees_gateway(it.name()));
-        return Answer::json(visible.map(in_pool).collect());
+        return Response::json(visible.map(in_pool).collect());
     }
     let view = api.control.node().view();
     let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
-    Answer::json(visible.map(|it| member(api, it)).collect())
+    Response::json(visible.map(|it| member(api, it)).collect())
 }
 
-pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn join(api: &ConsulApi, request: &Request) -> Response {
     let Request { params, argument: address, .. } = request;
-    let failed = |what: String| Answer::refused(format!("1 error occurred:\n\t* {what}\n\n"));
+    let failed = |what: String| Response::refused(format!("1 error occurred:\n\t* {what}\n\n"));
     let control =
         match api.federation.control(&api.control, params.non_empty("wan").is_some(), &request.caller) {
             Ok(control) => control,
@@ -174,44 +174,44 @@ pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
         return failed("Failed to resolve : lookup : no such host".to_owned());
     }
     match control.join(vec![address.to_owned()], false).await {
-        Ok(_) => Answer::done(),
+        Ok(_) => Response::done(),
         Err(error) => failed(format!("Failed to join {}: {error}", redacted(address))),
     }
 }
 
 /// Leaves the cluster. The agent exits once the response is sent or the client has disconnected.
-pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Answer {
+pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Response {
     match api.process.leave(&api.control).await {
-        Ok(last) => Answer { last: Some(last), ..Answer::done() },
-        Err(error) => Answer::refused(error.to_string()),
+        Ok(last) => Response { last: Some(last), ..Response::done() },
+        Err(error) => Response::refused(error.to_string()),
     }
 }
 
-pub(super) async fn force_leave(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn force_leave(api: &ConsulApi, request: &Request) -> Response {
     let Request { params, argument: name, .. } = request;
     let control = api.federation.control_of(&api.control, name);
     if control.node().view().get(name).is_none() {
-        return Answer::refused(format!("agent: No node found with name '{name}'"));
+        return Response::refused(format!("agent: No node found with name '{name}'"));
     }
     match control.force_leave(name.to_owned(), params.has("prune")).await {
-        Ok(()) => Answer::done(),
-        Err(error) => Answer::refused(error.to_string()),
+        Ok(()) => Response::done(),
+        Err(error) => Response::refused(error.to_string()),
     }
 }
 
-pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Answer {
-    api.process.reload().await.map_or_else(Answer::refused, |()| Answer::done())
+pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Response {
+    api.process.reload().await.map_or_else(Response::refused, |()| Response::done())
 }
 
 /// Streams new log lines until the client disconnects.
-pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Response {
     let params = &request.params;
     let name = params.non_empty("loglevel").unwrap_or("info");
     let level = if name.eq_ignore_ascii_case("error") { Some(Level::Err) } else { Level::parse(name) };
     let Some(level) = level else {
-        return Answer::bad(format!("Bad request: Unknown log level: {name}"));
+        return Response::bad(format!("Bad request: Unknown log level: {name}"));
     };
     let lines = api.control.log().subscribe(level, "a monitor over HTTP".into()).live;
     let lines = authorize::while_allowed(lines, request.caller.clone(), Need::Read(Resource::Agent));
-    Answer::new(StatusCode::OK, Body::Log { lines, json: params.has("logjson") })
+    Response::new(StatusCode::OK, Body::Log { lines, json: params.has("logjson") })
 }

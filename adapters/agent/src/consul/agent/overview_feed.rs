@@ -14,7 +14,7 @@ use tidings_core::registry::record::Kind;
 use tidings_core::registry::service::Meta;
 use tidings_core::{Member, View};
 
-use super::latest_overview::Response;
+use super::latest_overview::EncodedOverview;
 use crate::access::{Caller, Resource};
 use crate::config::StoreConfig;
 use crate::consul::api::ConsulApi;
@@ -26,8 +26,8 @@ use crate::util::mutex::lock;
 use crate::util::unix_time;
 use crate::util::version;
 use crate::web::EncodedJson;
-use crate::web::answer::{self, Answer, Body};
 use crate::web::request::Request;
+use crate::web::response::{self, Body, Response};
 
 /// Blocking queries return together at this interval, however often checks flap. They then have the same index, and
 /// share the next response.
@@ -35,8 +35,8 @@ const INTERVAL_MS: u64 = 500;
 /// Bytes of a check's output, and of its notes.
 const OUTPUT_MAX: usize = 512;
 
-pub(crate) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let waiting = request.params.waiting().map_err(Answer::bad)?;
+pub(crate) async fn overview(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+    let waiting = request.params.waiting().map_err(Response::bad)?;
     let known = waiting.as_ref().and_then(|waiting| waiting.index()).unwrap_or(0);
     api.catalog.synced().await;
     if let Some(waiting) = waiting {
@@ -54,13 +54,19 @@ pub(crate) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answe
         Some(it) if (it.known, it.rights, it.index) == (known, rights, current) => it,
         _ => {
             let (index, body) = encode(api, caller, known);
-            &*latest.insert(Response { known, rights, index, body, is_filtered: caller.take_filtered() })
+            &*latest.insert(EncodedOverview {
+                known,
+                rights,
+                index,
+                body,
+                is_filtered: caller.take_filtered(),
+            })
         }
     };
     if response.is_filtered {
         caller.hide();
     }
-    let answer = Answer::new(StatusCode::OK, Body::Written(Arc::clone(&response.body)))
+    let answer = Response::new(StatusCode::OK, Body::Written(Arc::clone(&response.body)))
         .with("x-consul-index", response.index)
         .with("x-tidings-time", unix_time::millis());
     let answer = mark_hidden(caller, &[Resource::Node, Resource::Service, Resource::Event], b"", answer);
@@ -123,7 +129,7 @@ fn encode(api: &ConsulApi, caller: &Caller, known: u64) -> (u64, Arc<EncodedJson
         history: &update.entries,
         history_since: &update.since,
     };
-    (update.index, EncodedJson::new(answer::written(&overview)))
+    (update.index, EncodedJson::new(response::written(&overview)))
 }
 
 fn agent(api: &ConsulApi) -> Value {

@@ -5,10 +5,10 @@ use crate::access::{Caller, Level, Resource};
 use crate::consul::api::ConsulApi;
 use crate::operations::examine::finding::Finding;
 use crate::operations::examine::{access, join};
-use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
+use crate::web::response::{self, Response};
 
-pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
     let (control, caller) = (&api.control, &request.caller);
     let store = match &api.operator {
         Some(operator) => operator.store_finding.get(control).await,
@@ -22,7 +22,7 @@ pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Answer {
         // The finding about ACLs is left out, because it shows which agents may still accept a revoked token.
         findings.filter_map(|finding| without_details(finding, caller)).collect()
     };
-    Answer::written(answer::written(&findings))
+    Response::written(response::written(&findings))
 }
 
 /// Keeps only the kind of a finding, and the members that the client may read. Its texts name other hosts and addresses.

@@ -25,39 +25,39 @@ use crate::consul::catalog::reading::ListFilter;
 use crate::filter::selectors;
 use crate::store::announce::is_reserved;
 use crate::util::go;
-use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Since;
 use crate::web::request::Request;
+use crate::web::response::{self, Body, Response};
 
 /// Runs a registry command if the client may. Once it is acknowledged, reads see its effect.
-pub(crate) async fn run_command(api: &ConsulApi, caller: &Caller, command: RegistryCommand) -> Answer {
+pub(crate) async fn run_command(api: &ConsulApi, caller: &Caller, command: RegistryCommand) -> Response {
     if let Err(denied) = authorize::registry::require(api, caller, &command) {
         return denied.into();
     }
     match api.catalog.node().register(command).await {
         Ok(()) => {
             api.catalog.refresh();
-            Answer::done()
+            Response::done()
         }
         Err(Error::Command(CommandError::Registry(error))) => refusal(api, &error),
-        Err(error) => Answer::refused(error.to_string()),
+        Err(error) => Response::refused(error.to_string()),
     }
 }
 
-pub(crate) fn refusal(api: &ConsulApi, error: &RegistryError) -> Answer {
+pub(crate) fn refusal(api: &ConsulApi, error: &RegistryError) -> Response {
     match error {
         // This status makes clients register again.
         RegistryError::UnknownCheck(_) => {
-            Answer::error(api.config.rules.unknown_check_status(), error.to_string())
+            Response::error(api.config.rules.unknown_check_status(), error.to_string())
         }
-        RegistryError::UnknownService(_) => Answer::error(StatusCode::NOT_FOUND, error.to_string()),
-        RegistryError::TooLarge { .. } => Answer::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
-        RegistryError::Unusable { .. } => Answer::bad(error.to_string()),
-        _ => Answer::refused(error.to_string()),
+        RegistryError::UnknownService(_) => Response::error(StatusCode::NOT_FOUND, error.to_string()),
+        RegistryError::TooLarge { .. } => Response::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+        RegistryError::Unusable { .. } => Response::bad(error.to_string()),
+        _ => Response::refused(error.to_string()),
     }
 }
 
-pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
     let registration::Registration { id, service, checks } =
         registration::own_service(fields, api.registry.allowed)?;
@@ -70,7 +70,7 @@ pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Resu
 }
 
 /// Adds warnings about a registration to the response, and logs them.
-pub(crate) fn warned(api: &ConsulApi, answer: Answer, warnings: Vec<String>) -> Answer {
+pub(crate) fn warned(api: &ConsulApi, answer: Response, warnings: Vec<String>) -> Response {
     if answer.status != StatusCode::OK {
         return answer;
     }
@@ -85,47 +85,47 @@ fn is_on(text: &str) -> bool {
     text.is_empty() || go::parse_bool(text) == Some(true)
 }
 
-pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
     let spec = registration::lone_check(fields, api.registry.allowed)?;
     Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec)).await)
 }
 
-pub(crate) async fn deregister_service(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn deregister_service(api: &ConsulApi, request: &Request) -> Response {
     let id = &request.argument;
     if id.is_empty() {
-        return Answer::refused("ServiceID missing");
+        return Response::refused("ServiceID missing");
     }
     run_command(api, &request.caller, RegistryCommand::Deregister(id.as_str().into())).await
 }
 
-pub(crate) async fn deregister_check(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn deregister_check(api: &ConsulApi, request: &Request) -> Response {
     let id = &request.argument;
     if id.is_empty() {
-        return Answer::refused("CheckID missing");
+        return Response::refused("CheckID missing");
     }
     run_command(api, &request.caller, RegistryCommand::DeregisterCheck(id.as_str().into())).await
 }
 
-pub(crate) async fn pass_check(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn pass_check(api: &ConsulApi, request: &Request) -> Response {
     report(api, request, Health::Passing).await
 }
 
-pub(crate) async fn warn_check(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn warn_check(api: &ConsulApi, request: &Request) -> Response {
     report(api, request, Health::Warning).await
 }
 
-pub(crate) async fn fail_check(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn fail_check(api: &ConsulApi, request: &Request) -> Response {
     report(api, request, Health::Critical).await
 }
 
-async fn report(api: &ConsulApi, request: &Request, status: Health) -> Answer {
+async fn report(api: &ConsulApi, request: &Request, status: Health) -> Response {
     let output = request.params.get("note").unwrap_or_default().to_owned();
     update_status(api, request, status, output).await
 }
 
 /// Updates the status of a TTL check.
-async fn update_status(api: &ConsulApi, request: &Request, status: Health, output: String) -> Answer {
+async fn update_status(api: &ConsulApi, request: &Request, status: Health, output: String) -> Response {
     let id = request.argument.as_str();
     run_command(api, &request.caller, RegistryCommand::Report { check: id.into(), status, output }).await
 }
@@ -136,30 +136,30 @@ pub(crate) fn read_report(body: &[u8]) -> Result<(String, String), DecodeError> 
     Ok((fields.text(&["Status"])?, fields.text(&["Output"])?))
 }
 
-pub(crate) async fn update_check(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn update_check(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (word, output) = read_report(&request.body).map_err(RegistrationError::Body)?;
     let status =
-        Health::from_word(&word).ok_or_else(|| Answer::bad(format!("Invalid check status: '{word}'")))?;
+        Health::from_word(&word).ok_or_else(|| Response::bad(format!("Invalid check status: '{word}'")))?;
     Ok(update_status(api, request, status, output).await)
 }
 
-pub(crate) async fn maintain_service(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn maintain_service(api: &ConsulApi, request: &Request) -> Response {
     match request.argument.as_str() {
-        "" => Answer::bad("Missing service ID"),
+        "" => Response::bad("Missing service ID"),
         id => maintain(api, request, Some(id)).await,
     }
 }
 
-pub(crate) async fn maintain_node(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn maintain_node(api: &ConsulApi, request: &Request) -> Response {
     maintain(api, request, None).await
 }
 
 /// Maintenance of an instance; `None`: of the node.
-async fn maintain(api: &ConsulApi, request: &Request, service: Option<&str>) -> Answer {
+async fn maintain(api: &ConsulApi, request: &Request, service: Option<&str>) -> Response {
     let params = &request.params;
-    let Some(text) = params.non_empty("enable") else { return Answer::bad("Missing value for enable") };
+    let Some(text) = params.non_empty("enable") else { return Response::bad("Missing value for enable") };
     let Some(enable) = go::parse_bool(text) else {
-        return Answer::bad(format!("Invalid value for enable: {text:?}"));
+        return Response::bad(format!("Invalid value for enable: {text:?}"));
     };
     let reason = enable.then(|| params.get("reason").unwrap_or_default().to_owned());
     run_command(api, &request.caller, RegistryCommand::Maintain { service: service.map(Into::into), reason })
@@ -171,7 +171,7 @@ fn own<T>(api: &ConsulApi, reader: impl FnOnce(&Node) -> T) -> Option<T> {
     api.catalog.catalog().node(api.name()).map(reader)
 }
 
-pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let filter = ListFilter::of(&request.params, selectors::SERVICE)?;
     let all = own(api, |node| {
         let services = node.services().filter_map(|shown| {
@@ -184,9 +184,9 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
                 && filter.passes(&value))
             .then_some((id, value))
         });
-        answer::written(&services.collect::<BTreeMap<_, _>>())
+        response::written(&services.collect::<BTreeMap<_, _>>())
     });
-    Ok(Answer::written(all.unwrap_or_else(|| "{}".into())))
+    Ok(Response::written(all.unwrap_or_else(|| "{}".into())))
 }
 
 fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Denied> {
@@ -199,16 +199,16 @@ fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Deni
 }
 
 /// An instance with its content hash. With `hash`, blocks until the hash differs.
-pub(crate) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let Request { params, argument: id, .. } = request;
-    let waiting = params.waiting().map_err(Answer::bad)?.and_then(|waiting| match waiting.since {
+    let waiting = params.waiting().map_err(Response::bad)?.and_then(|waiting| match waiting.since {
         Since::Hash(hash) => Some((hash, Instant::now() + waiting.wait)),
         Since::Index(_) => None,
     });
     let mut changed = api.catalog.watch(Watch::Node(api.name().into()));
     loop {
         let Some(mut value) = one(api, &request.caller, id)? else {
-            return Err(Answer::error(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")));
+            return Err(Response::error(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")));
         };
         let hash = content_hash(&value);
         let over = match &waiting {
@@ -219,7 +219,7 @@ pub(crate) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer
         };
         if over {
             value["ContentHash"] = json!(hash);
-            return Ok(Answer::json(value).with("x-consul-contenthash", hash));
+            return Ok(Response::json(value).with("x-consul-contenthash", hash));
         }
     }
 }
@@ -251,14 +251,14 @@ async fn own_checks(api: &ConsulApi) -> Vec<consul::Check> {
     shown.collect()
 }
 
-pub(crate) async fn checks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn checks(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let filter = ListFilter::of(&request.params, selectors::CHECK)?;
     let sees = |check: &consul::Check| match &*check.service_name {
         "" => request.caller.sees(Resource::Node, api.name()),
         service => request.caller.sees(Resource::Service, service),
     };
     let all = own_checks(api).await.into_iter().filter(|check| sees(check) && filter.passes(check));
-    Ok(Answer::json(all.map(|check| (check.id.clone(), json::value(&check))).collect()))
+    Ok(Response::json(all.map(|check| (check.id.clone(), json::value(&check))).collect()))
 }
 
 /// The aggregated health of an instance, also as one word for load balancers without JSON.
@@ -300,16 +300,16 @@ fn status_of(word: &str) -> StatusCode {
 }
 
 /// A health response with the reason in a header; with `as_text`, the body is only the status word.
-fn health_response(status: StatusCode, word: &str, reason: &str, body: Value, as_text: bool) -> Answer {
-    let text = || Answer::new(status, Body::Other("text/plain", word.to_owned().into()));
-    let answer = if as_text { text() } else { Answer { status, ..Answer::json(body) } };
+fn health_response(status: StatusCode, word: &str, reason: &str, body: Value, as_text: bool) -> Response {
+    let text = || Response::new(status, Body::Other("text/plain", word.to_owned().into()));
+    let answer = if as_text { text() } else { Response { status, ..Response::json(body) } };
     answer.with("x-consul-reason", reason)
 }
 
-pub(crate) async fn health_by_id(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn health_by_id(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (id, as_text) = (&request.argument, request.as_text);
     if id.is_empty() {
-        return Err(Answer::refused("Bad request: Missing serviceID"));
+        return Err(Response::refused("Bad request: Missing serviceID"));
     }
     let Some(service) = one(api, &request.caller, id)? else {
         let body = json!({ "AggregatedStatus": "critical", "Service": null, "Checks": null });
@@ -321,10 +321,10 @@ pub(crate) async fn health_by_id(api: &ConsulApi, request: &Request) -> Result<A
     Ok(health_response(status_of(word), word, word, entry, as_text))
 }
 
-pub(crate) async fn health_by_name(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn health_by_name(api: &ConsulApi, request: &Request) -> Response {
     let (name, as_text) = (&request.argument, request.as_text);
     if name.is_empty() {
-        return Answer::refused("Bad request: Missing service Name");
+        return Response::refused("Bad request: Missing service Name");
     }
     let named = own(api, |node| {
         let named = node.services().filter_map(|shown| {

@@ -1,5 +1,5 @@
 //! Access control of the HTTP API (`adapters/agent/docs/access.md#rights`). A row of `routes` names the right that is
-//! checked here; the files below have what handlers judge after they have read a request.
+//! checked here; the files below have what handlers authorize after they have read a request.
 
 pub(super) mod query;
 pub(super) mod registry;
@@ -10,17 +10,17 @@ use tokio::sync::mpsc;
 
 use crate::access::{Caller, Level, Need, Resource};
 use crate::catalog::Watch;
-use crate::web::answer::Answer;
+use crate::web::response::Response;
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
 
 /// Moves the note that something was left out from the caller to the response, with which it can be cached.
-pub(super) fn mark_filtered(caller: &Caller, answer: Answer) -> Answer {
+pub(super) fn mark_filtered(caller: &Caller, answer: Response) -> Response {
     if caller.take_filtered() { answer.with(FILTERED, "true") } else { answer }
 }
 
 /// The reverse of [`mark_filtered`].
-pub(super) fn adopt_filtered(caller: &Caller, answer: &mut Answer) {
+pub(super) fn adopt_filtered(caller: &Caller, answer: &mut Response) {
     if let Some(index) = answer.headers.iter().position(|(name, _)| name == FILTERED) {
         answer.headers.remove(index);
         caller.hide();
@@ -30,7 +30,12 @@ pub(super) fn adopt_filtered(caller: &Caller, answer: &mut Answer) {
 /// Tells the client which of these lists its rules may have shortened, as in `event=all, service=some`.
 ///
 /// The header depends only on the client's own rules, so it reveals nothing that exists and anonymous clients get it too.
-pub(super) fn mark_hidden(caller: &Caller, resources: &[Resource], prefix: &[u8], answer: Answer) -> Answer {
+pub(super) fn mark_hidden(
+    caller: &Caller,
+    resources: &[Resource],
+    prefix: &[u8],
+    answer: Response,
+) -> Response {
     let is_limited =
         |resource: &&Resource| caller.is_enforced() && !caller.may_all(Level::Read, **resource, prefix);
     let describe = |resource: &Resource| {
@@ -61,7 +66,7 @@ pub(super) fn substitute(caller: &Caller, part: &Watch) -> Option<Watch> {
     }
 }
 
-pub(super) fn replace_index(answer: &mut Answer, index: u64) {
+pub(super) fn replace_index(answer: &mut Response, index: u64) {
     let headers = answer.headers.iter_mut().filter(|(name, _)| name == "x-consul-index");
     headers.for_each(|(_, value)| *value = HeaderValue::from(index.max(1)));
 }

@@ -3,13 +3,13 @@
 
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::lookup::query::PreparedQuery;
-use crate::web::answer::Answer;
+use crate::web::response::Response;
 
-/// Judges a query that is to be stored.
+/// Authorizes a query that is to be stored.
 ///
 /// # Errors
 /// The client lacks the right, or the query has a secret.
-pub(in crate::consul) fn require_new(caller: &Caller, query: &PreparedQuery) -> Result<(), Answer> {
+pub(in crate::consul) fn require_new(caller: &Caller, query: &PreparedQuery) -> Result<(), Response> {
     // A template answers for all names that begin with its own.
     match query.is_template() {
         true => caller.require_all(Level::Write, Resource::Query, &query.name)?,
@@ -18,12 +18,12 @@ pub(in crate::consul) fn require_new(caller: &Caller, query: &PreparedQuery) -> 
     if !query.token.is_empty() && caller.is_enforced() {
         let message =
             "a prepared query takes no Token, which would be stored: it runs with the rights of its caller";
-        return Err(Answer::bad(message));
+        return Err(Response::bad(message));
     }
     Ok(())
 }
 
-/// Judges the stored query that the client has named by `id`, if there is one.
+/// Authorizes the stored query that the client has named by `id`, if there is one.
 ///
 /// # Errors
 /// The client lacks the right.

@@ -14,7 +14,7 @@ use crate::catalog::SERF_HEALTH;
 use crate::consul::api::ConsulApi;
 use crate::lookup::node_named;
 
-/// Judges a command against the current catalog.
+/// Authorizes a command against the current catalog.
 ///
 /// # Errors
 /// The client lacks a right.
@@ -28,11 +28,11 @@ pub(in crate::consul) fn require(
         return Ok(());
     }
     api.catalog.refresh();
-    RegistryJudge::new(caller, &api.catalog.catalog(), api.name()).command(command)
+    RegistryAuthorizer::new(caller, &api.catalog.catalog(), api.name()).command(command)
 }
 
-/// Judges commands in the order in which they will run.
-pub(in crate::consul) struct RegistryJudge<'a> {
+/// Authorizes commands in the order in which they will run.
+pub(in crate::consul) struct RegistryAuthorizer<'a> {
     caller: &'a Caller,
     catalog: &'a Catalog,
     /// The name of this agent's node.
@@ -41,9 +41,9 @@ pub(in crate::consul) struct RegistryJudge<'a> {
     registered: Vec<(Text, Text, Text)>,
 }
 
-impl<'a> RegistryJudge<'a> {
+impl<'a> RegistryAuthorizer<'a> {
     pub(in crate::consul) const fn new(caller: &'a Caller, catalog: &'a Catalog, own: &'a str) -> Self {
-        RegistryJudge { caller, catalog, own, registered: Vec::new() }
+        RegistryAuthorizer { caller, catalog, own, registered: Vec::new() }
     }
 
     /// # Errors

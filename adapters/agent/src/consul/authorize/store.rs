@@ -9,8 +9,8 @@ use tidings_core::store::{Entry, Operation, Session, SessionId};
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::consul::api::ConsulApi;
 use crate::store::ReadTarget;
-use crate::web::answer::Answer;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
 /// How much of the keys below a prefix a list shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Visible {
     }
 }
 
-/// Judges an operation on keys. `false`: it is a read of hidden keys, and is to be left out.
+/// Authorizes an operation on keys. `false`: it is a read of hidden keys, and is to be left out.
 ///
 /// # Errors
 /// The client lacks the right.
@@ -68,18 +68,18 @@ pub(in crate::consul) fn operation(caller: &Caller, operation: &Operation) -> Re
     .map(|()| true)
 }
 
-/// Judges a request to raise the store's index, on which the fencing tokens of all keys depend.
+/// Authorizes a request to raise the store's index, on which the fencing tokens of all keys depend.
 ///
 /// # Errors
 /// The index would change, and the client may not write all keys; or it may write none.
-pub(in crate::consul) async fn raise(api: &ConsulApi, caller: &Caller, above: u64) -> Result<(), Answer> {
+pub(in crate::consul) async fn raise(api: &ConsulApi, caller: &Caller, above: u64) -> Result<(), Response> {
     let is_harmless = !caller.may_all(Level::Write, Resource::Key, "")
         && caller.may_any(Level::Write, Resource::Key, "")
         && api.store_backend()?.raise(0).await? >= above;
     if is_harmless { Ok(()) } else { Ok(caller.require_all(Level::Write, Resource::Key, "")?) }
 }
 
-/// The node on which a session is judged. A lease has none, and counts as one of the node at which its client asks.
+/// The node on which a session is authorized. A lease has none, and counts as one of the node at which its client asks.
 pub(in crate::consul) fn node_of<'a>(
     api: &'a ConsulApi,
     request: &'a Request,
@@ -91,7 +91,7 @@ pub(in crate::consul) fn node_of<'a>(
     }
 }
 
-/// Judges the renewal or destruction of a session.
+/// Authorizes the renewal or destruction of a session.
 ///
 /// # Errors
 /// The client lacks the right, or the store is unavailable.
@@ -99,7 +99,7 @@ pub(in crate::consul) async fn change_session(
     api: &ConsulApi,
     request: &Request,
     id: SessionId,
-) -> Result<SessionId, Answer> {
+) -> Result<SessionId, Response> {
     let caller = &request.caller;
     if !caller.may_all(Level::Write, Resource::Session, "") {
         let found = api.store_backend()?.read(ReadTarget::Session(id), None, false).await?;
@@ -117,7 +117,7 @@ pub(in crate::consul) async fn retain_locks(
     api: &ConsulApi,
     caller: &Caller,
     entries: &mut Vec<Entry>,
-) -> Result<(), Answer> {
+) -> Result<(), Response> {
     Visible::below(caller, b"").retain(caller, entries);
     if !caller.may_all(Level::Read, Resource::Session, "") && caller.hide() {
         let sessions = api.store_backend()?.read(ReadTarget::Sessions, None, false).await?.sessions;

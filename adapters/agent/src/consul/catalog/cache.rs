@@ -10,7 +10,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 
 use crate::util::mutex::lock;
 use crate::web::EncodedJson;
-use crate::web::answer::{Answer, Body};
+use crate::web::response::{Body, Response};
 
 const ENTRIES_MAX: usize = 4096;
 /// Total bytes of compact responses. Their indented and compressed forms add up to about four times as much.
@@ -40,14 +40,14 @@ struct Entry {
 
 impl Cache {
     /// The cached response, if it is still current.
-    pub(crate) fn get(&self, stamp: u64, key: &str) -> Option<Answer> {
+    pub(crate) fn get(&self, stamp: u64, key: &str) -> Option<Response> {
         let cached = lock(&self.0);
         let Entry { headers, body, .. } = cached.answers.get(key).filter(|it| it.stamp == stamp)?.clone();
-        Some(Answer { headers, ..Answer::new(StatusCode::OK, Body::Written(body)) })
+        Some(Response { headers, ..Response::new(StatusCode::OK, Body::Written(body)) })
     }
 
     /// Stores a response that was built at this index or later, if it is cacheable.
-    pub(crate) fn put(&self, stamp: u64, key: String, answer: &Answer) {
+    pub(crate) fn put(&self, stamp: u64, key: String, answer: &Response) {
         let Body::Written(body) = &answer.body else { return };
         let len = body.plain().len();
         if answer.status != StatusCode::OK || len > ANSWER_MAX || key.len() > KEY_MAX {
@@ -73,11 +73,11 @@ impl Cache {
 mod tests {
     use super::*;
 
-    fn answer(text: &str) -> Answer {
-        Answer::written(text.to_owned().into())
+    fn answer(text: &str) -> Response {
+        Response::written(text.to_owned().into())
     }
 
-    fn text(answer: Option<Answer>) -> Option<String> {
+    fn text(answer: Option<Response>) -> Option<String> {
         match answer?.body {
             Body::Written(it) => Some(String::from_utf8_lossy(it.plain()).into_owned()),
             other => panic!("{other:?}"),
@@ -88,7 +88,7 @@ mod tests {
     fn a_response_is_cached_until_its_content_changes() {
         let cache = Cache::default();
         cache.put(1, "a".into(), &answer("[1]"));
-        cache.put(1, "b".into(), &Answer::bad("no"));
+        cache.put(1, "b".into(), &Response::bad("no"));
         assert_eq!(text(cache.get(1, "a")).as_deref(), Some("[1]"));
         assert!(cache.get(1, "b").is_none(), "errors are not kept");
         assert!(cache.get(2, "a").is_none(), "it may have changed");

@@ -19,15 +19,15 @@ use crate::consul::api::ConsulApi;
 use crate::lookup::external_coordinates::EXTERNAL_MAX;
 use crate::util::mutex::lock;
 use crate::util::unix_time;
-use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 /// Interval at which blocking queries, together, poll the coordinates. These change with every probe, without notice.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets the coordinate of an external node; members measure their own.
-pub(crate) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn update(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (node, coordinate) = read(&request.body)?;
     request.caller.require(Level::Write, Resource::Node, &node)?;
     let external = |name: &str| {
@@ -38,12 +38,12 @@ pub(crate) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer,
     if external(&node) {
         api.lookups.external_coordinates.retain(external);
         if !api.lookups.external_coordinates.put(node, coordinate) {
-            return Err(Answer::refused(format!(
+            return Err(Response::refused(format!(
                 "this agent stores the coordinates of {EXTERNAL_MAX} nodes at most"
             )));
         }
     }
-    Ok(Answer::done())
+    Ok(Response::done())
 }
 
 pub(crate) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationError> {
@@ -104,8 +104,8 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Arc<[(String, Coor
 }
 
 /// The coordinates; a blocking query waits until they change.
-async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Arc<[(String, Coordinate)]>), Answer> {
-    let waiting = params.waiting().map_err(Answer::bad)?;
+async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Arc<[(String, Coordinate)]>), Response> {
+    let waiting = params.waiting().map_err(Response::bad)?;
     let mut max_age = Duration::ZERO;
     let known = waiting.and_then(|waiting| Some((waiting.index()?, waiting.end())));
     loop {
@@ -121,22 +121,22 @@ async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Arc<[(String,
     }
 }
 
-pub(crate) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (index, all) = awaited(api, &request.params).await?;
     let visible = all.iter().filter(|(name, _)| request.caller.sees(Resource::Node, name));
     Ok(reading::state(index, Body::Json(visible.map(entry).collect())))
 }
 
-pub(crate) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn node(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let Request { params, argument: name, .. } = request;
     let (index, _) = awaited(api, params).await?;
     match coordinates(api, vec![api.lookups.canonical_name(name.as_str().into()).to_string()]).await {
-        found if found.is_empty() => Ok(Answer::new(StatusCode::NOT_FOUND, Body::Empty)),
+        found if found.is_empty() => Ok(Response::new(StatusCode::NOT_FOUND, Body::Empty)),
         found => Ok(reading::state(index, Body::Json(found.iter().map(entry).collect()))),
     }
 }
 
-pub(crate) async fn datacenters(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn datacenters(api: &ConsulApi, request: &Request) -> Response {
     let mut all = BTreeMap::<String, Vec<Value>>::new();
     match api.federation.gateway() {
         Some(gateway) => {
@@ -155,5 +155,5 @@ pub(crate) async fn datacenters(api: &ConsulApi, request: &Request) -> Answer {
         }
     }
     let entry = |(name, all)| json!({ "Datacenter": name, "AreaID": "wan", "Coordinates": all });
-    Answer::json(all.into_iter().map(entry).collect())
+    Response::json(all.into_iter().map(entry).collect())
 }

@@ -15,7 +15,7 @@ use tidings_core::registry::service::Text;
 
 use crate::catalog::json::{self, Entry as _};
 use crate::util::mutex::lock;
-use crate::web::answer::WRITABLE;
+use crate::web::response::WRITABLE;
 
 /// Bytes of all entries.
 const BYTES_MAX: usize = 8 << 20;

@@ -23,8 +23,8 @@ use crate::lookup::near::Near;
 use crate::lookup::{instances, node_named};
 use crate::store::announce::is_reserved;
 use crate::util::go;
-use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
+use crate::web::response::{self, Response};
 
 fn words<'a>(texts: impl Iterator<Item = &'a Text>) -> Vec<&'a str> {
     texts.map(|text| &**text).collect()
@@ -34,14 +34,14 @@ fn sees_node(caller: &Caller, node: &Node) -> bool {
     caller.sees(Resource::Node, &**node.name())
 }
 
-pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
+pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Response {
     api.federation.settled().await;
     let routes = api.federation.routes();
     let others = routes.by_distance().into_iter().map(|(name, _)| &**name);
-    Answer::json([&*api.registry.datacenter].into_iter().chain(others).collect())
+    Response::json([&*api.registry.datacenter].into_iter().chain(others).collect())
 }
 
-pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let params = &request.params;
     let filter = ListFilter::of(params, selectors::NODE)?;
     let near = Near::to(&api.lookups, params.get("near").unwrap_or_default()).await;
@@ -59,7 +59,7 @@ pub(super) fn is_shown(service: &str) -> bool {
     !is_reserved(service)
 }
 
-pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let params = &request.params;
     let filter = ListFilter::of(&params.clone().without(&["filter"]), selectors::NODE)?;
     read(api, params, |catalog| {
@@ -70,7 +70,7 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
             let all = all.iter().filter(|(name, _)| is_shown(name));
             let all: BTreeMap<&str, Vec<&str>> =
                 all.map(|(name, tags)| (&***name, words(tags.iter().copied()))).collect();
-            return (index, answer::written(&all));
+            return (index, response::written(&all));
         }
         // Only services on nodes with the requested meta data.
         let mut found = BTreeMap::new();
@@ -85,11 +85,11 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
                 found.insert(&**name, words(tags.into_iter()));
             }
         }
-        (index, answer::written(&found))
+        (index, response::written(&found))
     })
 }
 
-pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (params, name) = (&request.params, required(request, "service name")?);
     let filter = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
     let near = Near::to(&api.lookups, params.get("near").unwrap_or_default()).await;
@@ -118,22 +118,22 @@ enum Services<'a> {
 }
 
 /// A node with its instances by ID.
-pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     with_services(api, request, false)
 }
 
 /// A node with a list of its instances.
-pub(super) async fn node_services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn node_services(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     with_services(api, request, true)
 }
 
-fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<Answer, Answer> {
+fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<Response, Response> {
     let (params, name) = (&request.params, required(request, "node name")?);
     let filter = ListFilter::of(params, selectors::SERVICE)?;
     read(api, params, |catalog| {
         let is_visible = request.caller.sees(Resource::Node, name);
         let Some(node) = node_named(catalog, name).filter(|_| is_visible) else {
-            return (catalog.node_index(name), answer::written(&()));
+            return (catalog.node_index(name), response::written(&()));
         };
         let index = catalog.node_index(node.name());
         let services = node.services().filter(|shown| is_shown(shown.id())).filter_map(|shown| {
@@ -150,7 +150,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
         };
         (
             index,
-            answer::written(&OfNode {
+            response::written(&OfNode {
                 node: filter.translate(json::node(node, &api.registry.datacenter)),
                 services,
             }),
@@ -158,7 +158,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
     })
 }
 
-pub(super) async fn health_node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn health_node(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let name = required(request, "node name")?;
     let is_visible = request.caller.sees(Resource::Node, name);
     health_checks(api, request, |catalog| {
@@ -168,7 +168,7 @@ pub(super) async fn health_node(api: &ConsulApi, request: &Request) -> Result<An
     })
 }
 
-pub(super) async fn health_of_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn health_of_service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let name = required(request, "service name")?;
     let is_visible = request.caller.sees(Resource::Service, name);
     health_checks(api, request, |catalog| {
@@ -179,7 +179,7 @@ pub(super) async fn health_of_service(api: &ConsulApi, request: &Request) -> Res
     })
 }
 
-pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let state = required(request, "check state")?;
     health_checks(api, request, |catalog| {
         let checks = match (state, Health::from_word(state)) {
@@ -195,7 +195,7 @@ fn health_checks(
     api: &ConsulApi,
     request: &Request,
     checks: impl for<'a> Fn(&'a Catalog) -> (u64, Vec<CheckEntry<'a>>),
-) -> Result<Answer, Answer> {
+) -> Result<Response, Response> {
     let params = &request.params;
     let filter = ListFilter::of(params, selectors::CHECK)?;
     read(api, params, |catalog| {
@@ -209,12 +209,12 @@ fn health_checks(
 }
 
 /// Instances with their nodes and checks: what load balancers read.
-pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (params, name) = (&request.params, required(request, "service name")?);
     let passing = match params.get("passing") {
         None => false,
         Some("") => true,
-        Some(text) => go::parse_bool(text).ok_or_else(|| Answer::bad("Invalid value for ?passing"))?,
+        Some(text) => go::parse_bool(text).ok_or_else(|| Response::bad("Invalid value for ?passing"))?,
     };
     let filter = ListFilter::of(params, selectors::HEALTH_SERVICE)?;
     let near = Near::to(&api.lookups, params.get("near").unwrap_or_default()).await;
@@ -233,9 +233,9 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
 }
 
 /// The argument in the path, which must not be empty.
-fn required<'a>(request: &'a Request, what: &str) -> Result<&'a str, Answer> {
+fn required<'a>(request: &'a Request, what: &str) -> Result<&'a str, Response> {
     if request.argument.is_empty() {
-        Err(Answer::bad(format!("Missing {what}")))
+        Err(Response::bad(format!("Missing {what}")))
     } else {
         Ok(&request.argument)
     }

@@ -17,8 +17,8 @@ use crate::consul::authorize;
 use crate::consul::store::kv;
 use crate::store::ReadTarget;
 use crate::store::holders::{Holder, Since};
-use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
+use crate::web::response::{self, Response};
 
 /// A service's instance counts by status. A node's checks apply to all its instances.
 #[derive(Default, Serialize)]
@@ -44,7 +44,7 @@ impl Summary<'_> {
     }
 }
 
-pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Response {
     api.catalog.synced().await;
     let catalog = api.catalog.catalog();
     let mut all = BTreeMap::new();
@@ -55,7 +55,7 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Answer {
         catalog.service(name).for_each(|instance| summary.count(&instance));
         all.insert(&**name, summary);
     }
-    Answer::written(answer::written(&all))
+    Response::written(response::written(&all))
 }
 
 /// A locked key, with what is known about its holder.
@@ -85,7 +85,7 @@ impl LockInfo {
 }
 
 /// The keys that sessions hold, by session; those without any are not named. `?detailed` adds each lock's holder.
-pub(crate) async fn locks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn locks(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let mut found = kv::read_store(api, &request.params, ReadTarget::Prefix(Bytes::new())).await?;
     authorize::store::retain_locks(api, &request.caller, &mut found.entries).await?;
     let answer = if request.params.has("detailed") {

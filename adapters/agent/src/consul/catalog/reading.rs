@@ -14,8 +14,8 @@ use crate::consul::api::ConsulApi;
 use crate::filter::{Filter, schema};
 use crate::lookup::remote::TRANSLATE;
 use crate::web::EncodedJson;
-use crate::web::answer::{Answer, Body, WRITABLE};
 use crate::web::params::Params;
+use crate::web::response::{Body, Response, WRITABLE};
 
 /// The header with the index of the last change to the result.
 const INDEX: &str = "x-consul-index";
@@ -34,21 +34,21 @@ pub(crate) fn read(
     api: &ConsulApi,
     params: &Params,
     reader: impl FnOnce(&Catalog) -> Read,
-) -> Result<Answer, Answer> {
-    let consistency = params.consistency().map_err(Answer::bad)?;
+) -> Result<Response, Response> {
+    let consistency = params.consistency().map_err(Response::bad)?;
     Ok(with_headers(reader(&api.catalog.catalog()), consistency))
 }
 
 /// Runs a blocking query: reads again after each change of a part of the catalog, until the index passes the client's
 /// or the wait ends. An index that the catalog has not reached comes from another agent or an earlier run; such a query
 /// returns at once, since the client's state is unknown.
-pub(crate) async fn wait<F: Future<Output = Answer>>(
+pub(crate) async fn wait<F: Future<Output = Response>>(
     api: &ConsulApi,
     watch: Watch,
     mut since: u64,
     end: Instant,
     now: impl Fn() -> F,
-) -> Answer {
+) -> Response {
     // Subscribe before the first read, so that no change is missed.
     let mut changed = api.catalog.watch(watch);
     if since > api.catalog.catalog().index() {
@@ -66,20 +66,20 @@ pub(crate) async fn wait<F: Future<Output = Answer>>(
     }
 }
 
-fn index_of(answer: &Answer) -> Option<u64> {
+fn index_of(answer: &Response) -> Option<u64> {
     let (_, value) = answer.headers.iter().find(|(name, _)| name == INDEX)?;
     value.to_str().ok()?.parse().ok()
 }
 
 /// A response with the index and consistency headers.
-pub(crate) fn with_headers((index, json): Read, consistency: &str) -> Answer {
+pub(crate) fn with_headers((index, json): Read, consistency: &str) -> Response {
     state(index.max(1), Body::Written(EncodedJson::new(json)))
         .with("x-consul-effective-consistency", consistency)
 }
 
 /// A response that carries the catalog's index.
-pub(crate) fn state(index: u64, body: Body) -> Answer {
-    Answer::new(StatusCode::OK, body)
+pub(crate) fn state(index: u64, body: Body) -> Response {
+    Response::new(StatusCode::OK, body)
         .with(INDEX, index)
         .with("x-consul-knownleader", "true")
         .with("x-consul-lastcontact", "0")
@@ -117,9 +117,9 @@ impl ListFilter {
     ///
     /// # Errors
     /// The filter is invalid.
-    pub(crate) fn of(params: &Params, fields: schema::Fields) -> Result<Self, Answer> {
+    pub(crate) fn of(params: &Params, fields: schema::Fields) -> Result<Self, Response> {
         let text = params.get("filter").unwrap_or_default();
-        let filter = Filter::new(text, fields).map_err(|error| Answer::refused(error.to_string()))?;
+        let filter = Filter::new(text, fields).map_err(|error| Response::refused(error.to_string()))?;
         let pair = |text: &str| match text.split_once(':') {
             Some((key, value)) => (key.to_owned(), value.to_owned()),
             None => (text.to_owned(), String::new()),

@@ -15,14 +15,14 @@ use crate::catalog::{warning_of, warnings};
 use crate::consul::agent::services::{run_command, warned};
 use crate::consul::api::ConsulApi;
 use crate::consul::remote_dc;
-use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 fn refused(message: &str) -> RegistrationError {
     RegistrationError::Refused(message.into())
 }
 
-pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (datacenter, write) = read_write(&request.body)?;
     api.check_datacenter(&datacenter)?;
     let write = Write { node: api.lookups.canonical_name(write.node), ..write };
@@ -35,7 +35,7 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Answe
     ))
 }
 
-pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (datacenter, erase) = read_erase(&request.body)?;
     api.check_datacenter(&datacenter)?;
     let erase = Erase { node: api.lookups.canonical_name(erase.node), ..erase };
@@ -45,7 +45,7 @@ pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Ans
     request.caller.require(Level::Write, Resource::Node, &*erase.node)?;
     // It cannot leave by itself any more.
     let left = api.control.force_leave(erase.node.to_string(), false).await;
-    left.map(|()| Answer::json(json!(true))).map_err(|error| Answer::refused(error.to_string()))
+    left.map(|()| Response::json(json!(true))).map_err(|error| Response::refused(error.to_string()))
 }
 
 fn has_failed(api: &ConsulApi, node: &str) -> bool {
@@ -53,9 +53,9 @@ fn has_failed(api: &ConsulApi, node: &str) -> bool {
 }
 
 /// These endpoints report success with the body `true`.
-fn true_on_success(answer: Answer) -> Answer {
+fn true_on_success(answer: Response) -> Response {
     match answer.body {
-        Body::Empty => Answer::json(json!(true)),
+        Body::Empty => Response::json(json!(true)),
         _ => answer,
     }
 }
@@ -227,12 +227,12 @@ pub(crate) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationErr
 
 impl ConsulApi {
     /// Refuses a write whose body names another datacentre. An empty name means the local one.
-    fn check_datacenter(&self, datacenter: &str) -> Result<(), Answer> {
+    fn check_datacenter(&self, datacenter: &str) -> Result<(), Response> {
         let name = datacenter.to_lowercase();
         if name.is_empty() || name == self.registry.datacenter {
             Ok(())
         } else if self.federation.knows(&name) {
-            Err(remote_dc::stays_at_home("A change of the catalog", &name, None))
+            Err(remote_dc::local_only_error("A change of the catalog", &name, None))
         } else {
             Err(remote_dc::no_path(self, &name))
         }

@@ -86,7 +86,7 @@ impl Message {
 impl Entry {
     /// Removes the names of hidden nodes, and returns whether a client may see the rest.
     pub(super) fn redact(&mut self, caller: &Caller) -> bool {
-        // A name that may have been cut cannot be judged by itself.
+        // A name that may have been cut cannot be authorized by itself.
         let sees = |resource, name: &str| {
             let is_cut = name.len() + 4 > TEXT_MAX && !caller.may_all(Level::Read, resource, "");
             !(is_cut && caller.hide()) && caller.sees(resource, name)

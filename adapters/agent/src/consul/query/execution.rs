@@ -10,9 +10,9 @@ use crate::lookup::LookupError;
 use crate::lookup::execute::{Execution, Options};
 use crate::lookup::remote::{TRANSLATE, UNSHUFFLED};
 use crate::web::EncodedJson;
-use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::{self, Body, Response};
 
 pub(crate) fn is_execution(request: &Request) -> bool {
     request.method == Method::GET
@@ -20,26 +20,26 @@ pub(crate) fn is_execution(request: &Request) -> bool {
         && request.path.ends_with("/execute")
 }
 
-fn limit(params: &Params) -> Result<usize, Answer> {
+fn limit(params: &Params) -> Result<usize, Response> {
     let text = params.non_empty("limit").unwrap_or("0");
     match text.parse() {
         Ok(0) => Ok(usize::MAX),
         Ok(limit) => Ok(limit),
-        Err(_) => Err(Answer::bad(format!("Invalid limit {text:?}: it must be a number"))),
+        Err(_) => Err(Response::bad(format!("Invalid limit {text:?}: it must be a number"))),
     }
 }
 
-impl From<LookupError> for Answer {
-    fn from(error: LookupError) -> Answer {
+impl From<LookupError> for Response {
+    fn from(error: LookupError) -> Response {
         match error {
             LookupError::Denied(denied) => denied.into(),
-            LookupError::UnknownQuery => Answer::error(StatusCode::NOT_FOUND, error.to_string()),
-            LookupError::Template(_) | LookupError::Unavailable => Answer::refused(error.to_string()),
+            LookupError::UnknownQuery => Response::error(StatusCode::NOT_FOUND, error.to_string()),
+            LookupError::Template(_) | LookupError::Unavailable => Response::refused(error.to_string()),
         }
     }
 }
 
-pub(crate) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> Result<Answer, Answer> {
+pub(crate) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> Result<Response, Response> {
     let Request { params, caller, credentials, .. } = request;
     let limit = limit(params)?;
     let (near, only_passing, is_unshuffled) =
@@ -52,7 +52,7 @@ pub(crate) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> R
     if params.has(TRANSLATE) {
         execution.nodes.iter_mut().for_each(use_wan_addresses);
     }
-    Ok(with_headers((1, answer::written(&ReadMetadata::of(execution, "leader"))), "leader"))
+    Ok(with_headers((1, response::written(&ReadMetadata::of(execution, "leader"))), "leader"))
 }
 
 fn use_wan_addresses(HealthEntry { node, service, .. }: &mut HealthEntry) {
@@ -67,14 +67,20 @@ fn use_wan_addresses(HealthEntry { node, service, .. }: &mut HealthEntry) {
 }
 
 /// Executes a query of a remote datacenter, from the cached result.
-pub(crate) async fn across(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
+pub(crate) async fn execute_remotely(
+    api: &ConsulApi,
+    request: &Request,
+    datacenter: &str,
+) -> Result<Response, Response> {
     let limit = limit(&request.params)?;
     let params = request.params.clone().without(&["limit", "index", "wait", UNSHUFFLED]).with(UNSHUFFLED, "");
     let answer = remote_dc::copied(api, &Request { params, ..request.clone() }, datacenter).await?;
-    let Answer { status: StatusCode::OK, body: Body::Written(json), .. } = &answer else { return Ok(answer) };
+    let Response { status: StatusCode::OK, body: Body::Written(json), .. } = &answer else {
+        return Ok(answer);
+    };
     let Ok(mut execution) = serde_json::from_slice::<Execution>(json.plain()) else { return Ok(answer) };
     api.lookups.shuffle(&mut execution.nodes);
     execution.nodes.truncate(limit);
-    let json = answer::written(&ReadMetadata::of(execution, "leader"));
-    Ok(Answer { body: Body::Written(EncodedJson::new(json)), ..answer })
+    let json = response::written(&ReadMetadata::of(execution, "leader"));
+    Ok(Response { body: Body::Written(EncodedJson::new(json)), ..answer })
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use self::execution::execute;
 use self::replication::Place;
 use super::api::ConsulApi;
-use super::authorize::query as judge;
+use super::authorize::query as authorize;
 use super::catalog::reading::{self, ReadMetadata};
 use super::unsupported;
 use crate::access::{Level, Resource};
@@ -22,13 +22,13 @@ use crate::lookup::queries::{QuerySet, put};
 use crate::lookup::query::{Criteria, Failover, PreparedQuery, QueryDns, Template};
 use crate::lookup::{LookupError, template};
 use crate::store::forward::ForwardResult;
-use crate::web::answer::{self, Answer};
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::{self, Response};
 
 /// `/v1/query`: lists queries, or creates one.
-pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     match request.method {
         Method::POST => create(api, request).await,
         Method::GET => {
@@ -38,7 +38,7 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer
                     .queries
                     .all()
                     .into_values()
-                    .filter_map(|it| judge::shown(&request.caller, it))
+                    .filter_map(|it| authorize::shown(&request.caller, it))
                     .collect()
             };
             blocking(api, &request.params, all).await
@@ -48,7 +48,7 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer
 }
 
 /// `/v1/query/ID` and its sub-resources.
-pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     api.catalog.synced().await;
     let argument = request.argument.as_str();
     let of = |suffix: &str| argument.strip_suffix(suffix).filter(|_| request.method == Method::GET);
@@ -56,13 +56,13 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
         return execute(api, request, name).await;
     }
     if let Some(name) = of("/explain") {
-        judge::require(&request.caller, Level::Read, api.lookups.queries.find(name).as_ref(), name)?;
-        let query = judge::shown(&request.caller, api.lookups.resolve_query(name)?);
+        authorize::require(&request.caller, Level::Read, api.lookups.queries.find(name).as_ref(), name)?;
+        let query = authorize::shown(&request.caller, api.lookups.resolve_query(name)?);
         return Ok(with_index(&ReadMetadata::of(json!({ "Query": query }), "leader"), 1));
     }
     let level = if request.method == Method::GET { Level::Read } else { Level::Write };
     if request.method != Method::OPTIONS {
-        judge::require(&request.caller, level, api.lookups.queries.all().get(argument), argument)?;
+        authorize::require(&request.caller, level, api.lookups.queries.all().get(argument), argument)?;
     }
     match request.method {
         Method::GET => {
@@ -71,7 +71,7 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
                     .queries
                     .all()
                     .remove(argument)
-                    .and_then(|it| judge::shown(&request.caller, it))
+                    .and_then(|it| authorize::shown(&request.caller, it))
                     .into_iter()
                     .collect::<Vec<_>>()
             };
@@ -84,7 +84,7 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
         Method::DELETE => {
             let remove =
                 |all: &mut QuerySet, _| all.remove(argument).map(drop).ok_or_else(|| missing(argument));
-            change(api, request, Some(argument), Answer::done(), remove).await
+            change(api, request, Some(argument), Response::done(), remove).await
         }
         _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
     }
@@ -94,8 +94,8 @@ fn missing(id: &str) -> String {
     format!("Cannot modify non-existent prepared query: '{id}'")
 }
 
-fn with_index(value: &impl Serialize, index: u64) -> Answer {
-    reading::with_headers((index, answer::written(value)), "leader")
+fn with_index(value: &impl Serialize, index: u64) -> Response {
+    reading::with_headers((index, response::written(value)), "leader")
 }
 
 /// Reads the current value; a blocking query first waits for a change.
@@ -103,9 +103,9 @@ async fn blocking(
     api: &ConsulApi,
     params: &Params,
     reader: impl Fn() -> Vec<PreparedQuery>,
-) -> Result<Answer, Answer> {
+) -> Result<Response, Response> {
     let mut changed = api.lookups.queries.changed.subscribe();
-    if let Some(waiting) = params.waiting().map_err(Answer::bad)?
+    if let Some(waiting) = params.waiting().map_err(Response::bad)?
         && let Some(index) = waiting.index()
     {
         let end = waiting.end();
@@ -116,21 +116,21 @@ async fn blocking(
     Ok(with_index(&reader(), index))
 }
 
-async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let query = read(&request.body)?;
-    judge::require_new(&request.caller, &query)?;
-    let id = crate::util::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
-    let answer = Answer::json(json!({ "ID": id }));
+    authorize::require_new(&request.caller, &query)?;
+    let id = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
+    let answer = Response::json(json!({ "ID": id }));
     change(api, request, None, answer, |all, index| put(all, &id, &query, index)).await
 }
 
-async fn update(api: &ConsulApi, request: &Request, id: &str) -> Result<Answer, Answer> {
+async fn update(api: &ConsulApi, request: &Request, id: &str) -> Result<Response, Response> {
     let query = read(&request.body)?;
-    judge::require_new(&request.caller, &query)?;
+    authorize::require_new(&request.caller, &query)?;
     let replace = |all: &mut QuerySet, index| {
         if all.contains_key(id) { put(all, id, &query, index) } else { Err(missing(id)) }
     };
-    change(api, request, Some(id), Answer::done(), replace).await
+    change(api, request, Some(id), Response::done(), replace).await
 }
 
 /// Applies a change where the query with this ID is, or where a new one belongs. `done`: the answer after it.
@@ -138,9 +138,9 @@ async fn change(
     api: &ConsulApi,
     request: &Request,
     id: Option<&str>,
-    done: Answer,
+    done: Response,
     change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
-) -> Result<Answer, Answer> {
+) -> Result<Response, Response> {
     api.catalog.synced().await;
     api.control.store().synced().await;
     // This agent's own queries are not those of the agent that has forwarded the request.
@@ -161,7 +161,7 @@ async fn change(
         _ if !is_own && id.is_some_and(|id| api.lookups.queries.shared().contains_key(id)) => {
             return Err(unsupported::store());
         }
-        _ => api.lookups.queries.change_own(change).await.map_err(Answer::refused)?,
+        _ => api.lookups.queries.change_own(change).await.map_err(Response::refused)?,
     }
     Ok(done)
 }

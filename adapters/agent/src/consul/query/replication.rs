@@ -24,8 +24,8 @@ use crate::store::backup::QUERIES_VERSION;
 use crate::store::forward::ForwardResult;
 use crate::store::tracker::StoreState;
 use crate::store::{ReadTarget, StoreBackend, WaitOptions, first_index};
-use crate::web::answer::{self, Answer, Body};
 use crate::web::request::Request;
+use crate::web::response::{self, Body, Response};
 
 /// The path at which the store's agent gives the queries to other members, and takes theirs. HTTP does not serve it.
 pub(crate) const PATH: &str = "/member/store/queries";
@@ -88,7 +88,7 @@ struct Stored {
     index: u64,
 }
 
-async fn read_stored(api: &ConsulApi, backend: &StoreBackend) -> Result<Stored, Answer> {
+async fn read_stored(api: &ConsulApi, backend: &StoreBackend) -> Result<Stored, Response> {
     // A second store must take no queries: they would be lost with it.
     if api.announces() {
         api.forwarder.check_only_holder().await?;
@@ -107,13 +107,13 @@ pub(crate) async fn change(
     api: &ConsulApi,
     backend: &StoreBackend,
     change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
-) -> Result<(), Answer> {
+) -> Result<(), Response> {
     let _guard = api.lookups.queries.load_lock.lock().await;
     for _ in 0..ATTEMPTS {
         let Stored { queries: before, index, .. } = read_stored(api, backend).await?;
         let mut after = before.clone();
         change(&mut after, first_index().max(*api.lookups.queries.changed.borrow() + 1))
-            .map_err(Answer::refused)?;
+            .map_err(Response::refused)?;
         // A query's token is never used, and must reach neither other agents nor a backup.
         after.values_mut().for_each(PreparedQuery::hide_token);
         let mut operations = writes(&before, &after)?;
@@ -123,28 +123,28 @@ pub(crate) async fn change(
                 None => {}
                 Some(Failed { failure: Failure::SetStale(_), .. }) => continue,
                 Some(Failed { failure, .. }) => {
-                    return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()));
+                    return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()));
                 }
             }
         }
         keep(api, after).await;
         return Ok(());
     }
-    Err(Answer::refused("other agents keep changing prepared queries, and nothing was done: try again"))
+    Err(Response::refused("other agents keep changing prepared queries, and nothing was done: try again"))
 }
 
-fn new_version(condition: Condition) -> Result<Operation, Answer> {
-    let version = crate::util::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
+fn new_version(condition: Condition) -> Result<Operation, Response> {
+    let version = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
     Ok(Operation::Put { key: VERSION.into(), value: version.into(), flags: 0, condition })
 }
 
-fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Answer> {
+fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Response> {
     let key = |id: &str| Bytes::from([VERSION, b"/", id.as_bytes()].concat());
     let deleted = before.keys().filter(|id| !after.contains_key(*id));
     let mut operations: Vec<_> = deleted.map(|id| Operation::Delete { key: key(id), index: None }).collect();
     let (mut bytes, mut is_written) = (0, false);
     for (id, query) in after {
-        let value = answer::written(query);
+        let value = response::written(query);
         bytes += value.len();
         if before.get(id) != Some(query) {
             is_written = true;
@@ -153,7 +153,7 @@ fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Answer>
     }
     if is_written && bytes > BYTES_MAX {
         let message = format!("all prepared queries together may have {} MiB: delete some", BYTES_MAX >> 20);
-        return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message));
+        return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
     Ok(operations)
 }
@@ -167,7 +167,7 @@ async fn keep(api: &ConsulApi, queries: QuerySet) {
 }
 
 /// Brings this agent's copy up to date, and returns its version.
-pub(crate) async fn load(api: &ConsulApi) -> Result<String, Answer> {
+pub(crate) async fn load(api: &ConsulApi) -> Result<String, Response> {
     let _guard = api.lookups.queries.load_lock.lock().await;
     let (queries, version) = match &api.store_backend {
         Some(backend) => read_stored(api, backend).await.map(|stored| (stored.queries, stored.version))?,
@@ -187,16 +187,16 @@ pub(crate) async fn load(api: &ConsulApi) -> Result<String, Answer> {
             copy.iter().for_each(|(id, query)| _ = own.entry(id.clone()).or_insert_with(|| query.clone()));
             Ok(())
         };
-        api.lookups.queries.change_own(take_back).await.map_err(Answer::refused)?;
+        api.lookups.queries.change_own(take_back).await.map_err(Response::refused)?;
     }
     keep(api, queries).await;
     Ok(version)
 }
 
-async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Request) -> Result<T, Answer> {
+async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Request) -> Result<T, Response> {
     match api.forwarder.answer(false, &request).await {
-        ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
-            serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))
+        ForwardResult::Forwarded(Response { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+            serde_json::from_slice(json.plain()).map_err(|error| Response::refused(error.to_string()))
         }
         ForwardResult::Forwarded(refusal) => Err(refusal),
         ForwardResult::Here | ForwardResult::NoStore => Err(crate::consul::unsupported::store()),
@@ -204,20 +204,20 @@ async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Request) -> Re
 }
 
 /// Answers another member at [`PATH`].
-pub(crate) async fn serve(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn serve(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let backend = api.store_backend()?;
     if request.method == Method::GET {
         let Stored { queries, version, .. } = read_stored(api, backend).await?;
-        return Ok(Answer::json(json!(AllQueries { version, queries: queries.into_values().collect() })));
+        return Ok(Response::json(json!(AllQueries { version, queries: queries.into_values().collect() })));
     }
     let offered: Vec<PreparedQuery> =
-        serde_json::from_slice(&request.body).map_err(|it| Answer::bad(it.to_string()))?;
+        serde_json::from_slice(&request.body).map_err(|it| Response::bad(it.to_string()))?;
     adopt(api, backend, &by_id(offered.into_iter().take(BATCH.0))).await?;
-    Ok(Answer::json(Value::Null))
+    Ok(Response::json(Value::Null))
 }
 
 /// Adds those queries to the store whose IDs and names are free.
-async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> Result<(), Answer> {
+async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> Result<(), Response> {
     change(api, backend, |all, index| {
         for (id, query) in offered {
             if !all.contains_key(id) && !query.service.service.is_empty() {
@@ -230,14 +230,14 @@ async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> R
 }
 
 /// Offers this agent's own queries to the store, and drops those that it has taken. `offered`: those that it has left.
-async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), Answer> {
+async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), Response> {
     let own = api.lookups.queries.own();
     let mut pending =
         own.iter().filter(|(id, _)| !offered.contains(*id)).collect::<Vec<_>>().into_iter().peekable();
     while pending.peek().is_some() {
         let (mut batch, mut bytes) = (QuerySet::new(), 0);
         while let Some((id, query)) = pending.next_if(|_| batch.len() < BATCH.0 && bytes < BATCH.1) {
-            bytes += answer::written(query).len();
+            bytes += response::written(query).len();
             batch.insert(id.clone(), query.clone());
         }
         match offer(api, &batch).await {
@@ -251,7 +251,7 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
             own.retain(|id, query| !shared.contains_key(id) || batch.get(id) != Some(query));
             Ok(())
         };
-        api.lookups.queries.change_own(drop_taken).await.map_err(Answer::refused)?;
+        api.lookups.queries.change_own(drop_taken).await.map_err(Response::refused)?;
         for (id, query) in batch.iter().filter(|(id, _)| !shared.contains_key(*id)) {
             let (name, why) = (&query.name, "the store has another of that name, or is full");
             let advice = "Delete it here to use that of the store";
@@ -265,13 +265,13 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
     Ok(())
 }
 
-async fn offer(api: &ConsulApi, batch: &QuerySet) -> Result<(), Answer> {
+async fn offer(api: &ConsulApi, batch: &QuerySet) -> Result<(), Response> {
     if let Some(backend) = &api.store_backend {
         return adopt(api, backend, batch).await;
     }
     let mut list: Vec<PreparedQuery> = batch.values().cloned().collect();
     list.iter_mut().for_each(PreparedQuery::hide_token);
-    let body = answer::written(&list).into();
+    let body = response::written(&list).into();
     ask_store::<()>(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
     load(api).await.map(drop)
 }
@@ -307,7 +307,7 @@ pub(crate) async fn follow(api: Arc<ConsulApi>) {
                 handed
             }
         };
-        if let Err(Answer { body, .. }) = result {
+        if let Err(Response { body, .. }) = result {
             if let Body::Text(why) = body {
                 api.control
                     .log()
@@ -323,7 +323,7 @@ async fn follow_backend(
     api: &ConsulApi,
     backend: &StoreBackend,
     offered: &mut HashSet<String>,
-) -> Result<(), Answer> {
+) -> Result<(), Response> {
     let (mut since, mut known) = (None, None);
     loop {
         let read = backend.read(ReadTarget::Key(VERSION.into()), since, false).await?;
@@ -332,7 +332,7 @@ async fn follow_backend(
             let version = load(api).await?;
             if api.announces() {
                 let set = api.catalog.node().set_property(PROPERTY, version).await;
-                set.map_err(|error| Answer::refused(error.to_string()))?;
+                set.map_err(|error| Response::refused(error.to_string()))?;
             }
             hand_over(api, offered).await?;
             known = value;

@@ -14,14 +14,14 @@ use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, Sessio
 use crate::access::{Caller, Level, Resource};
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::mark_hidden;
-use crate::consul::authorize::store::{self as judge, Visible};
+use crate::consul::authorize::store::{self as authorize, Visible};
 use crate::consul::catalog::reading;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::util::quote::Quoted;
-use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Params;
 use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Head, Request};
+use crate::web::response::{self, Body, Response};
 use crate::web::{EncodedJson, Limits};
 
 /// The path prefix of all keys.
@@ -30,14 +30,14 @@ pub(crate) const KEYS: &str = "/v1/kv/";
 pub(crate) const NO_UUID: &str = "failed session lookup: index error: UUID must be 36 characters";
 
 /// Redirects `/v1/kv` to `/v1/kv/`.
-pub(crate) async fn keys(_: &ConsulApi, request: &Request) -> Answer {
+pub(crate) async fn keys(_: &ConsulApi, request: &Request) -> Response {
     moved(request, KEYS.into())
 }
 
-pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let path = request.path.strip_prefix(KEYS).unwrap_or_default();
     if !is_escaped_well(path) {
-        return Err(Answer::bad("a percent sign in a path must have two hexadecimal digits behind it"));
+        return Err(Response::bad("a percent sign in a path must have two hexadecimal digits behind it"));
     }
     if let Some(clean) = hidden(&request.path).and_then(|path| cleaned(&path)) {
         return Ok(moved(request, clean));
@@ -64,14 +64,14 @@ fn is_escaped_well(path: &str) -> bool {
 }
 
 /// Refuses a body that is too large for the store, before it is read.
-pub(crate) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Answer> {
+pub(crate) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Response> {
     if !head.path.starts_with(KEYS) && head.path != "/v1/txn" {
         return None;
     }
     let length: u64 = head.headers.get(http::header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
     (length > limits.body_max as u64).then(|| {
         let message = format!("Request body({length} bytes) too large, max size: {} bytes.", limits.body_max);
-        Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message).with("connection", "close")
+        Response::error(StatusCode::PAYLOAD_TOO_LARGE, message).with("connection", "close")
     })
 }
 
@@ -109,12 +109,12 @@ impl Serialize for Listing<'_> {
     }
 }
 
-impl From<StoreError> for Answer {
+impl From<StoreError> for Response {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::TooLarge(_) => Answer::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
-            StoreError::Busy(_) => Answer::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
-            _ => Answer::refused(error.to_string()),
+            StoreError::TooLarge(_) => Response::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+            StoreError::Busy(_) => Response::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
+            _ => Response::refused(error.to_string()),
         }
     }
 }
@@ -124,23 +124,23 @@ pub(crate) async fn read_store(
     api: &ConsulApi,
     params: &Params,
     what: ReadTarget,
-) -> Result<ReadResult, Answer> {
-    let stale = params.consistency().map_err(Answer::bad)? == "stale";
-    let waiting = params.waiting().map_err(Answer::bad)?;
+) -> Result<ReadResult, Response> {
+    let stale = params.consistency().map_err(Response::bad)? == "stale";
+    let waiting = params.waiting().map_err(Response::bad)?;
     let since = waiting.and_then(|waiting| Some(WaitOptions { index: waiting.index()?, end: waiting.end() }));
     Ok(api.store_backend()?.read(what, since, stale).await?)
 }
 
 /// A JSON response with the index header.
-pub(crate) fn with_index(index: u64, list: &impl Serialize) -> Answer {
-    reading::state(index.max(1), Body::Written(EncodedJson::new(answer::written(list))))
+pub(crate) fn with_index(index: u64, list: &impl Serialize) -> Response {
+    reading::state(index.max(1), Body::Written(EncodedJson::new(response::written(list))))
 }
 
-async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
     let Request { params, caller, .. } = request;
     let (keys, recurse) = (params.has("keys"), params.has("recurse"));
     if key.is_empty() && !keys && !recurse {
-        return Err(Answer::bad("Missing key name"));
+        return Err(Response::bad("Missing key name"));
     }
     let visible = match keys || recurse {
         true => Visible::below(caller, &key),
@@ -156,7 +156,7 @@ async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, A
     entries.retain(is_shown);
     visible.retain(caller, &mut entries);
     if entries.is_empty() && !(keys && visible == Visible::Nothing) {
-        let answer = Answer { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) };
+        let answer = Response { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) };
         return Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer });
     }
     if keys {
@@ -182,8 +182,9 @@ async fn page(
     visible: Visible,
     prefix: Bytes,
     cursor: &str,
-) -> Result<Answer, Answer> {
-    let invalid = |_| Answer::bad("page must be empty, or the header X-Tidings-Next-Page of the page before");
+) -> Result<Response, Response> {
+    let invalid =
+        |_| Response::bad("page must be empty, or the header X-Tidings-Next-Page of the page before");
     let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
     let is_full = |entries: &[Entry]| entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
     let target = |from| visible.target(ReadTarget::Page { prefix: prefix.clone(), from });
@@ -220,10 +221,10 @@ fn names<'a>(entries: &'a [Entry], prefix: usize, separator: &[u8]) -> Vec<Cow<'
     names.into_iter().map(String::from_utf8_lossy).collect()
 }
 
-async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
     let params = &request.params;
     if key.is_empty() {
-        return Err(Answer::bad("Missing key name"));
+        return Err(Response::bad("Missing key name"));
     }
     request.caller.require(Level::Write, Resource::Key, &key)?;
     refuse_conflicts(params, &["cas", "acquire", "release"])?;
@@ -231,12 +232,12 @@ async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, A
     let condition = if let Some(index) = number(params, "cas")? {
         Condition::Index(index)
     } else if let Some(text) = params.get("acquire") {
-        Condition::Lock(session(text)?.ok_or_else(|| Answer::refused(NO_UUID))?)
+        Condition::Lock(session(text)?.ok_or_else(|| Response::refused(NO_UUID))?)
     } else if let Some(text) = params.get("release") {
         match session(text)? {
             Some(session) => Condition::Unlock(session),
             // An unknown session holds no lock.
-            None => return Ok(Answer::json(false.into())),
+            None => return Ok(Response::json(false.into())),
         }
     } else {
         Condition::Always
@@ -245,47 +246,47 @@ async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, A
         .await
 }
 
-async fn delete(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+async fn delete(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
     let Request { params, caller, .. } = request;
     refuse_conflicts(params, &["recurse", "cas"])?;
     if params.has("recurse") {
         return write(api, caller, Operation::DeleteTree { prefix: key }).await;
     }
     if key.is_empty() {
-        return Err(Answer::bad("Missing key name"));
+        return Err(Response::bad("Missing key name"));
     }
     write(api, caller, Operation::Delete { key, index: number(params, "cas")? }).await
 }
 
 /// Writes, and reports whether the condition held.
-async fn write(api: &ConsulApi, caller: &Caller, operation: Operation) -> Result<Answer, Answer> {
-    judge::operation(caller, &operation)?;
+async fn write(api: &ConsulApi, caller: &Caller, operation: Operation) -> Result<Response, Response> {
+    authorize::operation(caller, &operation)?;
     let failed = api.store_backend()?.transact(vec![operation]).await?.err().unwrap_or_default();
     match failed.into_iter().next().map(|failed| failed.failure) {
-        None => Ok(Answer::json(true.into())),
+        None => Ok(Response::json(true.into())),
         Some(
             Failure::SetStale(_)
             | Failure::DeleteStale(_)
             | Failure::Held(_)
             | Failure::NotHeld(_)
             | Failure::LockDelay(_),
-        ) => Ok(Answer::json(false.into())),
+        ) => Ok(Response::json(false.into())),
         Some(failure @ Failure::TooLarge { .. }) => {
-            Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()))
+            Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()))
         }
-        Some(failure) => Err(Answer::refused(failure.to_string())),
+        Some(failure) => Err(Response::refused(failure.to_string())),
     }
 }
 
 /// Parses a session parameter; `None` if no session can have this ID.
-fn session(text: &str) -> Result<Option<SessionId>, Answer> {
-    if text.is_empty() { Err(Answer::refused("missing session")) } else { Ok(text.parse().ok()) }
+fn session(text: &str) -> Result<Option<SessionId>, Response> {
+    if text.is_empty() { Err(Response::refused("missing session")) } else { Ok(text.parse().ok()) }
 }
 
 /// Parses an integer parameter.
-pub(crate) fn number(params: &Params, name: &str) -> Result<Option<u64>, Answer> {
+pub(crate) fn number(params: &Params, name: &str) -> Result<Option<u64>, Response> {
     let Some(text) = params.get(name) else { return Ok(None) };
-    let wrong = |why| Answer::refused(format!("strconv.ParseUint: parsing {}: {why}", Quoted(text)));
+    let wrong = |why| Response::refused(format!("strconv.ParseUint: parsing {}: {why}", Quoted(text)));
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(wrong("invalid syntax"));
     }
@@ -293,11 +294,11 @@ pub(crate) fn number(params: &Params, name: &str) -> Result<Option<u64>, Answer>
 }
 
 /// Refuses a request with more than one of these parameters.
-fn refuse_conflicts(params: &Params, names: &[&str]) -> Result<(), Answer> {
+fn refuse_conflicts(params: &Params, names: &[&str]) -> Result<(), Response> {
     if names.iter().filter(|name| params.has(name)).count() < 2 {
         return Ok(());
     }
-    Err(Answer::bad(format!("Conflicting flags: {}", params.clone().without(&["token"]).sorted())))
+    Err(Response::bad(format!("Conflicting flags: {}", params.clone().without(&["token"]).sorted())))
 }
 
 #[cfg(test)]

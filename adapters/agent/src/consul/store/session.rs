@@ -21,9 +21,9 @@ use crate::lookup::node_named;
 use crate::store::ReadTarget;
 use crate::store::session_invalidation::health;
 use crate::util::{duration, uuid};
-use crate::web::answer::Answer;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::Response;
 
 const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -35,12 +35,12 @@ const LOCK_DELAY: Duration = Duration::from_secs(15);
 /// Numbers below this are seconds, others nanoseconds.
 const SECONDS_BELOW: i64 = 1000;
 
-pub(crate) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn session(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (verb, argument) = request.argument.split_once('/').unwrap_or((&request.argument, ""));
     let (method, allow) = match verb {
         "create" | "destroy" | "renew" => (Method::PUT, "OPTIONS,PUT"),
         "info" | "node" | "list" => (Method::GET, "OPTIONS,GET"),
-        _ => return Err(Answer::new(StatusCode::NOT_FOUND, crate::web::Body::Empty)),
+        _ => return Err(Response::new(StatusCode::NOT_FOUND, crate::web::Body::Empty)),
     };
     if request.method != method {
         return Err(not_allowed(request, allow));
@@ -49,21 +49,21 @@ pub(crate) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
         "create" => create(api, request).await,
         "destroy" => {
             api.store_backend()?.destroy_session(change_session(api, request, id(argument)?).await?).await?;
-            Ok(Answer::json(true.into()))
+            Ok(Response::json(true.into()))
         }
         "renew" => {
             match api.store_backend()?.renew(change_session(api, request, id(argument)?).await?).await? {
                 Some(session) => {
                     api.store_backend()?.record_agent(session.id, called_agent(api, request));
-                    Ok(Answer::json(json!([session_json(&session)])))
+                    Ok(Response::json(json!([session_json(&session)])))
                 }
                 None => {
-                    Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found")))
+                    Err(Response::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found")))
                 }
             }
         }
         "info" => list(api, request, ReadTarget::Session(id(argument)?), |_| true).await,
-        "node" if argument.is_empty() => Err(Answer::bad("Missing node name")),
+        "node" if argument.is_empty() => Err(Response::bad("Missing node name")),
         "node" => {
             let node = api.lookups.canonical_name(argument.into());
             list(api, request, ReadTarget::Sessions, |session| *session.node == *node).await
@@ -77,11 +77,11 @@ fn called_agent<'a>(api: &'a ConsulApi, request: &'a Request) -> &'a str {
     request.forwarded_by.as_deref().unwrap_or(api.name())
 }
 
-fn id(text: &str) -> Result<SessionId, Answer> {
+fn id(text: &str) -> Result<SessionId, Response> {
     if text.is_empty() {
-        return Err(Answer::bad("Missing session"));
+        return Err(Response::bad("Missing session"));
     }
-    text.parse().map_err(|_| Answer::refused(NO_UUID))
+    text.parse().map_err(|_| Response::refused(NO_UUID))
 }
 
 async fn list(
@@ -89,7 +89,7 @@ async fn list(
     request: &Request,
     what: ReadTarget,
     is_selected: impl Fn(&Session) -> bool,
-) -> Result<Answer, Answer> {
+) -> Result<Response, Response> {
     request.caller.on_list(Resource::Session);
     // A lease has no node. It is listed only for who may read all sessions, since its ID is enough to end it.
     let is_by_id = matches!(what, ReadTarget::Session(_));
@@ -121,14 +121,14 @@ fn session_json(it: &Session) -> consul::Session {
     }
 }
 
-async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let New { mut session, is_lease } = read(&request.body)?;
     request.caller.require(Level::Write, Resource::Session, node_of(api, request, &session))?;
     if is_lease {
         let (id, store) = (session.id, api.store_backend()?);
         store.create_session(session).await?;
         store.record_agent(id, called_agent(api, request));
-        return Ok(Answer::json(json!({ "ID": id.to_string() })));
+        return Ok(Response::json(json!({ "ID": id.to_string() })));
     }
     if session.node.is_empty() {
         session.node = called_agent(api, request).to_owned();
@@ -147,20 +147,20 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     api.store_backend()?.create_session(session).await?;
     // A check may have failed since it was validated.
     api.catalog.touch(&node);
-    Ok(Answer::json(json!({ "ID": id })))
+    Ok(Response::json(json!({ "ID": id })))
 }
 
 /// Validates a session's node and checks: all must exist, and none may be critical.
-fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Answer> {
+fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Response> {
     let catalog = api.catalog.catalog();
     let node = node_named(&catalog, &session.node);
-    let node = node.ok_or_else(|| Answer::refused("Missing node registration"))?;
+    let node = node.ok_or_else(|| Response::refused("Missing node registration"))?;
     session.node = node.name().to_string();
     for id in session.all_checks() {
         match health(node, id) {
-            None => return Err(Answer::refused(format!("Missing check '{id}' registration"))),
+            None => return Err(Response::refused(format!("Missing check '{id}' registration"))),
             Some(Health::Critical) => {
-                return Err(Answer::refused(format!("Check '{id}' is in critical state")));
+                return Err(Response::refused(format!("Check '{id}' is in critical state")));
             }
             Some(_) => {}
         }

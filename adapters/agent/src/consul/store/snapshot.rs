@@ -13,11 +13,11 @@ use crate::log::Log;
 use crate::store::backup::archive::{self, ArchiveError};
 use crate::store::backup::{RestoreReport, offload};
 use crate::store::{StoreBackend, StoreError};
-use crate::web::answer::{Answer, Body, GZIP};
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::{Body, GZIP, Response};
 
-pub(crate) async fn snapshot(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn snapshot(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     match request.method {
         Method::GET => save(api).await,
         Method::PUT => restore(api, request).await,
@@ -25,7 +25,7 @@ pub(crate) async fn snapshot(api: &ConsulApi, request: &Request) -> Result<Answe
     }
 }
 
-async fn save(api: &ConsulApi) -> Result<Answer, Answer> {
+async fn save(api: &ConsulApi) -> Result<Response, Response> {
     let store = api.store_backend()?;
     let working = Arc::clone(&api.snapshots.working).lock_owned().await;
     let backup = store.backup().await?;
@@ -35,7 +35,7 @@ async fn save(api: &ConsulApi) -> Result<Answer, Answer> {
     Ok(reading::state(index, Body::Other(GZIP, file?.into())))
 }
 
-async fn restore(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+async fn restore(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let store = api.store_backend.clone().ok_or_else(unsupported::store)?;
     let file = api.snapshots.upload.body(request)?;
     let is_forced = matches!(request.params.get("force"), Some("" | "true" | "1"));
@@ -45,7 +45,7 @@ async fn restore(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let task = tokio::spawn(async move {
         let _working = working;
         let result = restore_file(&store, file, is_forced, &datacenter, &log).await;
-        if let Err(Answer { body: Body::Text(why), .. }) = &result {
+        if let Err(Response { body: Body::Text(why), .. }) = &result {
             log.error("store", format_args!("Failed to restore a backup: {}", why.trim_end()));
         }
         result
@@ -59,12 +59,12 @@ async fn restore_file(
     is_forced: bool,
     datacenter: &str,
     log: &Log,
-) -> Result<Answer, Answer> {
+) -> Result<Response, Response> {
     log.info("store", format_args!("Restoring a backup of {} bytes", file.len()));
     let (backup, origin) = offload(move || archive::read(&file)).await?.map_err(|error| {
         let is_large = matches!(error, ArchiveError::TooLarge(..));
         let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
-        Answer::error(status, error.to_string())
+        Response::error(status, error.to_string())
     })?;
     let (index, reached) = (backup.index, store.raise(backup.index).await?);
     if reached < index && !is_forced {
@@ -73,7 +73,7 @@ async fn restore_file(
              before; nothing has changed. Raise etcd's revision (--bump-revision of its snapshot restore), or reset the \
              highest token that your storage has seen and restore with -force (over HTTP: ?force)"
         );
-        return Err(Answer::error(StatusCode::CONFLICT, message));
+        return Err(Response::error(StatusCode::CONFLICT, message));
     }
     let report = store.restore(backup).await?;
     let RestoreReport { written, deleted, locked } = report;
@@ -88,5 +88,5 @@ async fn restore_file(
         log.warn("store", format_args!("Datacenter mismatch: {warning}"));
         response["RestoredInto"] = datacenter.into();
     }
-    Ok(Answer::json(response))
+    Ok(Response::json(response))
 }

@@ -7,8 +7,8 @@ use tokio::sync::{Mutex, Semaphore};
 
 use crate::store::backup::FILE_BYTES_MAX;
 use crate::store::forward::upload::{SNAPSHOT, UploadSlot, busy};
-use crate::web::answer::Answer;
 use crate::web::request::{Head, LargeBody};
+use crate::web::response::Response;
 
 /// Bounds the memory of backups and restores, each of which holds the complete store.
 pub(crate) struct Snapshots {
@@ -32,7 +32,7 @@ impl Snapshots {
     ///
     /// # Errors
     /// Another client is sending one.
-    pub(crate) fn admit(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
+    pub(crate) fn admit(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Response> {
         if head.path != SNAPSHOT || head.method != Method::PUT {
             return Ok(None);
         }

@@ -10,8 +10,8 @@ use crate::access::announces_rules;
 use crate::consul::api::ConsulApi;
 use crate::store::forward::ForwardResult;
 use crate::store::tracker::StoreState;
-use crate::web::answer::{Answer, STORE_HOST};
 use crate::web::request::Request;
+use crate::web::response::{Response, STORE_HOST};
 
 const PATHS: [&str; 2] = ["/v1/acl/token/self", "/v1/internal/acl/authorize"];
 
@@ -21,15 +21,15 @@ pub(crate) fn is_requested(request: &Request) -> bool {
 }
 
 /// The store host's response, or the reason why there is none. `None`: no other agent decides.
-pub(crate) async fn ask(api: &ConsulApi, request: &Request) -> Option<Answer> {
+pub(crate) async fn ask(api: &ConsulApi, request: &Request) -> Option<Response> {
     api.control.store().synced().await;
     let state = api.control.store().state();
     let host = state.host()?;
     // The forwarder would retry for several seconds in both cases.
     let answer = if matches!(state, StoreState::Away(_)) {
-        Answer::refused("it is down")
+        Response::refused("it is down")
     } else if !announces_rules(&api.catalog.node().registry(), host) {
-        Answer::error(StatusCode::NOT_IMPLEMENTED, "its version of Tidings does not support this")
+        Response::error(StatusCode::NOT_IMPLEMENTED, "its version of Tidings does not support this")
     } else {
         match api.forwarder.answer(false, request).await {
             ForwardResult::Forwarded(answer) => answer,
@@ -40,7 +40,7 @@ pub(crate) async fn ask(api: &ConsulApi, request: &Request) -> Option<Answer> {
 }
 
 /// Names the store host in a 403 that it sent. Releases up to 0.2.0 do not name themselves.
-pub(crate) fn name_in_refusal(api: &ConsulApi, answer: Answer) -> Answer {
+pub(crate) fn name_in_refusal(api: &ConsulApi, answer: Response) -> Response {
     if answer.status != StatusCode::FORBIDDEN {
         return answer;
     }

@@ -18,9 +18,9 @@ use crate::consul::{authorize, unsupported};
 use crate::store::INDEX_MAX;
 use crate::store::forward::ForwardResult;
 use crate::util::quote::Quoted;
-use crate::web::answer::{Answer, Body};
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 const OPERATIONS_MAX: usize = 64;
 
@@ -35,17 +35,17 @@ pub(crate) struct TransactionRequest {
     writes: bool,
 }
 
-pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     if request.method != Method::PUT {
         return Err(not_allowed(request, "OPTIONS,PUT"));
     }
-    request.params.consistency().map_err(Answer::bad)?;
+    request.params.consistency().map_err(Response::bad)?;
     let parsed = read(&request.body)?;
     let TransactionRequest { mut keys, mut key_positions, mut registry, writes } = parsed;
     let caller = &request.caller;
-    // Keys are judged where the store is.
+    // Keys are authorized where the store is.
     let mut refused = if api.store_backend.is_some() {
-        judge_keys(caller, &mut keys, &mut key_positions)
+        authorize_keys(caller, &mut keys, &mut key_positions)
     } else {
         Vec::new()
     };
@@ -53,7 +53,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     if has_registry {
         api.catalog.synced().await;
         registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
-        refused.append(&mut txn_registry::judge(api, caller, &mut registry));
+        refused.append(&mut txn_registry::authorize(api, caller, &mut registry));
     }
     if !refused.is_empty() {
         refused.sort();
@@ -74,7 +74,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
             Some(api.store_backend()?.raise(above).await?)
         }
         Some(above) => {
-            return Err(Answer::bad(format!("above={above} is too large, {INDEX_MAX} is the most")));
+            return Err(Response::bad(format!("above={above} is too large, {INDEX_MAX} is the most")));
         }
     };
     let mut results = Vec::new();
@@ -101,7 +101,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
 }
 
 /// Leaves out the reads of hidden keys. Returns the position and reason of each operation that is refused.
-fn judge_keys(
+fn authorize_keys(
     caller: &Caller,
     keys: &mut Vec<Operation>,
     positions: &mut Vec<usize>,
@@ -127,8 +127,12 @@ pub(crate) fn uses_catalog(request: &Request) -> bool {
 }
 
 /// Forwards the key operations, which are at these positions, to the agent with the store. Returns their results.
-async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -> Result<Vec<Value>, Answer> {
-    let mut body = decode::body(&request.body).map_err(|error| Answer::bad(error.to_string()))?;
+async fn forward_keys(
+    api: &ConsulApi,
+    request: &Request,
+    positions: &[usize],
+) -> Result<Vec<Value>, Response> {
+    let mut body = decode::body(&request.body).map_err(|error| Response::bad(error.to_string()))?;
     for (at, operation) in body.as_array_mut().into_iter().flatten().enumerate() {
         // Empty operations keep the positions that errors name.
         if !positions.contains(&at) {
@@ -141,9 +145,9 @@ async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -
         authorize::adopt_filtered(&request.caller, answer);
     }
     match result {
-        ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+        ForwardResult::Forwarded(Response { status: StatusCode::OK, body: Body::Written(json), .. }) => {
             let outcome: Outcome =
-                serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))?;
+                serde_json::from_slice(json.plain()).map_err(|error| Response::refused(error.to_string()))?;
             Ok(outcome.results.unwrap_or_default())
         }
         ForwardResult::Forwarded(refusal) => Err(refusal),
@@ -160,28 +164,28 @@ struct Outcome {
 }
 
 impl Outcome {
-    fn into_response(self, writes: bool) -> Answer {
-        Answer::json(if writes { json!(self) } else { json!(ReadMetadata::of(self, "")) })
+    fn into_response(self, writes: bool) -> Response {
+        Response::json(if writes { json!(self) } else { json!(ReadMetadata::of(self, "")) })
     }
 }
 
 /// The response to a committed transaction.
-pub(crate) fn done(results: Vec<Value>, writes: bool) -> Answer {
+pub(crate) fn done(results: Vec<Value>, writes: bool) -> Response {
     Outcome { results: Some(results), errors: None }.into_response(writes)
 }
 
 /// The response to a failed transaction, with the position and reason of each failed operation.
-pub(crate) fn failure(failed: impl Iterator<Item = (usize, String)>, writes: bool) -> Answer {
+pub(crate) fn failure(failed: impl Iterator<Item = (usize, String)>, writes: bool) -> Response {
     let errors = Some(failed.map(|(at, what)| json!({ "OpIndex": at, "What": what })).collect());
-    Answer { status: StatusCode::CONFLICT, ..Outcome { results: None, errors }.into_response(writes) }
+    Response { status: StatusCode::CONFLICT, ..Outcome { results: None, errors }.into_response(writes) }
 }
 
 /// Reads a body.
 ///
 /// # Errors
 /// The body is malformed.
-pub(crate) fn read(body: &[u8]) -> Result<TransactionRequest, Answer> {
-    let wrong = |error: DecodeError| Answer::bad(format!("Failed to parse body: {error}"));
+pub(crate) fn read(body: &[u8]) -> Result<TransactionRequest, Response> {
+    let wrong = |error: DecodeError| Response::bad(format!("Failed to parse body: {error}"));
     let list = match decode::body(body).map_err(wrong)? {
         Value::Array(list) => list,
         Value::Null => Vec::new(),
@@ -198,7 +202,7 @@ pub(crate) fn read(body: &[u8]) -> Result<TransactionRequest, Answer> {
     }
     if count > OPERATIONS_MAX {
         let message = format!("Transaction contains too many operations ({count} > {OPERATIONS_MAX})");
-        return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message));
+        return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
     Ok(parsed)
 }

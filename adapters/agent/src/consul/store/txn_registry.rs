@@ -12,10 +12,10 @@ use crate::catalog::decode::{DecodeError, Fields};
 use crate::catalog::{RegistrationError, json as shown};
 use crate::consul::agent::services::{refusal, run_command};
 use crate::consul::api::ConsulApi;
-use crate::consul::authorize::registry::RegistryJudge;
+use crate::consul::authorize::registry::RegistryAuthorizer;
 use crate::consul::catalog::registration::{read_erase, read_write};
 use crate::util::quote::Quoted;
-use crate::web::answer::{Answer, Body};
+use crate::web::response::{Body, Response};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -105,25 +105,25 @@ impl Step {
 }
 
 /// Leaves out the reads of hidden records. Returns the position and reason of each operation that is refused.
-pub(crate) fn judge(
+pub(crate) fn authorize(
     api: &ConsulApi,
     caller: &Caller,
     steps: &mut Vec<(usize, Step)>,
 ) -> Vec<(usize, String)> {
     let catalog = api.catalog.catalog();
     steps.retain(|(_, step)| step.writes() || sees(caller, &catalog, step));
-    let mut judge = RegistryJudge::new(caller, &catalog, api.name());
+    let mut authorizer = RegistryAuthorizer::new(caller, &catalog, api.name());
     let refused = steps.iter().filter(|(_, step)| step.writes()).filter_map(|(at, step)| {
-        let judged = match command(&[(*at, step.clone())]) {
-            Ok(Some(command)) if step.kind != Kind::Node => judge.command(&command),
+        let decision = match command(&[(*at, step.clone())]) {
+            Ok(Some(command)) if step.kind != Kind::Node => authorizer.command(&command),
             // The result shows the node, even if it does not change.
             Ok(Some(command)) => caller
                 .require(Level::Write, Resource::Node, &step.node)
-                .and_then(|()| judge.command(&command)),
+                .and_then(|()| authorizer.command(&command)),
             // An invalid operation is reported after its index is compared, which takes a right as well.
             _ => caller.require(Level::Write, Resource::Node, &step.node),
         };
-        judged.err().map(|denied| (*at, denied.to_string()))
+        decision.err().map(|denied| (*at, denied.to_string()))
     });
     refused.collect()
 }
@@ -151,7 +151,7 @@ pub(crate) async fn carry_out(
     api: &ConsulApi,
     caller: &Caller,
     steps: Vec<(usize, Step)>,
-) -> Result<Vec<Value>, Answer> {
+) -> Result<Vec<Value>, Response> {
     let mut results = Vec::new();
     for now in batches(&steps) {
         if let Some(command) = command(now)? {
@@ -197,7 +197,7 @@ fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Registrat
 ///
 /// # Errors
 /// The response that the first invalid operation would get.
-pub(crate) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Answer> {
+pub(crate) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Response> {
     let catalog = api.catalog.catalog();
     let (mut new_nodes, mut new_services) = (BTreeSet::new(), BTreeSet::new());
     for batch in batches(steps) {

@@ -15,9 +15,9 @@ use crate::store::StoreBackend;
 use crate::store::etcd::EtcdHealth;
 use crate::store::forward::{read_answer, write_request};
 use crate::store::tracker::StoreState;
-use crate::web::answer::Body;
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::Body;
 
 /// The path at which the store host gives its [`own_finding`] to other members. HTTP does not serve it.
 pub(crate) const PATH: &str = "/member/store/finding";

@@ -7,9 +7,9 @@ use tidings_core::wire::msgpack::{Dialect, Reader, Writer};
 
 use crate::access::{Caller, Credentials, Identity, Proof};
 use crate::web::EncodedJson;
-use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::{self, Body, Response};
 
 /// The last three are left out if they are empty.
 const REQUEST: &[&str] = &["Body", "Method", "Path", "Query", "Text", "Proof", "From", "DNS"];
@@ -85,11 +85,11 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
     Ok(request)
 }
 
-pub(crate) fn write_answer(answer: Answer) -> Bytes {
+pub(crate) fn write_answer(answer: Response) -> Bytes {
     let (kind, body) = match answer.body {
         Body::Empty | Body::Lines(_) | Body::Log { .. } => (EMPTY, Bytes::new()),
         Body::Text(text) => (TEXT, text.into()),
-        Body::Json(value) => (JSON, answer::written(&value)),
+        Body::Json(value) => (JSON, response::written(&value)),
         Body::Written(written) => (JSON, written.plain().clone()),
         Body::Other(kind, bytes) => (kind, bytes),
     };
@@ -109,8 +109,8 @@ pub(super) fn is_reading(bytes: &Bytes) -> bool {
 }
 
 /// Reads an answer. Its body is not copied.
-pub(crate) fn read_answer(bytes: &Bytes) -> Result<Answer, Malformed> {
-    let mut answer = Answer::new(StatusCode::OK, Body::Empty);
+pub(crate) fn read_answer(bytes: &Bytes) -> Result<Response, Malformed> {
+    let mut answer = Response::new(StatusCode::OK, Body::Empty);
     let (mut kind, mut body) = (EMPTY, Bytes::new());
     Reader::new(bytes).fields(ANSWER, |field, r| {
         match field {
@@ -132,7 +132,7 @@ pub(crate) fn read_answer(bytes: &Bytes) -> Result<Answer, Malformed> {
         JSON => Body::Written(EncodedJson::new(body)),
         TEXT => Body::Text(String::from_utf8(body.into()).map_err(|_| Malformed::Utf8)?),
         "text/plain" => Body::Other("text/plain", body),
-        answer::GZIP => Body::Other(answer::GZIP, body),
+        response::GZIP => Body::Other(response::GZIP, body),
         _ => Body::Other("application/octet-stream", body),
     };
     Ok(answer)
@@ -191,7 +191,7 @@ mod tests {
             Body::Other("text/plain", vec![0, 255].into()),
         ] {
             let shown = format!("{body:?}");
-            let answer = Answer::new(StatusCode::CONFLICT, body).with("x-consul-index", 7);
+            let answer = Response::new(StatusCode::CONFLICT, body).with("x-consul-index", 7);
             let read = read_answer(&write_answer(answer)).unwrap();
             assert_eq!(read.status, StatusCode::CONFLICT);
             assert_eq!(read.headers, [("x-consul-index".parse().unwrap(), "7".parse().unwrap())]);

@@ -29,9 +29,9 @@ use crate::access::{Credentials, Gate, Identity, Mode};
 use crate::catalog::LiveCatalog;
 use crate::log::{ConditionLog, Log};
 use crate::util::quote::Quoted;
-use crate::web::answer::Answer;
 use crate::web::params::{BlockingQuery, Params, Since};
 use crate::web::request::Request;
+use crate::web::response::Response;
 
 /// Time for the store's host to accept a request. It may be restarting.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(6500);
@@ -50,7 +50,7 @@ pub(crate) enum ForwardResult {
     /// No agent hosts a store.
     NoStore,
     /// The other agent's response, or the error for the client.
-    Forwarded(Answer),
+    Forwarded(Response),
 }
 
 /// Why another agent has not answered a request.
@@ -193,17 +193,17 @@ impl Forwarder {
         Ok((holder, id))
     }
 
-    /// Sends a request with its credentials only if the other agent judges, since they keep clients from sharing reads.
+    /// Sends a request with its credentials only if the other agent authorizes, since they keep clients from sharing reads.
     async fn forward(&self, holder: &str, request: &Request, params: &Params) -> Reply {
-        let judges = || mode_of(&self.0.catalog, holder) != Mode::Off;
-        if judges() {
+        let has_acls = || mode_of(&self.0.catalog, holder) != Mode::Off;
+        if has_acls() {
             self.check_privacy(holder, request)?;
             return self.read_or_write(request, params).await;
         }
         let reply = self
             .read_or_write(&Request { credentials: Credentials::default(), ..request.clone() }, params)
             .await;
-        if request.method != Method::GET || !judges() {
+        if request.method != Method::GET || !has_acls() {
             return reply;
         }
         // It has got rules while the query waited, and has taken the client for anonymous.

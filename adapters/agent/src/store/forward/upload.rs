@@ -15,9 +15,9 @@ use crate::store::backup::FILE_BYTES_MAX;
 use crate::store::types::StoreError;
 use crate::util::mutex::lock;
 use crate::util::uuid;
-use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::{Body, Response};
 
 /// The only path whose handler takes parts.
 pub(crate) const SNAPSHOT: &str = "/v1/snapshot";
@@ -72,13 +72,13 @@ impl UploadSlot {
     ///
     /// # Errors
     /// The response to any other part: 202, or a refusal.
-    pub(crate) fn body(&self, request: &Request) -> Result<Vec<u8>, Answer> {
+    pub(crate) fn body(&self, request: &Request) -> Result<Vec<u8>, Response> {
         let Some(id) = request.params.get("upload") else { return Ok(request.body.clone()) };
         let number =
             |name| request.params.get(name)?.parse::<usize>().ok().filter(|it| *it <= FILE_BYTES_MAX);
         let range = number("offset").zip(number("size"));
         let Some((offset, size)) = range.filter(|(offset, size)| offset + request.body.len() <= *size) else {
-            return Err(Answer::bad(format!(
+            return Err(Response::bad(format!(
                 "a part must lie within a size of at most {FILE_BYTES_MAX} bytes"
             )));
         };
@@ -92,7 +92,9 @@ impl UploadSlot {
             return Err(if offset == 0 {
                 busy()
             } else {
-                Answer::refused("the upload was interrupted, and nothing has changed: run the restore again")
+                Response::refused(
+                    "the upload was interrupted, and nothing has changed: run the restore again",
+                )
             });
         };
         // A repeated part is there already.
@@ -101,12 +103,12 @@ impl UploadSlot {
         }
         upload.deadline = deadline;
         let complete = slot.take_if(|upload| upload.bytes.len() >= size);
-        complete.map(|upload| upload.bytes).ok_or_else(|| Answer::new(StatusCode::ACCEPTED, Body::Empty))
+        complete.map(|upload| upload.bytes).ok_or_else(|| Response::new(StatusCode::ACCEPTED, Body::Empty))
     }
 }
 
 /// The response to a second upload.
-pub(crate) fn busy() -> Answer {
+pub(crate) fn busy() -> Response {
     StoreError::Busy("another restore is under way: try again when it has ended".to_owned()).into()
 }
 

@@ -17,7 +17,7 @@ use tidings_test_support::wait::poll;
 use crate::etcd::server::{Etcd, is_installed};
 use crate::support::recordings::start;
 use crate::support::start_alpha;
-use crate::support::web::{Answer, request, send_bytes};
+use crate::support::web::{Response, request, send_bytes};
 
 /// Runs a command: exit status, stdout and stderr.
 fn run(http: SocketAddr, words: &[&str], file: &Path) -> (u8, String, String) {
@@ -37,7 +37,7 @@ fn report(http: SocketAddr, words: &[&str], file: &Path) -> Value {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn upload(http: SocketAddr, path: &str, body: &[u8]) -> Answer {
+async fn upload(http: SocketAddr, path: &str, body: &[u8]) -> Response {
     send_bytes(http, "PUT", path, &[], body).await
 }
 

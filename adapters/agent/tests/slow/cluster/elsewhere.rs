@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tidings_test_support::wait::until_async;
 
 use super::agents::Agent;
-use crate::support::web::{Answer, get, put, send};
+use crate::support::web::{Response, get, put, send};
 
 /// Longest time until a client learns that the store is unavailable, plus a margin for a busy machine.
 const UNAVAILABLE_WITHIN: Duration = Duration::from_secs(7 + 30);
@@ -17,7 +17,7 @@ pub(crate) async fn finds_the_store(agent: &Agent) {
 }
 
 #[track_caller]
-fn assert_unavailable(answer: &Answer) {
+fn assert_unavailable(answer: &Response) {
     assert_eq!(answer.status, 500, "{}", answer.text());
     assert!(answer.text().starts_with("No cluster leader: the store host \"holder\" "), "{}", answer.text());
 }
@@ -97,7 +97,7 @@ async fn of_two_stores_none_answers_until_one_is_removed() {
     finds_the_store(&other).await;
     assert_eq!(put(other.http, "/v1/kv/x", "1").await.json(), json!(true));
     let mut second = Agent::start(dir.path(), "second", &["-store"], &[&first]);
-    let both = |answer: Answer| {
+    let both = |answer: Response| {
         answer.status == 500
             && answer.text().contains("several agents have a store: \"first\" and \"second\"")
     };
@@ -158,7 +158,7 @@ async fn sessions_end_with_the_agent_of_their_node() {
     finds_the_store(&a).await;
     finds_the_store(&b).await;
     let body = json!({"LockDelay": "0s"}).to_string();
-    let id = |answer: Answer| answer.json()["ID"].as_str().unwrap().to_owned();
+    let id = |answer: Response| answer.json()["ID"].as_str().unwrap().to_owned();
     let (of_a, of_b) = (
         id(put(a.http, "/v1/session/create", &body).await),
         id(put(b.http, "/v1/session/create", &body).await),

@@ -12,7 +12,7 @@ use super::agents::Agent;
 use super::elsewhere::finds_the_store;
 #[cfg(target_os = "linux")]
 use super::elsewhere::sockets;
-use crate::support::web::{Answer, get, put, request};
+use crate::support::web::{Response, get, put, request};
 
 /// Requests that one agent may have under way at another one (`timings.requests.per_member_max`).
 const REQUESTS_MAX: usize = 256;
@@ -29,7 +29,7 @@ async fn write_keys(http: SocketAddr, count: usize) -> String {
     index(http, &(count - 1).to_string()).await
 }
 
-fn wait_for(http: SocketAddr, key: &str, index: &str) -> JoinHandle<Answer> {
+fn wait_for(http: SocketAddr, key: &str, index: &str) -> JoinHandle<Response> {
     let path = format!("/v1/kv/{key}?raw&index={index}&wait=60s");
     tokio::spawn(async move { get(http, &path).await })
 }
@@ -148,7 +148,7 @@ async fn a_client_that_waits_outlives_a_restart_of_the_agent_with_the_store() {
 }
 
 /// Sends a request as soon as anything listens there.
-fn send_early(http: SocketAddr, path: &'static str) -> std::thread::JoinHandle<Answer> {
+fn send_early(http: SocketAddr, path: &'static str) -> std::thread::JoinHandle<Response> {
     std::thread::spawn(move || {
         while std::net::TcpStream::connect(http).is_err() {
             std::thread::sleep(Duration::from_millis(5));

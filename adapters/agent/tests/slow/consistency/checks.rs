@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::linear::{Answer, Call, Request};
+use super::linear::{Call, Request, Returned};
 use super::requests::Outcome;
 use super::worker::Work;
 
@@ -59,7 +59,7 @@ pub(crate) fn check_tokens(works: &[Work], holders: usize) -> Result<(), String>
 /// The keys of which that is not true.
 pub(crate) fn check_marks(marks: &BTreeMap<String, Outcome>, found: &[String]) -> Result<(), String> {
     let is_wrong = |(key, outcome): &(&String, &Outcome)| match outcome {
-        Outcome::Answered(Answer::Done(_)) => !found.contains(key),
+        Outcome::Answered(Returned::Done(_)) => !found.contains(key),
         // No other request has written it.
         Outcome::Answered(_) => true,
         Outcome::Failed => found.contains(key),
@@ -82,7 +82,7 @@ pub(crate) fn check_final_reads(read: usize, agents: usize) -> Result<(), String
 /// # Errors
 /// The last call of the holder, and that of the next one.
 pub(crate) fn check_delay(calls: &[Call], delay: u64) -> Result<(), String> {
-    let done = |call: &&Call| matches!(call.answer, Some(Answer::Done(_)));
+    let done = |call: &&Call| matches!(call.answer, Some(Returned::Done(_)));
     let returned =
         |of: u32| calls.iter().any(|call| matches!(call.request, Request::Unlock(it, _) if it == of));
     for call in calls.iter().filter(done) {
@@ -153,11 +153,11 @@ mod tests {
             let found = if is_there { vec!["key".to_owned()] } else { Vec::new() };
             check_marks(&BTreeMap::from([("key".to_owned(), outcome)]), &found).is_ok()
         };
-        let answered = || Outcome::Answered(Answer::Done(0));
+        let answered = || Outcome::Answered(Returned::Done(0));
         assert!(check(answered(), true) && !check(answered(), false));
         assert!(check(Outcome::Failed, false) && !check(Outcome::Failed, true));
         assert!(check(Outcome::Unknown, true) && check(Outcome::Unknown, false));
-        assert!(!check(Outcome::Answered(Answer::Refused), true));
+        assert!(!check(Outcome::Answered(Returned::Refused), true));
     }
 
     #[test]
@@ -166,7 +166,7 @@ mod tests {
             request,
             sent,
             reached: true,
-            answer: Some(Answer::Done(0)),
+            answer: Some(Returned::Done(0)),
             answered: Some(sent + 1),
         };
         let taken = |at| vec![call(Request::Lock(1, 1), 10), call(Request::Lock(2, 2), at)];

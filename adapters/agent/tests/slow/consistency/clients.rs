@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::linear::{Answer, Call, KEYS, Request, Version};
+use super::linear::{Call, KEYS, Request, Returned, Version};
 use super::requests::{self, Outcome, Way};
 use super::schedule::Draw;
 use super::worker::now;
@@ -177,7 +177,7 @@ impl Clients {
 ///
 /// # Panics
 /// It has not succeeded by `end`.
-async fn eventually(http: SocketAddr, path: &str, end: u64) -> (web::Answer, u64) {
+async fn eventually(http: SocketAddr, path: &str, end: u64) -> (web::Response, u64) {
     while now() < end {
         let sent = now();
         let answer = attempt(http, "GET", path, "", Duration::from_secs(20)).await;
@@ -264,14 +264,14 @@ impl Client<'_> {
         let record = self.clients.record();
         record.histories[self.known.history].iter().rev().find_map(|call| {
             match (&call.request, &call.answer) {
-                (Request::Lock(session, _), Some(Answer::Done(_))) => Some(*session),
+                (Request::Lock(session, _), Some(Returned::Done(_))) => Some(*session),
                 _ => None,
             }
         })
     }
 
     /// Sends a request, and notes it and its answer. `None`: there is no answer, or the store was not in reach.
-    async fn call(&mut self, request: Request, way: Way) -> Option<Answer> {
+    async fn call(&mut self, request: Request, way: Way) -> Option<Returned> {
         let history = self.known.history;
         let (call, written) = {
             let mut record = self.clients.record();
@@ -297,7 +297,7 @@ impl Client<'_> {
                 Some(answer)
             }
             Outcome::Failed => {
-                call.answer = Some(Answer::Failed);
+                call.answer = Some(Returned::Failed);
                 None
             }
             Outcome::Unknown => None,
@@ -332,26 +332,26 @@ impl Client<'_> {
         (outcome, id.then(|| answer.json()["ID"].as_str().map(str::to_owned)).flatten())
     }
 
-    fn learn(&mut self, request: Request, answer: Answer) {
+    fn learn(&mut self, request: Request, answer: Returned) {
         let known = &mut self.known;
         match (request, answer) {
-            (Request::Read(key), Answer::Read(found, index)) => {
+            (Request::Read(key), Returned::Read(found, index)) => {
                 known.versions[key] = found;
                 known.indexes[key] = index.unwrap_or(known.indexes[key]);
             }
-            (Request::ReadAll, Answer::All(found)) => known.versions = found,
-            (Request::Begin(session), Answer::Done(_)) => {
+            (Request::ReadAll, Returned::All(found)) => known.versions = found,
+            (Request::Begin(session), Returned::Done(_)) => {
                 (known.session, known.holds) = (Some(session), false)
             }
-            (Request::Renew(_) | Request::Fenced(..), Answer::Refused) => {
+            (Request::Renew(_) | Request::Fenced(..), Returned::Refused) => {
                 (known.session, known.holds) = (None, false);
             }
             (Request::End(session), _) if known.session == Some(session) => {
                 (known.session, known.holds) = (None, false);
             }
-            (Request::Lock(..), Answer::Done(_)) => known.holds = true,
+            (Request::Lock(..), Returned::Done(_)) => known.holds = true,
             // Its session may have ended.
-            (Request::Lock(..), Answer::Refused) if self.draw.one_in(5) => known.session = None,
+            (Request::Lock(..), Returned::Refused) if self.draw.one_in(5) => known.session = None,
             (Request::Unlock(..), _) => known.holds = false,
             _ => {}
         }

@@ -36,7 +36,7 @@ use tidings_test_support::linear;
 use self::clients::{Clients, Record};
 use self::cluster::Cluster;
 use self::commands::{Commands, Job};
-use self::linear::{Answer, Request};
+use self::linear::{Request, Returned};
 use self::requests::LOCK_DELAY_SECS;
 use self::schedule::Fault;
 use self::worker::{Work, now};
@@ -268,13 +268,13 @@ impl Story {
         let answered = calls.iter().filter(|call| call.answered.is_some()).count();
         println!("{} requests, {answered} answered, {} keys written once", calls.len(), record.marks.len());
         println!("{} agents were read at the end", record.found.len());
-        let count = |what: fn(&Request, &Answer) -> bool| {
+        let count = |what: fn(&Request, &Returned) -> bool| {
             calls.iter().filter(|call| call.answer.as_ref().is_some_and(|it| what(&call.request, it))).count()
         };
         let locked =
-            count(|request, answer| matches!((request, answer), (Request::Lock(..), Answer::Done(_))));
+            count(|request, answer| matches!((request, answer), (Request::Lock(..), Returned::Done(_))));
         let late =
-            count(|request, answer| matches!((request, answer), (Request::Fenced(..), Answer::Refused)));
+            count(|request, answer| matches!((request, answer), (Request::Fenced(..), Returned::Refused)));
         println!("{locked} times a key was locked, {late} writes of those who had lost it");
         println!("{} times at work; exit statuses: {:?}", works.len(), self.commands.ends);
         println!("the machine stood still {} times", self.stalls.lock().unwrap().len());

@@ -25,7 +25,7 @@ pub(crate) enum Way {
 /// What became of a request.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Outcome {
-    Answered(linear::Answer),
+    Answered(linear::Returned),
     /// The agent states that it was not carried out.
     Failed,
     /// It may have been carried out, and may still be.
@@ -113,12 +113,12 @@ pub(crate) fn written(
 }
 
 /// What an answer means. `Err`: it is none that a client can make sense of.
-pub(crate) fn read(request: &Request, way: Way, answer: &web::Answer) -> Result<Outcome, String> {
+pub(crate) fn read(request: &Request, way: Way, answer: &web::Response) -> Result<Outcome, String> {
     let text = answer.text();
     let done = |answer| Ok(Outcome::Answered(answer));
     match (request, answer.status) {
-        (Request::Lock(..), 500) if text.contains("invalid session") => done(linear::Answer::Refused),
-        (Request::Renew(_), 404) => done(linear::Answer::Refused),
+        (Request::Lock(..), 500) if text.contains("invalid session") => done(linear::Returned::Refused),
+        (Request::Renew(_), 404) => done(linear::Returned::Refused),
         (_, 500) if text.starts_with("it is not known whether") => Ok(Outcome::Unknown),
         // No agent with a store is known yet, or none is in reach.
         (_, 500 | 501) => Ok(Outcome::Failed),
@@ -128,9 +128,9 @@ pub(crate) fn read(request: &Request, way: Way, answer: &web::Answer) -> Result<
             // Where nothing has changed, etcd's revision may be greater by now.
             let is_repeated = matches!(way, Way::Waiting(given) if given == index);
             let entry = if answer.status == 404 { Value::Null } else { answer.json()[0].take() };
-            done(linear::Answer::Read(version(&entry), (!is_repeated).then_some(index)))
+            done(linear::Returned::Read(version(&entry), (!is_repeated).then_some(index)))
         }
-        (Request::ReadAll, 404) => done(linear::Answer::All(Default::default())),
+        (Request::ReadAll, 404) => done(linear::Returned::All(Default::default())),
         (Request::ReadAll, 200) => {
             let found = answer.json();
             let entries = found.as_array().or(found["Results"].as_array()).cloned().unwrap_or_default();
@@ -138,16 +138,18 @@ pub(crate) fn read(request: &Request, way: Way, answer: &web::Answer) -> Result<
             let find = |key: &str| {
                 entries.iter().find(|entry| entry["Key"].as_str().is_some_and(|it| it.ends_with(key)))
             };
-            done(linear::Answer::All(KEYS.map(|key| find(key).map_or(Version::default(), |it| version(it)))))
+            done(linear::Returned::All(
+                KEYS.map(|key| find(key).map_or(Version::default(), |it| version(it))),
+            ))
         }
-        (_, 409) => done(linear::Answer::Refused),
-        (_, 200) if text.trim() == "false" => done(linear::Answer::Refused),
+        (_, 409) => done(linear::Returned::Refused),
+        (_, 200) if text.trim() == "false" => done(linear::Returned::Refused),
         (_, 200) => {
             // Transactions have the written entries in their answers.
             let index = answer.json()["Results"].as_array().and_then(|results| {
                 results.iter().filter_map(|result| result["KV"]["ModifyIndex"].as_u64()).max()
             });
-            done(linear::Answer::Done(index.unwrap_or_default()))
+            done(linear::Returned::Done(index.unwrap_or_default()))
         }
         (_, status) => Err(format!("{status} {text}")),
     }

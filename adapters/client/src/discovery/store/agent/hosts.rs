@@ -55,7 +55,7 @@ pub(super) struct AgentPool {
 }
 
 /// A response, and the agent that sent it.
-pub(super) struct Answer {
+pub(super) struct AgentResponse {
     pub(super) status: StatusCode,
     pub(super) body: Bytes,
     /// From `X-Consul-Index`, which counts as 0 if it is missing.
@@ -125,7 +125,7 @@ impl AgentPool {
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
-    ) -> Result<Answer, Error> {
+    ) -> Result<AgentResponse, Error> {
         let (first, body, end) = (self.current(), body.into(), self.transport.now() + REQUEST_TIMEOUT);
         let mut others = (0..self.addrs.len()).map(|step| (first + step) % self.addrs.len()).peekable();
         let (mut in_flight, mut reasons) = (Vec::new(), Vec::new());
@@ -158,7 +158,7 @@ impl AgentPool {
     }
 
     /// Reads; with `after`, waits for another state.
-    pub(super) async fn read(&self, path: &str, after: Option<Version>) -> Result<Answer, Error> {
+    pub(super) async fn read(&self, path: &str, after: Option<Version>) -> Result<AgentResponse, Error> {
         let at = self.current();
         // Each agent has its own indexes.
         let Some(after) = after.filter(|after| after.0 % HOSTS_MAX as u64 == at as u64) else {
@@ -182,7 +182,7 @@ impl AgentPool {
         path: &str,
         body: Bytes,
         time_limit: Duration,
-    ) -> Result<Answer, String> {
+    ) -> Result<AgentResponse, String> {
         let is_short = time_limit <= REQUEST_TIMEOUT;
         let mut guard = FailoverGuard { hosts: self, at, since: is_short.then(|| self.transport.now()) };
         let datacenter = path.split(['?', '&']).find_map(|part| part.strip_prefix("dc="));
@@ -205,7 +205,7 @@ impl AgentPool {
             Ok(Reply { status, headers, body }) => {
                 let index = headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
                 let version = Version(index.unwrap_or(0_u64).wrapping_mul(HOSTS_MAX as u64) + at as u64);
-                Ok(Answer { status, body, version, from: at, datacenter })
+                Ok(AgentResponse { status, body, version, from: at, datacenter })
             }
             Err(error) => {
                 self.fail_over(at);
@@ -233,17 +233,17 @@ impl AgentPool {
     }
 
     /// The URL of the responding agent, for errors.
-    pub(super) fn name(&self, answer: &Answer) -> String {
+    pub(super) fn name(&self, answer: &AgentResponse) -> String {
         self.url(answer.from)
     }
 
     /// The answer, if it is a success.
-    pub(super) fn success(&self, answer: Answer) -> Result<Answer, Error> {
+    pub(super) fn success(&self, answer: AgentResponse) -> Result<AgentResponse, Error> {
         if answer.status.is_success() { Ok(answer) } else { Err(self.failure(&answer)) }
     }
 
     /// Decodes the body of a successful response.
-    pub(super) fn json<T: DeserializeOwned>(&self, answer: Answer) -> Result<T, Error> {
+    pub(super) fn json<T: DeserializeOwned>(&self, answer: AgentResponse) -> Result<T, Error> {
         let answer = self.success(answer)?;
         let wrong =
             |error| Error::refused(self.name(&answer), format!("this is no answer of an agent: {error}"));
@@ -251,7 +251,7 @@ impl AgentPool {
     }
 
     /// The error for an unsuccessful response.
-    pub(super) fn failure(&self, answer: &Answer) -> Error {
+    pub(super) fn failure(&self, answer: &AgentResponse) -> Error {
         let (store, status, words) = (self.name(answer), answer.status, self.words(answer));
         if let Some(name) = answer.datacenter.as_ref().filter(|_| words.contains("No path to datacenter")) {
             return Error::refused(store, format!("{words} {name:?}: it knows none of this name"));
@@ -273,7 +273,7 @@ impl AgentPool {
     }
 
     /// The error text of a response, in one line.
-    pub(super) fn words(&self, answer: &Answer) -> String {
+    pub(super) fn words(&self, answer: &AgentResponse) -> String {
         let end = answer.body.len().min(4 * ERROR_TEXT_MAX);
         let mut words = String::from_utf8_lossy(&answer.body[..end]).into_owned();
         if let Some(token) = &self.token {

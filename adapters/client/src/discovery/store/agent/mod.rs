@@ -18,7 +18,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 pub(crate) use self::elections::Lock;
-use self::hosts::{AgentPool, Answer};
+use self::hosts::{AgentPool, AgentResponse};
 use self::instance_key::InstanceKey;
 use self::transport::Transport;
 use super::{Boxed, Elections, Lease, Store, Version};
@@ -96,11 +96,11 @@ impl Agent {
         self.lanes[number % LANES].lock().await
     }
 
-    async fn get(&self, path: &str) -> Result<Answer, Error> {
+    async fn get(&self, path: &str) -> Result<AgentResponse, Error> {
         self.hosts.request(Method::GET, path, "").await
     }
 
-    async fn put(&self, path: &str, body: String) -> Result<Answer, Error> {
+    async fn put(&self, path: &str, body: String) -> Result<AgentResponse, Error> {
         self.hosts.request(Method::PUT, path, body).await
     }
 

@@ -11,7 +11,7 @@ fn sees_all(caller: &Caller) -> bool {
 }
 
 impl Blued {
-    /// Judges the registration of an app, which replaces the one at its address at any agent.
+    /// Authorizes the registration of an app, which replaces the one at its address at any agent.
     ///
     /// # Errors
     /// The client may not write one of their services. An app without any must be able to read some.

@@ -31,7 +31,7 @@ pub(crate) fn written(value: &impl Serialize) -> Bytes {
 
 /// A response, before encoding.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) status: StatusCode,
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     pub(crate) body: Body,
@@ -57,39 +57,39 @@ pub(crate) enum Body {
     },
 }
 
-impl Answer {
+impl Response {
     pub(crate) const fn new(status: StatusCode, body: Body) -> Self {
-        Answer { status, headers: Vec::new(), body, last: None }
+        Response { status, headers: Vec::new(), body, last: None }
     }
 
     /// 200 with an empty body.
     pub(crate) const fn done() -> Self {
-        Answer::new(StatusCode::OK, Body::Empty)
+        Response::new(StatusCode::OK, Body::Empty)
     }
 
     /// 200 with a JSON body.
     pub(crate) const fn json(value: Value) -> Self {
-        Answer::new(StatusCode::OK, Body::Json(value))
+        Response::new(StatusCode::OK, Body::Json(value))
     }
 
     /// 200 with encoded, compact JSON.
     pub(crate) fn written(json: Bytes) -> Self {
-        Answer::new(StatusCode::OK, Body::Written(EncodedJson::new(json)))
+        Response::new(StatusCode::OK, Body::Written(EncodedJson::new(json)))
     }
 
     /// An error with this message.
     pub(crate) fn error(status: StatusCode, message: impl Into<String>) -> Self {
-        Answer::new(status, Body::Text(message.into()))
+        Response::new(status, Body::Text(message.into()))
     }
 
     /// 400 with this message.
     pub(crate) fn bad(message: impl Into<String>) -> Self {
-        Answer::error(StatusCode::BAD_REQUEST, message)
+        Response::error(StatusCode::BAD_REQUEST, message)
     }
 
     /// 500 with this message. Consul uses that status for many client errors too.
     pub(crate) fn refused(message: impl Into<String>) -> Self {
-        Answer::error(StatusCode::INTERNAL_SERVER_ERROR, message)
+        Response::error(StatusCode::INTERNAL_SERVER_ERROR, message)
     }
 
     /// Whether this is the 404 for an unknown path.
@@ -120,30 +120,30 @@ impl Answer {
 }
 
 /// A refusal is an answer like any other.
-impl From<Result<Answer, Answer>> for Answer {
-    fn from(result: Result<Answer, Answer>) -> Self {
+impl From<Result<Response, Response>> for Response {
+    fn from(result: Result<Response, Response>) -> Self {
         match result {
             Ok(answer) | Err(answer) => answer,
         }
     }
 }
 
-impl From<Denied> for Answer {
+impl From<Denied> for Response {
     fn from(denied: Denied) -> Self {
         let status =
             if denied == Denied::Guessing { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::FORBIDDEN };
-        Answer::error(status, denied)
+        Response::error(status, denied)
     }
 }
 
-impl From<RegistrationError> for Answer {
+impl From<RegistrationError> for Response {
     fn from(bad: RegistrationError) -> Self {
         match bad {
-            RegistrationError::Body(error) => Answer::bad(format!("Request decode failed: {error}")),
-            RegistrationError::Invalid(message) => Answer::bad(message),
-            RegistrationError::Port(_) | RegistrationError::Status => Answer::bad(bad.in_a_file()),
-            RegistrationError::Refused(message) => Answer::refused(message),
-            RegistrationError::ScriptsOff => Answer::refused(SCRIPTS_OFF),
+            RegistrationError::Body(error) => Response::bad(format!("Request decode failed: {error}")),
+            RegistrationError::Invalid(message) => Response::bad(message),
+            RegistrationError::Port(_) | RegistrationError::Status => Response::bad(bad.in_a_file()),
+            RegistrationError::Refused(message) => Response::refused(message),
+            RegistrationError::ScriptsOff => Response::refused(SCRIPTS_OFF),
             RegistrationError::In(_, bad) => (*bad).into(),
         }
     }
