@@ -309,7 +309,7 @@ pub struct Members {
     /// Let the cluster vote when another node claims the own name, default on
     /// (EnableNameConflictResolution).
     pub resolve_conflicts: bool,
-    /// This member's data centre. Members that name another one are refused, so that two clusters do not merge when one
+    /// This member's datacenter. Members that name another one are refused, so that two clusters do not merge when one
     /// reuses an address of the other. Empty (default): no check.
     pub datacenter: String,
     /// Refuse names with other characters than letters, digits, `-` and `.`, or longer than 128

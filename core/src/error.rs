@@ -110,15 +110,15 @@ pub enum Refusal {
         /// The member.
         node: String,
     },
-    /// It belongs to another data centre.
+    /// It belongs to another datacenter.
     #[error(
-        "member {node} is of data centre {theirs}, this agent of {ours}: the two clusters stay apart. An address of \
+        "member {node} is of datacenter {theirs}, this agent of {ours}: the two clusters stay apart. An address of \
          one is known to the other"
     )]
     Datacenter {
         /// The member.
         node: String,
-        /// Its data centre.
+        /// Its datacenter.
         theirs: String,
         /// This node's.
         ours: String,

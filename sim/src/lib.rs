@@ -253,7 +253,7 @@
 //! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, [`World`] is the event loop below it.
 //! * [`Fault`] and [`Work`] are what a script plans.
 //! * [`Watch`] observes every event, [`report::Recorder`] charts a run, and [`statistics`] aggregates many.
-//! * [`federation`] runs several datacentres.
+//! * [`federation`] runs several datacenters.
 //! * [`Queue`] orders pending events, [`SeededRng`] makes all random choices.
 //!
 //! Modules that are hidden from this documentation serve the command line. New programs should not use them.

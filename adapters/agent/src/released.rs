@@ -48,7 +48,7 @@ pub mod http {
         pub directory: Directory,
         /// The agent's operations on its node.
         pub control: Control,
-        /// The name of the data centre.
+        /// The name of the datacenter.
         pub datacenter: String,
         /// The port of DNS; `None`: it is off.
         pub dns_port: Option<u16>,

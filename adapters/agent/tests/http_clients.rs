@@ -42,7 +42,7 @@ async fn who_comes_from_an_agent_that_counts_higher_need_not_wait_for_a_change()
 }
 
 #[tokio::test]
-async fn nothing_is_written_for_another_data_centre() {
+async fn nothing_is_written_for_another_datacenter() {
     let (_cluster, addr) = agent(&[]).await;
     let node = json!({"Node": "db", "Address": "10.0.0.9"});
     assert_eq!(put(addr, "/v1/catalog/register", &node).await.status, 200);

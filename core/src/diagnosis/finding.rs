@@ -55,7 +55,7 @@ pub enum ProblemKind {
     Queue,
     /// The member's clock is skewed.
     Clock,
-    /// A sender is refused for its version, label, data centre or network.
+    /// A sender is refused for its version, label, datacenter or network.
     Refused,
     /// Another member now has the address of a failed one.
     FormerName,

@@ -89,7 +89,7 @@ fn describe_outvoted(why: Mismatch) -> Option<(ProblemKind, &'static str, &'stat
             (ProblemKind::Refused, "its protocol version is not theirs", "start it with their -protocol")
         }
         Mismatch::Datacenter => {
-            (ProblemKind::Refused, "its data centre is not theirs", "start it with their -datacenter")
+            (ProblemKind::Refused, "its datacenter is not theirs", "start it with their -datacenter")
         }
         Mismatch::Network => (
             ProblemKind::Refused,
@@ -196,7 +196,7 @@ fn describe_mismatch(
         ),
         Mismatch::Datacenter => (
             ProblemKind::Refused,
-            format!("{who} gossips about {about}, which belongs to another data centre."),
+            format!("{who} gossips about {about}, which belongs to another datacenter."),
             format!(
                 "Two clusters know an address of each other: take those of this one out of what {who} joins."
             ),

@@ -95,7 +95,7 @@ pub enum Mismatch {
     Label = 4,
     /// It speaks no common version.
     Version = 5,
-    /// It belongs to another data centre.
+    /// It belongs to another datacenter.
     Datacenter = 6,
     /// It is in a network that is not allowed.
     Network = 7,

@@ -27,7 +27,7 @@ use super::routes::Routes;
 use crate::registry::service::Text;
 use crate::time::Time;
 
-/// Asks other datacentres through gateways, and keeps the answers.
+/// Asks other datacenters through gateways, and keeps the answers.
 ///
 /// Drive it like a node: pass in inputs with the time, drain [`poll_output`](Self::poll_output), and call
 /// [`handle_timeout`](Self::handle_timeout) by [`poll_timeout`](Self::poll_timeout).
@@ -36,7 +36,7 @@ pub struct Border {
     limits: Limits,
     routes: Routes,
     entries: BTreeMap<EntryId, Entry>,
-    /// The entries that are copies, by datacentre and question.
+    /// The entries that are copies, by datacenter and question.
     copies: BTreeMap<(Text, Bytes), EntryId>,
     readers: BTreeMap<ReaderId, EntryId>,
     /// Open requests, and the gateway of each.
@@ -75,7 +75,7 @@ impl Border {
         &self.routes
     }
 
-    /// Takes new routes. The copies of a datacentre that is no longer known are dropped.
+    /// Takes new routes. The copies of a datacenter that is no longer known are dropped.
     pub fn handle_routes(&mut self, now: Time, routes: Routes) {
         let before = core::mem::replace(&mut self.routes, routes);
         if before.has_gateways_of(&self.routes) {

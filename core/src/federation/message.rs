@@ -25,7 +25,7 @@ pub fn digest(answer: &[u8]) -> u64 {
 /// A request to a gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetch {
-    /// The datacentre that is to answer.
+    /// The datacenter that is to answer.
     pub datacenter: Text,
     /// The question. Equal bytes share a copy.
     pub question: Bytes,
@@ -61,7 +61,7 @@ impl Mode {
 /// A gateway's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetched {
-    /// The datacentre that the response is about.
+    /// The datacenter that the response is about.
     pub datacenter: Text,
     /// The answer, or why there is none.
     pub outcome: Outcome,
@@ -103,7 +103,7 @@ impl Fetch {
         out.into()
     }
 
-    /// Reads a request. `None`: it names no datacentre, so it is a request of another kind.
+    /// Reads a request. `None`: it names no datacenter, so it is a request of another kind.
     ///
     /// # Errors
     /// The request is malformed.

@@ -1,4 +1,4 @@
-//! The WAN pool: the gateways of all datacentres, each a member named `node.datacentre`.
+//! The WAN pool: the gateways of all datacenters, each a member named `node.datacenter`.
 //!
 //! Names alone cannot distinguish two clusters that were given one name. So each gateway lists in a tag the gateways
 //! that are alive in its own cluster, and a gateway is asked only if most gateways of its name list it.
@@ -16,7 +16,7 @@ use crate::view::View;
 
 /// The tag in which a gateway lists the gateways of its cluster.
 pub const PEERS_TAG: &str = "gateways";
-/// Gateways of one datacentre that count: their list must fit into the tags.
+/// Gateways of one datacenter that count: their list must fit into the tags.
 pub(super) const PEERS_MAX: usize = 48;
 /// Hexadecimal digits for each of them.
 const DIGITS: usize = 8;
@@ -33,9 +33,9 @@ pub fn wan_config(node: &str, datacenter: &str, advertise: SocketAddr) -> Config
     config.requests.open_max = 16384;
     // A renewal that had to connect would be two round trips late for the next change.
     config.requests.reuses_streams = true;
-    // The pool is small, and a whole datacentre waits for the reconnect after a cut.
+    // The pool is small, and a whole datacenter waits for the reconnect after a cut.
     config.members.reconnect_interval = Duration::from_secs(3);
-    // The loser of a vote would stop, and the other datacentres have no say in that.
+    // The loser of a vote would stop, and the other datacenters have no say in that.
     config.members.resolve_conflicts = false;
     config
 }
@@ -46,14 +46,14 @@ pub fn wan_name(node: &str, datacenter: &str) -> String {
     format!("{node}.{datacenter}")
 }
 
-/// The datacentre in the name of a member of the WAN pool.
+/// The datacenter in the name of a member of the WAN pool.
 #[must_use]
 pub fn datacenter_of(wan_name: &str) -> Option<&str> {
     let (_, datacenter) = wan_name.rsplit_once('.')?;
     is_datacenter(datacenter).then_some(datacenter)
 }
 
-/// Whether a text can be the name of a datacentre: a DNS label in lower case.
+/// Whether a text can be the name of a datacenter: a DNS label in lower case.
 pub(super) fn is_datacenter(name: &str) -> bool {
     let fits = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     (1..=63).contains(&name.len()) && name.bytes().all(fits)
@@ -73,7 +73,7 @@ fn id(wan_name: &str) -> String {
     format!("{:08x}", hash::name_hash(0, wan_name) as u32)
 }
 
-/// Those of a datacentre's live gateways that more than half of them list; each counts for itself.
+/// Those of a datacenter's live gateways that more than half of them list; each counts for itself.
 pub(super) fn confirmed<'a>(claimants: &[&'a Member]) -> Vec<&'a Member> {
     let lists: Vec<String> =
         claimants.iter().map(|member| member.tags().remove(PEERS_TAG).unwrap_or_default()).collect();
@@ -87,7 +87,7 @@ pub(super) fn confirmed<'a>(claimants: &[&'a Member]) -> Vec<&'a Member> {
     claimants.iter().copied().filter(is_confirmed).collect()
 }
 
-/// The live members of the WAN pool that claim this datacentre's name, but are no members of its cluster; by name.
+/// The live members of the WAN pool that claim this datacenter's name, but are no members of its cluster; by name.
 #[must_use]
 pub fn strangers<'a>(wan: &'a View, lan: &View, datacenter: &str) -> Vec<&'a Member> {
     let is_stranger = |member: &&Member| match member.name().rsplit_once('.') {

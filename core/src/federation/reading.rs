@@ -45,7 +45,7 @@ pub enum Read {
     Change(u64),
 }
 
-/// An answer from another datacentre.
+/// An answer from another datacenter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reading {
@@ -53,15 +53,15 @@ pub struct Reading {
     pub body: Bytes,
     /// Grows with each change of the copy at this agent; `None`: there is no copy.
     pub index: Option<u64>,
-    /// Time since the last contact with that datacentre; zero while the copy is being renewed.
+    /// Time since the last contact with that datacenter; zero while the copy is being renewed.
     pub age: Duration,
 }
 
-/// Why there is no answer from another datacentre. Consul's clients look for the first words.
+/// Why there is no answer from another datacenter. Consul's clients look for the first words.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BorderError {
-    /// The datacentre is unknown, or has no live gateway.
+    /// The datacenter is unknown, or has no live gateway.
     #[error("No path to datacenter")]
     NoPath,
     /// Several clusters claim the name.
@@ -120,7 +120,7 @@ pub struct BorderStats {
     pub hedged: u64,
     /// Those of them that have failed.
     pub failures: u64,
-    /// Responses that were about another datacentre than the question.
+    /// Responses that were about another datacenter than the question.
     pub misdirected: u64,
     /// Copies that were dropped to make room.
     pub evicted: u64,

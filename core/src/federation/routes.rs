@@ -1,4 +1,4 @@
-//! Whom to ask about each foreign datacentre, and how far away it is.
+//! Whom to ask about each foreign datacenter, and how far away it is.
 //!
 //! A gateway derives this from the WAN pool, and announces a summary at home: the meta data of its instance of
 //! [`GATEWAY_SERVICE`]. Other agents derive it from these announcements, and so need no configuration.
@@ -18,9 +18,9 @@ use crate::view::View;
 
 /// Name and ID of the reserved instance by which a gateway announces itself at home.
 pub const GATEWAY_SERVICE: &str = "tidings-gateway";
-/// Foreign datacentres at most; those with the later names are ignored.
+/// Foreign datacenters at most; those with the later names are ignored.
 pub const DATACENTERS_MAX: usize = 128;
-/// The distance of a datacentre until one of its gateways has a coordinate.
+/// The distance of a datacenter until one of its gateways has a coordinate.
 const UNMEASURED: Duration = Duration::from_millis(200);
 /// A smaller change of a distance is not announced.
 const NOTABLE: Duration = Duration::from_millis(5);
@@ -29,11 +29,11 @@ const UP: &str = "up";
 const DOWN: &str = "down";
 const DISPUTED: &str = "disputed";
 
-/// The way to one datacentre.
+/// The way to one datacenter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Route {
-    /// The members to ask, by name: at a gateway those of that datacentre, elsewhere the gateways at home that reach it.
+    /// The members to ask, by name: at a gateway those of that datacenter, elsewhere the gateways at home that reach it.
     pub gateways: Vec<Text>,
     /// The estimated round trip of the link.
     pub round_trip: Duration,
@@ -41,7 +41,7 @@ pub struct Route {
     pub is_disputed: bool,
 }
 
-/// The routes to all known foreign datacentres, reachable or not.
+/// The routes to all known foreign datacenters, reachable or not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Routes(BTreeMap<Text, Route>);
 
@@ -52,7 +52,7 @@ impl Routes {
         let view = wan.view();
         let own = datacenter_of(view.local_name());
         let mut members = BTreeMap::<&str, Vec<&Member>>::new();
-        // Those that have left count, too: a restart must not make the names of a datacentre cease to exist.
+        // Those that have left count, too: a restart must not make the names of a datacenter cease to exist.
         for member in view.iter() {
             if let Some(datacenter) = datacenter_of(member.name()).filter(|it| Some(*it) != own) {
                 members.entry(datacenter).or_default().push(member);
@@ -142,18 +142,18 @@ impl Routes {
         self.0.len() != announced.0.len() || self.0.iter().zip(&announced.0).any(differs)
     }
 
-    /// The route to a datacentre, if it is known.
+    /// The route to a datacenter, if it is known.
     #[must_use]
     pub fn get(&self, datacenter: &str) -> Option<&Route> {
         self.0.get(datacenter)
     }
 
-    /// The gateways to ask about a datacentre; none if it is unknown.
+    /// The gateways to ask about a datacenter; none if it is unknown.
     pub(super) fn gateways(&self, datacenter: &str) -> &[Text] {
         self.get(datacenter).map_or(&[], |route| &route.gateways)
     }
 
-    /// The route to a datacentre that has a gateway to ask.
+    /// The route to a datacenter that has a gateway to ask.
     pub(super) fn usable(&self, datacenter: &str) -> Result<&Route, BorderError> {
         match self.get(datacenter) {
             Some(route) if !route.gateways.is_empty() => Ok(route),
@@ -162,13 +162,13 @@ impl Routes {
         }
     }
 
-    /// Whether both know the same datacentres, with the same gateways.
+    /// Whether both know the same datacenters, with the same gateways.
     pub(super) fn has_gateways_of(&self, other: &Routes) -> bool {
         let [own, other] = [self, other].map(|it| it.0.iter().map(|(name, route)| (name, &route.gateways)));
         own.eq(other)
     }
 
-    /// All datacentres, the nearest first.
+    /// All datacenters, the nearest first.
     #[must_use]
     pub fn by_distance(&self) -> Vec<(&Text, &Route)> {
         let mut all: Vec<_> = self.0.iter().collect();
@@ -178,7 +178,7 @@ impl Routes {
 }
 
 impl FromIterator<(Text, Vec<Text>, Duration)> for Routes {
-    /// Routes from each datacentre's name, gateways and round trip.
+    /// Routes from each datacenter's name, gateways and round trip.
     fn from_iter<I: IntoIterator<Item = (Text, Vec<Text>, Duration)>>(routes: I) -> Self {
         let route = |(name, gateways, round_trip)| (name, Route { gateways, round_trip, is_disputed: false });
         Routes(routes.into_iter().map(route).collect())

@@ -6,7 +6,7 @@
 //! | array | values |
 //! |---|---|
 //! | update | owner, node (nil: the owner), kind, id, generation, version, body (nil: the record is deleted), registration time (of instances; may be left out) |
-//! | node | id, address, tagged addresses (map), meta (map), data centre, claimed, floor, answers DNS (left out if it does not) |
+//! | node | id, address, tagged addresses (map), meta (map), datacenter, claimed, floor, answers DNS (left out if it does not) |
 //! | service | name, tags, meta (map), address, port, tagged addresses (map to [address, port]), weight passing, weight warning, tag override |
 //! | check | name, status, notes, output, service id, service name, service tags, kind, definition (may be left out) |
 //! | definition | http, method, header (map to lists), body, tls skip verify, tcp, interval, timeout, deregister after (nanoseconds) |

@@ -14,7 +14,7 @@ pub struct NodeInfo {
     pub tagged_addresses: Meta,
     /// Free texts by name.
     pub meta: Meta,
-    /// The name of the data centre.
+    /// The name of the datacenter.
     pub datacenter: Text,
     /// For an external node: the Lamport time at which the agent claimed it. The later of two claims wins; a tie goes
     /// to the greater name.

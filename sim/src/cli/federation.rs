@@ -1,4 +1,4 @@
-//! `run` and `check` for scripts of several datacentres.
+//! `run` and `check` for scripts of several datacenters.
 
 use std::fs;
 use std::path::Path;

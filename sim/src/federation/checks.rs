@@ -1,4 +1,4 @@
-//! What must hold across datacentres (`sim/docs/datacenters.md#invariants`).
+//! What must hold across datacenters (`sim/docs/datacenters.md#invariants`).
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ const HEAL: &str = "D4 heal";
 const CLOSED: &str = "D5 closed border";
 const ONE_NAME: &str = "D6 one name";
 
-/// The time in which a datacentre must be known again. The other bounds apply after it.
+/// The time in which a datacenter must be known again. The other bounds apply after it.
 pub(super) const SETTLE: Duration = Duration::from_secs(30);
 /// A request at home: three of the longest round trips of a LAN.
 const LOCAL_MAX: Duration = Duration::from_micros(3 * 1400);
@@ -187,7 +187,7 @@ impl Simulation<'_> {
         let watch = &self.clients.watches[number];
         let at_once = (Figure::LaterQuestion, Some((SPEED, Duration::ZERO)));
         match (kind, self.way(agent, watch.responder?, asked)) {
-            // A copy outlasts any cut. Only gateways at home that restart may forget the datacentre.
+            // A copy outlasts any cut. Only gateways at home that restart may forget the datacenter.
             (Kind::Last(_), _) => {
                 let complete = self.outages.complete_since(&self.layout, self.layout.cluster_of(agent))?;
                 watch.answered.filter(|answered| complete < *answered && *answered < asked).map(|_| at_once)

@@ -1,4 +1,4 @@
-//! The workload: questions at random agents, a blocking query at each agent for each other datacentre, and changes.
+//! The workload: questions at random agents, a blocking query at each agent for each other datacenter, and changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) struct Question {
     pub(super) kind: Kind,
 }
 
-/// Foreign questions have the number of the agent's watch of that datacentre.
+/// Foreign questions have the number of the agent's watch of that datacenter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// To this other agent at home.

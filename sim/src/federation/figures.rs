@@ -1,4 +1,4 @@
-//! What runs of several datacentres measure.
+//! What runs of several datacenters measure.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,7 +34,7 @@ pub enum Figure {
     KnownAfterCut,
     /// The same from the return of a gateway that is the only one on its side.
     KnownAfterReturn,
-    /// The refusal of a question about a datacentre with another WAN key.
+    /// The refusal of a question about a datacenter with another WAN key.
     OtherKey,
     /// The refusal of a question about a name that several clusters claim.
     Disputed,

@@ -1,5 +1,5 @@
 //! What a gateway does beyond an agent: its tag in the pool, its announcement at home, and answers to other
-//! datacentres.
+//! datacenters.
 
 use std::collections::BTreeMap;
 
@@ -130,7 +130,7 @@ impl Gateway {
         }
     }
 
-    /// A gateway of another datacentre asks.
+    /// A gateway of another datacenter asks.
     pub(super) fn on_fetch(&mut self, id: RequestId, fetch: &Fetch, commands: &mut Commands) {
         match fetch.mode {
             Mode::Change(known) if known == digest(&self.answer.encode()) => {

@@ -106,7 +106,7 @@ impl Layout {
         first.map(|host| address(host).to_string()).collect()
     }
 
-    /// The names of the other datacentres, each once.
+    /// The names of the other datacenters, each once.
     pub(super) fn foreign_names(&self, local: ClusterId) -> Vec<&str> {
         let mut names: Vec<&str> = self.clusters.iter().map(|it| it.name.as_str()).collect();
         names.retain(|name| *name != self.clusters[local].name);

@@ -1,4 +1,4 @@
-//! Several datacentres: clusters of real nodes, a pool of their gateways, and a real
+//! Several datacenters: clusters of real nodes, a pool of their gateways, and a real
 //! [`Border`](tidings_core::federation::Border) at each agent. `sim/docs/datacenters.md` is the manual.
 //!
 //! ```

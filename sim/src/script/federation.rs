@@ -1,4 +1,4 @@
-//! Scripts of several datacentres (`sim/docs/datacenters.md`).
+//! Scripts of several datacenters (`sim/docs/datacenters.md`).
 
 use std::time::Duration;
 
@@ -134,7 +134,7 @@ pub(crate) enum Control {
     NoKeys,
     /// All agents dial the pool's seed addresses.
     AllDial,
-    /// Gateways list all members of the pool that have their datacentre's name.
+    /// Gateways list all members of the pool that have their datacenter's name.
     NamesAlone,
 }
 

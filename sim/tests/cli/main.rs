@@ -329,7 +329,7 @@ fn scripts_are_read_as_editors_save_them() {
 }
 
 #[test]
-fn scripts_of_several_datacentres_are_run_and_checked() {
+fn scripts_of_several_datacenters_are_run_and_checked() {
     let text_of =
         |control| format!("time = '0s'\n{control}\ndatacenter = [{{ name = 'a' }}, {{ name = 'b' }}]");
     let [good, bad] = [("dc-good.toml", ""), ("dc-bad.toml", "control = 'all-dial'")]

@@ -1,4 +1,4 @@
-//! Several datacentres: the scripts in `sim/scripts/datacenters` hold, have measured what they are there for, and fail
+//! Several datacenters: the scripts in `sim/scripts/datacenters` hold, have measured what they are there for, and fail
 //! with a deliberate mistake.
 
 use tidings_sim::each_seed;
@@ -59,7 +59,7 @@ fn questions_and_changes_take_their_round_trips() {
 }
 
 #[test]
-fn datacentres_find_each_other_after_a_cut() {
+fn datacenters_find_each_other_after_a_cut() {
     holds("cut", &[Figure::KnownAfterCut], &[("no-reconnect", "D4 heal")]);
 }
 

@@ -100,7 +100,7 @@ fn a_name_whose_owner_answers_stays_with_it() {
     }
 }
 
-/// A cluster of data centre `ams` loses a member, whose address goes to a cluster of `fra`.
+/// A cluster of datacenter `ams` loses a member, whose address goes to a cluster of `fra`.
 fn address_reused(datacenters: [&str; 2]) -> Cluster {
     let mut cluster = Cluster::lan(6)
         .configure(|host, config| config.members.datacenter = datacenters[host / 3].into())
@@ -120,7 +120,7 @@ fn address_reused(datacenters: [&str; 2]) -> Cluster {
 }
 
 #[test]
-fn clusters_of_two_data_centres_stay_two_when_an_address_changes_hands() {
+fn clusters_of_two_datacenters_stay_two_when_an_address_changes_hands() {
     let cluster = address_reused(["ams", "fra"]);
     for host in [0, 1, 3, 4, 5] {
         let there = node(&cluster, host).view().iter().filter(|it| it.status() == Status::Alive).count();
@@ -151,7 +151,7 @@ fn clusters_without_different_datacenters_merge_only_on_a_join() {
 }
 
 #[test]
-fn joining_another_data_centre_is_refused_by_name() {
+fn joining_another_datacenter_is_refused_by_name() {
     let mut cluster = Cluster::lan(2)
         .configure(|host, config| config.members.datacenter = ["ams", "fra"][host].into())
         .alone()

@@ -94,7 +94,7 @@ complete -c tidings -n '__tidings_is agent' -o cluster-name -x -d 'Gossip only w
 complete -c tidings -n '__tidings_is agent' -o config-dir -x -a '(__fish_complete_directories)' -d 'Directory of *.json and *.hcl files to read in name order; repeatable'
 complete -c tidings -n '__tidings_is agent' -o config-file -r -F -d 'JSON or HCL file to read; repeatable, later ones win'
 complete -c tidings -n '__tidings_is agent' -o data-dir -x -a '(__fish_complete_directories)' -d 'Directory for persistent data'
-complete -c tidings -n '__tidings_is agent' -o datacenter -x -d 'Name of the data centre [default: dc1]'
+complete -c tidings -n '__tidings_is agent' -o datacenter -x -d 'Name of the datacenter [default: dc1]'
 complete -c tidings -n '__tidings_is agent' -o dev -d 'Development mode: loopback only, HTTP and DNS on, nothing on disk'
 complete -c tidings -n '__tidings_is agent' -o disable-compression -d 'Do not compress gossip'
 complete -c tidings -n '__tidings_is agent' -o discover -x -d 'Cluster name for auto-discovery on the local network (mDNS)'

@@ -295,7 +295,7 @@ impl Caller {
         self.may(Level::Read, resource, name) || !self.hide()
     }
 
-    /// Whether a list may show a member of the WAN pool, which is named `node.datacentre`.
+    /// Whether a list may show a member of the WAN pool, which is named `node.datacenter`.
     pub(crate) fn sees_gateway(&self, name: &str) -> bool {
         self.sees(Resource::Node, name.rsplit_once('.').map_or(name, |(node, _)| node))
     }

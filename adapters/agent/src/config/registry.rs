@@ -94,7 +94,7 @@ pub struct RegistryConfig {
     pub data_dir: Option<PathBuf>,
     /// The key-value store; `None`: this agent has none.
     pub store: Option<StoreConfig>,
-    /// The name of the data centre, in lower case.
+    /// The name of the datacenter, in lower case.
     pub datacenter: String,
     /// The DNS domain, in lower case and without a trailing dot.
     pub domain: String,
@@ -102,7 +102,7 @@ pub struct RegistryConfig {
     pub allowed: Allowed,
     /// Who may do what.
     pub access: AccessConfig,
-    /// The border to other datacentres.
+    /// The border to other datacenters.
     pub wan: WanConfig,
     /// Limits for HTTP and REST clients.
     pub limits: Limits,

@@ -1,5 +1,5 @@
 //! Serves the requests of other members: for the store that this agent hosts (`store::forward`), and for other
-//! datacentres if it is a gateway (`federation`).
+//! datacenters if it is a gateway (`federation`).
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::web::response::{self, Response};
 pub(super) struct WaitLimits {
     /// Blocking queries at the store.
     store: (usize, Semaphore),
-    /// Requests for other datacentres, and from them. Each holds a connection open.
+    /// Requests for other datacenters, and from them. Each holds a connection open.
     border: (usize, Semaphore),
     conditions: ConditionLog,
 }

@@ -1,4 +1,4 @@
-//! A gateway answers the gateways of other datacentres, as its HTTP interface would.
+//! A gateway answers the gateways of other datacenters, as its HTTP interface would.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,7 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
         Ok(request) => request,
         Err(error) => return unavailable(format!("the question cannot be read: {error}")),
     };
-    // A gateway answers for its own datacentre only, so that no question can circle.
+    // A gateway answers for its own datacenter only, so that no question can circle.
     request.params = request.params.without(&["dc"]);
     let found = routes::find(&request.path);
     let is_stored =
@@ -66,7 +66,7 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
     if let Some(refusal) = refusal_without_rules(api, is_stored, request.params.has(ONLY_WITH_ACLS)) {
         return Outcome::Transient(write_answer(refusal));
     }
-    // The other datacentre has checked this, but may be of another version, or hostile.
+    // The other datacenter has checked this, but may be of another version, or hostile.
     match (found.and_then(|(endpoint, _)| endpoint.crossing_of(&request)), fetch.mode) {
         (Some(Crossing::Copied(interval)), Mode::Current | Mode::Change(_)) => {
             let watch = found.and_then(|(endpoint, rest)| Some(endpoint.watched?(&params::argument(rest))));

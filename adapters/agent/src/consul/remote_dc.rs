@@ -1,4 +1,4 @@
-//! Requests with the `dc` of another datacentre (`adapters/agent/docs/datacenters.md#what-crosses`), at the agent that
+//! Requests with the `dc` of another datacenter (`adapters/agent/docs/datacenters.md#what-crosses`), at the agent that
 //! the client asks. The gateway there answers them in `from_across`.
 
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
-/// Parameters that do not change a copy. Distances mean nothing across datacentres, so `near` is among them.
+/// Parameters that do not change a copy. Distances mean nothing across datacenters, so `near` is among them.
 const LOCAL_PARAMS: &[&str] = &[
     "index",
     "wait",
@@ -37,13 +37,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Time to learn the address that a refusal recommends.
 const ADVICE_TIME: Duration = Duration::from_secs(2);
 
-/// The other datacentre that a request is for, in lower case.
+/// The other datacenter that a request is for, in lower case.
 pub(super) fn target(api: &ConsulApi, params: &Params) -> Option<String> {
     let name = params.non_empty("dc")?;
     (!name.eq_ignore_ascii_case(&api.registry.datacenter)).then(|| name.to_lowercase())
 }
 
-/// Consul's error for a datacentre without a route. Clients compare its text, so the reason is in a header.
+/// Consul's error for a datacenter without a route. Clients compare its text, so the reason is in a header.
 pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Response {
     let routes = api.federation.routes();
     let reason = if routes.get(datacenter).is_some() {
@@ -65,7 +65,7 @@ pub(super) fn local_only_error(what: &str, datacenter: &str, member: Option<Stri
     ))
 }
 
-/// The IP address of a live member of another datacentre.
+/// The IP address of a live member of another datacenter.
 pub(super) async fn member_of(api: &ConsulApi, client: &Request, datacenter: &str) -> Option<String> {
     let answer = timeout(ADVICE_TIME, passed(api, &client.get("/v1/status/leader".into()), datacenter))
         .await
@@ -141,7 +141,7 @@ fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -
     let unreadable =
         |error| Response::refused(format!("the answer of the other datacenter cannot be read: {error}"));
     let mut answer = read_answer(body).map_err(unreadable)?;
-    // Another datacentre must not set cookies or redirect this agent's clients.
+    // Another datacenter must not set cookies or redirect this agent's clients.
     answer
         .headers
         .retain(|(name, _)| ["x-consul-", "x-tidings-"].iter().any(|it| name.as_str().starts_with(it)));

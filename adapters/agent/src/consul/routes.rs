@@ -33,7 +33,7 @@ pub(super) struct Endpoint {
     pub(super) watched: Option<fn(&str) -> Watch>,
     /// The agent with the store serves this endpoint.
     pub(super) stored: bool,
-    /// How a request for another datacentre gets there. `None`: it is refused.
+    /// How a request for another datacenter gets there. `None`: it is refused.
     crossing: Option<Crossing>,
 }
 
@@ -180,7 +180,7 @@ impl Endpoint {
         self
     }
 
-    /// How this request crosses to another datacentre. Of prepared queries only the execution does.
+    /// How this request crosses to another datacenter. Of prepared queries only the execution does.
     pub(super) fn crossing_of(&self, request: &Request) -> Option<Crossing> {
         self.crossing.filter(|crossing| match crossing {
             Crossing::Copied(_) if self.method.is_none() => execution::is_execution(request),

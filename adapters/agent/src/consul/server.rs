@@ -93,7 +93,7 @@ impl Bound {
 pub(crate) struct MemberRequests {
     /// Those of this cluster's members, if this agent hosts the store or is a gateway.
     pub(crate) lan: Option<mpsc::Receiver<MemberRequest>>,
-    /// Those of other datacentres, if it is a gateway.
+    /// Those of other datacenters, if it is a gateway.
     pub(crate) wan: Option<mpsc::Receiver<MemberRequest>>,
     /// The store's share of the node's requests.
     pub(crate) bounds: Requests,
@@ -120,7 +120,7 @@ impl MemberRequests {
 pub struct Setup {
     /// The HTTP settings. The caller binds the socket.
     pub config: HttpConfig,
-    /// What may be registered, and the name of the data centre.
+    /// What may be registered, and the name of the datacenter.
     pub registry: RegistryConfig,
     /// The catalog, which the server keeps up to date.
     pub directory: LiveCatalog,
@@ -209,7 +209,7 @@ impl Server {
         let events = EventLog::new();
         tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
         let history = History::new(unix_time::millis());
-        // Without a socket only other datacentres can read it.
+        // Without a socket only other datacenters can read it.
         if listener.is_some() || members.wan.is_some() {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
         }

@@ -1,4 +1,4 @@
-//! Nodes and instances, as far as records need them: from the catalog, or listed by another datacentre or a query.
+//! Nodes and instances, as far as records need them: from the catalog, or listed by another datacenter or a query.
 
 use tidings_client::consul;
 use tidings_core::registry::catalog::{Instance, Node};

@@ -1,7 +1,7 @@
 //! The DNS interface (`adapters/agent/docs/dns.md`): nodes and services by name, on UDP and TCP.
 //!
 //! An answer is a pure function of the catalog and the question. Catalog look-ups never wait for the network; only
-//! questions for recursors and the first one about a name of another datacentre do.
+//! questions for recursors and the first one about a name of another datacenter do.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -11,7 +11,7 @@
 //! | `request` | from bytes to a question |
 //! | `zone`, `question` | which names are ours, and what they refer to |
 //! | `answer` | looks up the records for a question |
-//! | `listed` | names of other datacentres and prepared queries, through `lookup` |
+//! | `listed` | names of other datacenters and prepared queries, through `lookup` |
 //! | `host` | nodes and instances of either source |
 //! | `authorize` | which names the ACLs show |
 //! | `reach` | addresses of nodes and instances, and their names |

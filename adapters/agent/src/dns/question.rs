@@ -40,7 +40,7 @@ pub(super) fn query_target(zone: &Zone, name: &Name) -> QueryTarget {
 }
 
 /// The target of a name that the catalog cannot answer: a prepared query, or anything with the name of another
-/// datacentre, which is returned, too. That datacentre may not exist.
+/// datacenter, which is returned, too. That datacenter may not exist.
 pub(super) fn listed_target(zone: &Zone, name: &Name) -> Option<(Option<String>, QueryTarget)> {
     let labels = lower_case(name, zone.labels_before(name)?)?;
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
@@ -86,7 +86,7 @@ fn within(labels: &[&str], datacenter: &str) -> Option<QueryTarget> {
     }
 }
 
-/// Whether the location labels are absent or local: the data centre's name, or `default.ns.default.ap.dc1.dc` as in
+/// Whether the location labels are absent or local: the datacenter's name, or `default.ns.default.ap.dc1.dc` as in
 /// newer versions of Consul.
 fn is_here(labels: &[&str], datacenter: &str) -> bool {
     let pair = |pair: &[&str]| match pair {
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_other_datacentres_and_of_queries_are_listed() {
+    fn names_of_other_datacenters_and_of_queries_are_listed() {
         let web = || QueryTarget::Service { name: "web".into(), tag: None };
         for (name, expected) in [
             ("web.service.DC2", Some((Some("dc2"), web()))),

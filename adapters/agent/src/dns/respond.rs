@@ -58,7 +58,7 @@ enum Resolution {
     Early,
     /// The question is for the recursors.
     NotAuthoritative,
-    /// The name is that of a prepared query, or lies in this other datacentre.
+    /// The name is that of a prepared query, or lies in this other datacenter.
     Listed(Option<String>, QueryTarget),
     /// Complete except for external names.
     Reply(Reply),

@@ -105,7 +105,7 @@ pub struct Setup {
     pub config: DnsConfig,
     /// The domain of its names.
     pub domain: String,
-    /// The name of the data centre.
+    /// The name of the datacenter.
     pub datacenter: String,
     /// Limits on clients.
     pub limits: Limits,

@@ -10,7 +10,7 @@ pub(super) struct Zone {
     main: Domain,
     /// An alternative domain with the same content.
     alt: Option<Domain>,
-    /// The name of the data centre, in lower case.
+    /// The name of the datacenter, in lower case.
     pub(super) datacenter: String,
     /// The name of this agent's node.
     pub(super) agent: String,
@@ -21,7 +21,7 @@ pub(super) struct Zone {
 #[derive(Clone, Debug)]
 pub(super) struct Domain {
     pub(super) name: Name,
-    /// `node.DATACENTER.ZONE` and the like: with the data centre, as in answers.
+    /// `node.DATACENTER.ZONE` and the like: with the datacenter, as in answers.
     nodes: Name,
     services: Name,
     addresses: Name,
@@ -69,7 +69,7 @@ impl Domain {
         Domain::below(Name::parse(domain)?, datacenter)
     }
 
-    /// The same domain, for answers about another datacentre; `None`: some name is too long.
+    /// The same domain, for answers about another datacenter; `None`: some name is too long.
     pub(super) fn of_datacenter(&self, datacenter: &str) -> Option<Domain> {
         Domain::below(self.name.clone(), datacenter)
     }
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_use_the_queried_domain_and_the_data_centre() {
+    fn names_use_the_queried_domain_and_the_datacenter() {
         let zone = Zone::new("consul", Some("alt"), "dc1", "a").unwrap();
         let text = |name: Option<Name>| format!("{:?}", name.unwrap());
         for (queried, domain) in

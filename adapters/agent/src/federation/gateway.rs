@@ -18,7 +18,7 @@ use crate::control::Control;
 use crate::log::{ConditionLog, Log};
 use crate::util::mutex::lock;
 
-/// Time after the start for which questions about unknown datacentres wait for the first join.
+/// Time after the start for which questions about unknown datacenters wait for the first join.
 const JOIN_TIME: Duration = Duration::from_secs(3);
 /// Time for the other gateways to learn of a leave.
 const LEAVE_TIME: Duration = Duration::from_secs(2);
@@ -77,7 +77,7 @@ impl Gateway {
         lock(&self.join_failures).clone()
     }
 
-    /// Stops the node. With `leaves` the other datacentres stop asking this gateway at once.
+    /// Stops the node. With `leaves` the other datacenters stop asking this gateway at once.
     pub(crate) async fn stop(&self, leaves: bool) {
         if leaves {
             let _ = timeout(LEAVE_TIME, self.node.leave()).await;
@@ -91,7 +91,7 @@ impl Gateway {
         let (mut events, mut pool) = (self.node.subscribe(), self.node.changes());
         let mut local_gateways = catalog.watch(Watch::Service(GATEWAY_SERVICE.into()));
         let conditions = ConditionLog::new(self.log.clone(), "wan");
-        // Other datacentres must not be answered from an empty catalog.
+        // Other datacenters must not be answered from an empty catalog.
         catalog.synced().await;
         let mut policy = GatewayPolicy::new(federation.datacenter(), self.seeds.clone());
         let (mut logged, mut is_joined, began) = (Logged::default(), false, Instant::now());

@@ -1,4 +1,4 @@
-//! The border to other datacentres (`adapters/agent/docs/datacenters.md`). The decisions are those of
+//! The border to other datacenters (`adapters/agent/docs/datacenters.md`). The decisions are those of
 //! [`tidings_core::federation`]; this module gives them sockets and a clock.
 //!
 //! | file | purpose |
@@ -45,7 +45,7 @@ pub(crate) fn reserve_requests(requests: &mut tidings_core::config::Requests, is
     requests.open_max = requests.open_max.saturating_add(more);
 }
 
-/// This agent's view of other datacentres, and its copies of their answers. Clones share them.
+/// This agent's view of other datacenters, and its copies of their answers. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Federation(Arc<Inner>);
 
@@ -56,7 +56,7 @@ struct Inner {
     driver: Driver,
     /// The gateways of this cluster.
     local_gateways: Mutex<Vec<LocalGateway>>,
-    /// Whether a datacentre without a route can be taken as unknown: not just after the start.
+    /// Whether a datacenter without a route can be taken as unknown: not just after the start.
     settled: watch::Sender<bool>,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct LocalGateway {
 }
 
 impl Federation {
-    /// A border that knows no other datacentre until [`follow`](Self::follow) runs.
+    /// A border that knows no other datacenter until [`follow`](Self::follow) runs.
     pub(crate) fn new(
         lan: &Handle,
         gateway: Option<Gateway>,
@@ -155,7 +155,7 @@ impl Federation {
         let _ = self.0.settled.subscribe().wait_for(|settled| *settled).await;
     }
 
-    /// The name of this agent's datacentre.
+    /// The name of this agent's datacenter.
     pub(crate) fn datacenter(&self) -> &str {
         &self.0.datacenter
     }
@@ -216,7 +216,7 @@ impl Federation {
         self.0.driver.inspect(|border| border.routes().clone())
     }
 
-    /// Whether this is another datacentre that is known, reachable or not.
+    /// Whether this is another datacenter that is known, reachable or not.
     pub(crate) fn knows(&self, datacenter: &str) -> bool {
         self.0.driver.inspect(|border| border.routes().get(datacenter).is_some())
     }

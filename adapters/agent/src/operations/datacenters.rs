@@ -1,4 +1,4 @@
-//! Other datacentres: their list, and what `doctor` finds wrong with the border
+//! Other datacenters: their list, and what `doctor` finds wrong with the border
 //! (`adapters/agent/docs/datacenters.md#when-something-is-wrong`).
 
 use std::collections::BTreeSet;
@@ -50,7 +50,7 @@ pub(crate) struct Datacenter {
     pub(crate) state: String,
     /// The estimated round trip, in milliseconds.
     pub(crate) round_trip: u64,
-    /// The live gateways that this agent would ask; of its own datacentre, all that are alive.
+    /// The live gateways that this agent would ask; of its own datacenter, all that are alive.
     pub(crate) gateways: Vec<String>,
 }
 

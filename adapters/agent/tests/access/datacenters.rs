@@ -1,4 +1,4 @@
-//! The gateway of another datacentre authorizes by its own rules.
+//! The gateway of another datacenter authorizes by its own rules.
 
 use serde_json::{Value, json};
 use tidings_test_support::wait::until;

@@ -1,4 +1,4 @@
-//! Several datacentres within the test's process. Links that are slow or cut are in `peers/datacenters.rs`.
+//! Several datacenters within the test's process. Links that are slow or cut are in `peers/datacenters.rs`.
 
 mod border;
 mod cut;
@@ -46,7 +46,7 @@ impl Datacenter {
         http(self.agents.last().unwrap())
     }
 
-    /// Waits until the last agent reaches these datacentres.
+    /// Waits until the last agent reaches these datacenters.
     pub(crate) async fn wait_for(&self, others: &[&str]) {
         for other in others {
             until(self.http(), &format!("/v1/status/leader?dc={other}"), |answer| answer.status == 200).await;

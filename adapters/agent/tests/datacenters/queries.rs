@@ -122,7 +122,7 @@ async fn queries_outlast_a_lost_store_and_follow_a_restore() {
 }
 
 #[tokio::test]
-async fn a_query_fails_over_to_the_first_datacentre_with_instances() {
+async fn a_query_fails_over_to_the_first_datacenter_with_instances() {
     let one = Datacenter::start("dc1", None, &[("g1", &[]), ("a1", &[])]).await;
     let two = Datacenter::start("dc2", Some(&one), &[("g2", &[])]).await;
     let mut three = Datacenter::start("dc3", Some(&one), &[("g3", &[])]).await;
@@ -156,7 +156,7 @@ async fn a_query_fails_over_to_the_first_datacentre_with_instances() {
         ["public.query.dc1.consul. 0 IN A 10.3.0.1"]
     );
 
-    // What a datacentre had before it was cut off is the last resort.
+    // What a datacenter had before it was cut off is the last resort.
     three.agents.remove(0).shutdown(false).await;
     wait_for("listed", "dc2", &["web-2"]).await;
     put(two.http(), "/v1/agent/service/deregister/web-2", "").await;

@@ -1,4 +1,4 @@
-//! The page shows another datacentre.
+//! The page shows another datacenter.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use super::{agent, put};
 use crate::support::own_addr;
 
 #[test]
-fn the_reader_chooses_a_datacentre() {
+fn the_reader_chooses_a_datacenter() {
     let Some(browser) = Browser::open() else { return };
     let (dir, wan) = (tempfile::tempdir().unwrap(), own_addr());
     let (_one, addr) = agent(dir.path(), "alpha", &["-datacenter=dc1", &format!("-wan-bind={wan}")]);
@@ -28,7 +28,7 @@ fn the_reader_chooses_a_datacentre() {
     assert_eq!(browser.errors(), [Value::Null; 0]);
 
     drop(two);
-    browser.wait_for(".outage", "data centre dc2 cannot be reached");
+    browser.wait_for(".outage", "datacenter dc2 cannot be reached");
     browser.wait_for("main", "billing");
     browser.run(choose, &["dc1"]);
     browser.wait_for("footer", "Served by alpha");

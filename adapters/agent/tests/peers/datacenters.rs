@@ -1,4 +1,4 @@
-//! Three datacentres of four agents, three of them gateways. Each datacentre is a network namespace: its agents gossip
+//! Three datacenters of four agents, three of them gateways. Each datacenter is a network namespace: its agents gossip
 //! on the loopback, and its gateways reach the others over a link that VDE delays.
 //!
 //! On a busy machine times mean nothing, so they are only printed. With `TIDINGS_WAN_FLAPS=N`, for a quiet one, they
@@ -17,14 +17,14 @@ use crate::harness::wait_until;
 use crate::network::succeeds;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
-/// One way, on the link of each datacentre.
+/// One way, on the link of each datacenter.
 const DELAY_MS: u64 = 25;
 const ROUND_TRIP: Duration = Duration::from_millis(4 * DELAY_MS);
 const WEB: &str = "/v1/health/service/web?dc=dc2";
 
 struct Sites {
     prefix: String,
-    /// By datacentre, then by host; the last host is no gateway.
+    /// By datacenter, then by host; the last host is no gateway.
     agents: Vec<Vec<Process>>,
     links: Vec<Process>,
     dir: TempDir,
@@ -131,7 +131,7 @@ impl Sites {
         assert!(self.curl(site, "/v1/agent/service/register", &["-XPUT", "-d", &body]).0.contains(" 200 "));
     }
 
-    /// Waits until the agent that is no gateway reaches both other datacentres through all three of its gateways.
+    /// Waits until the agent that is no gateway reaches both other datacenters through all three of its gateways.
     fn wait_for_all_gateways(&self) {
         wait_until("all gateways", || {
             let run = |host, words: &str| {

@@ -118,7 +118,7 @@ struct Inner {
     own: Mutex<Vec<WeakRegistration>>,
 }
 
-/// A service, and its data centre unless that is the local one.
+/// A service, and its datacenter unless that is the local one.
 type Followed = (String, Option<String>);
 
 impl fmt::Debug for Discovery {
@@ -282,7 +282,7 @@ impl Discovery {
         let Some(name) = &query.datacenter else { return Ok(self.0.store.clone()) };
         let none = || {
             Error::Unsupported(format!(
-                "this store knows no data centre {name:?}: tidings:// and consul:// do"
+                "this store knows no datacenter {name:?}: tidings:// and consul:// do"
             ))
         };
         self.0.store.elsewhere(name).ok_or_else(none)

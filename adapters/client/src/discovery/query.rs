@@ -58,7 +58,7 @@ impl Query {
         self
     }
 
-    /// Queries another data centre, if the store supports that.
+    /// Queries another datacenter, if the store supports that.
     #[must_use]
     pub fn datacenter(mut self, name: &str) -> Self {
         self.datacenter = Some(name.to_owned());

@@ -151,7 +151,7 @@ fn equal_questions_share_a_request_and_then_a_copy() {
 }
 
 #[test]
-fn an_unknown_datacentre_has_no_path() {
+fn an_unknown_datacenter_has_no_path() {
     let mut bench = Bench::new(Limits::AGENT);
     bench.border.handle_read(Time::ZERO, ReaderId(99), "dc9", "q".into(), Read::Last);
     assert_eq!(bench.drain().route(&[]).read("q", Read::Last).replies(), ["No path to datacenter"; 2]);
@@ -195,7 +195,7 @@ fn a_write_is_repeated_only_if_it_was_certainly_not_carried_out() {
 }
 
 #[test]
-fn a_gateway_that_answers_for_another_datacentre_is_named() {
+fn a_gateway_that_answers_for_another_datacenter_is_named() {
     let mut bench = Bench::new(Limits::AGENT);
     bench.route(&["a"]).read("q", Read::Last).end(response("dc9", Outcome::Answer("wrong".into())));
     assert_eq!(

@@ -79,7 +79,7 @@ fn members_of_our_name_are_never_asked_and_those_of_another_cluster_are_named() 
 }
 
 #[test]
-fn the_datacentre_is_the_last_label_of_a_name() {
+fn the_datacenter_is_the_last_label_of_a_name() {
     let long = format!("a.{}", "d".repeat(64));
     for (name, expected) in
         [("a.b.dc-1", Some("dc-1")), ("a", None), ("a.", None), ("a.DC", None), (&long, None)]
@@ -116,7 +116,7 @@ fn about(datacenter: &str, summary: &str) -> Meta {
 }
 
 #[test]
-fn agents_ask_the_live_gateways_that_reach_a_datacentre() {
+fn agents_ask_the_live_gateways_that_reach_a_datacenter() {
     use Status::{Alive, Failed};
     type Announcements<'a> = &'a [(Status, &'a str)];
     let table: [(Announcements<'_>, &[&str]); 7] = [

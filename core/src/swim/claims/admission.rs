@@ -52,7 +52,7 @@ impl Swim {
     }
 }
 
-/// The refusal for a member whose meta names another data centre.
+/// The refusal for a member whose meta names another datacenter.
 pub(crate) fn datacenter_refusal(cx: &Context, name: &str, meta: &[u8]) -> Option<Refusal> {
     let ours = &cx.config.members.datacenter;
     let theirs = foreign_datacenter(meta, ours)?;

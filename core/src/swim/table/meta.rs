@@ -1,4 +1,4 @@
-//! A member's meta: its tags, and markers for its registry, data centre and way of gossip.
+//! A member's meta: its tags, and markers for its registry, datacenter and way of gossip.
 //!
 //! The markers follow the map of tags. Serf agents forward a meta unchanged and stop decoding at the end of the map, so
 //! they neither show nor log them.
@@ -14,7 +14,7 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 const TAGS_MAGIC: u8 = 0xff;
 /// What begins the marker: a byte that no MessagePack value begins with, and a letter.
 const PREFIX: [u8; 2] = [0xc1, b'T'];
-/// The registry version; 0: no registry. The data centre may follow as a string, then fields of later versions.
+/// The registry version; 0: no registry. The datacenter may follow as a string, then fields of later versions.
 const VERSION: u8 = 1;
 /// From this version on members take requests of others, beside all that version 1 does.
 const REQUESTS: u8 = 2;
@@ -35,7 +35,7 @@ const fn version(config: &Config) -> u8 {
 }
 
 /// Appends the meta of a node with these tags: with the marker behind them if it keeps a registry or names its
-/// data centre, as far as the tags leave room.
+/// datacenter, as far as the tags leave room.
 pub(crate) fn encode_meta(tags: &Tags, config: &Config, out: &mut Vec<u8>) {
     let start = out.len();
     encode(tags, config.protocol, version(config), &config.members.datacenter, out);
@@ -100,10 +100,10 @@ fn has_marker(meta: &[u8], [first, letter, version]: [u8; 3]) -> bool {
     extension(meta, [first, letter]).is_some_and(|rest| rest.windows(3).any(is_marker))
 }
 
-/// The data centre that a member with this meta names, if it is another one than `own`; `None` as well where
+/// The datacenter that a member with this meta names, if it is another one than `own`; `None` as well where
 /// either names none.
 pub(crate) fn foreign_datacenter<'a>(meta: &'a [u8], own: &str) -> Option<&'a str> {
-    // Fast path: nearly all metas end in the local data centre, as a short string.
+    // Fast path: nearly all metas end in the local datacenter, as a short string.
     let named = meta.strip_suffix(&FAST_DETECTION).or_else(|| meta.strip_suffix(&RINGS)).unwrap_or(meta);
     let before = named.strip_suffix(own.as_bytes()).and_then(<[u8]>::last);
     if own.is_empty() || own.len() < 32 && before == Some(&(0xa0 | own.len() as u8)) {
@@ -148,7 +148,7 @@ mod tests {
 
     /// The forms are those that are written down in `core/docs/registry.md`.
     #[test]
-    fn a_data_centre_stands_behind_the_registry() {
+    fn a_datacenter_stands_behind_the_registry() {
         let tags: Tags = [("a", "b")].into_iter().collect();
         let named = |registry, datacenter| {
             let mut out = Vec::new();

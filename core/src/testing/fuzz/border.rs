@@ -1,4 +1,4 @@
-//! What crosses between datacentres, and the border behind it.
+//! What crosses between datacenters, and the border behind it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
@@ -90,7 +90,7 @@ impl Driver {
         ReaderId(self.serial)
     }
 
-    /// For each datacentre a bit for each gateway; the highest values make it unknown.
+    /// For each datacenter a bit for each gateway; the highest values make it unknown.
     fn route(&mut self, masks: [u8; 2]) {
         let route = |(name, mask): (&str, u8)| {
             let gateways = (0..GATEWAYS).filter(|bit| mask >> bit & 1 == 1);
@@ -223,7 +223,7 @@ impl Driver {
     }
 }
 
-/// The answer of a gateway of another datacentre than the one in question.
+/// The answer of a gateway of another datacenter than the one in question.
 const MISDIRECTED: &[u8] = b"misdirected";
 
 fn answer(number: u8) -> Bytes {

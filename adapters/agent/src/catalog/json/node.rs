@@ -30,7 +30,7 @@ pub(crate) struct NodeEntry<'a> {
     modify_index: u64,
 }
 
-/// A node's entry; `dc` is the default data centre.
+/// A node's entry; `dc` is the default datacenter.
 pub(crate) fn node<'a>(node: &'a Node, dc: &'a str) -> NodeEntry<'a> {
     let info = node.info();
     NodeEntry {

@@ -1,4 +1,4 @@
-//! `datacenters`: lists the datacentres that the agent knows.
+//! `datacenters`: lists the datacenters that the agent knows.
 
 use clap::Parser;
 

@@ -162,7 +162,7 @@ impl HttpFlags {
     }
 }
 
-/// The flag of commands that can ask another datacentre.
+/// The flag of commands that can ask another datacenter.
 #[derive(Debug, Args)]
 pub(crate) struct DatacenterFlag {
     /// Ask this datacenter instead of the agent's own
@@ -187,7 +187,7 @@ fn with_port(addr: &str) -> String {
 #[derive(Debug)]
 pub(crate) struct HttpClient {
     client: Client,
-    /// The other datacentre that all requests are for, percent-encoded.
+    /// The other datacenter that all requests are for, percent-encoded.
     datacenter: Option<String>,
     /// Prints the agent's first warning only.
     warned: Once,
@@ -291,7 +291,7 @@ impl HttpClient {
         HttpClient { client, datacenter: None, warned: Once::new(), warned_of_cache: Once::new() }
     }
 
-    /// Directs all requests to the datacentre of the flag.
+    /// Directs all requests to the datacenter of the flag.
     pub(crate) fn in_datacenter(self, flag: &DatacenterFlag) -> HttpClient {
         HttpClient { datacenter: flag.datacenter.as_deref().map(part), ..self }
     }

@@ -38,7 +38,7 @@ const KEYS: &[(&str, &str)] = &[
     ("serf_wan", "use `wan_bind`"),
     ("advertise_addr_wan*", "use `wan_advertise`"),
     ("retry_join_wan start_join_wan", "use `wan_join`"),
-    ("primary_*", "leave it out: no data centre is primary. Gateways connect them, with `wan_bind`"),
+    ("primary_*", "leave it out: no datacenter is primary. Gateways connect them, with `wan_bind`"),
     ("server bootstrap bootstrap_expect non_voting_server read_replica server_rejoin_age_max", NO_SERVERS),
     ("raft_* autopilot performance", NO_RAFT),
     ("connect config_entries enable_central_service_config peering xds", NO_MESH),

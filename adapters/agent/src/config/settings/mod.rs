@@ -41,7 +41,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "tags" => Map(tags), "Tags of this member", flag("tag", "k=v"), reloadable();
         "tags_file" => Text(tags_file), "JSON file that persists the tags; excludes -tag", flag("tags-file", "file");
         "role" => Text(role), "Deprecated form of -tag role=NAME", flag("role", "name"), reloadable();
-        "datacenter" => Text(datacenter), "Name of the data centre", flag("datacenter", "name"), default("dc1"),
+        "datacenter" => Text(datacenter), "Name of the datacenter", flag("datacenter", "name"), default("dc1"),
             set_once();
         "cluster_name" => Text(cluster_name), "Gossip only with agents that have the same cluster name",
             flag("cluster-name", "name"), set_once();

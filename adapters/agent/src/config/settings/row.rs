@@ -196,7 +196,7 @@ mod tests {
         let resolved = |settings: &Settings| {
             let mut config = resolve(settings, &mut |_| {}).unwrap();
             assert_eq!(config.registry.allowed, Allowed::default());
-            // Gossip has a data centre only if one is set explicitly.
+            // Gossip has a datacenter only if one is set explicitly.
             config.core.members.datacenter.clear();
             format!("{config:?}")
         };

@@ -50,15 +50,15 @@ pub struct MdnsSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WanSettings {
-    /// Address to listen on for the gateways of all datacentres; empty: this agent is no gateway.
+    /// Address to listen on for the gateways of all datacenters; empty: this agent is no gateway.
     pub bind: String,
-    /// The address at which other datacentres reach this host.
+    /// The address at which other datacenters reach this host.
     pub advertise: String,
     /// Gateways to join.
     pub join: Vec<String>,
     /// The keys of the WAN pool in base64. The first encrypts.
     pub keys: Vec<String>,
-    /// Answers from other datacentres show the `wan` addresses of nodes and services.
+    /// Answers from other datacenters show the `wan` addresses of nodes and services.
     pub translate_addresses: bool,
 }
 

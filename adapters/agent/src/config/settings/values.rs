@@ -132,7 +132,7 @@ pub struct Settings {
     pub store: String,
     /// Settings for etcd that the URL in `store` does not contain.
     pub etcd: EtcdSettings,
-    /// Name of the data centre; `dc1` by default.
+    /// Name of the datacenter; `dc1` by default.
     pub datacenter: String,
     /// Label on all gossip, so that only agents with the same name can join. Empty: none.
     pub cluster_name: String,
@@ -144,7 +144,7 @@ pub struct Settings {
     pub control: ControlSettings,
     /// Auto-discovery by multicast DNS.
     pub mdns: MdnsSettings,
-    /// The border to other datacentres.
+    /// The border to other datacenters.
     pub wan: WanSettings,
     /// Intervals, time-outs and limits of gossip.
     pub timings: TimingSettings,

@@ -60,7 +60,7 @@ fn true_on_success(answer: Response) -> Response {
     }
 }
 
-/// Parses the data centre and the write.
+/// Parses the datacenter and the write.
 pub(crate) fn read_write(body: &[u8]) -> Result<(String, Write), RegistrationError> {
     let mut fields = Fields::parse(body)?;
     let (id, node, address) = (fields.text(&["ID"])?, fields.text(&["Node"])?, fields.text(&["Address"])?);
@@ -207,7 +207,7 @@ fn definition(mut fields: Fields) -> Result<Box<Definition>, DecodeError> {
     }))
 }
 
-/// Parses the data centre and the removal.
+/// Parses the datacenter and the removal.
 pub(crate) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationError> {
     let mut fields = Fields::parse(body)?;
     let (datacenter, node) = (fields.text(&["Datacenter"])?, fields.text(&["Node"])?);
@@ -226,7 +226,7 @@ pub(crate) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationErr
 }
 
 impl ConsulApi {
-    /// Refuses a write whose body names another datacentre. An empty name means the local one.
+    /// Refuses a write whose body names another datacenter. An empty name means the local one.
     fn check_datacenter(&self, datacenter: &str) -> Result<(), Response> {
         let name = datacenter.to_lowercase();
         if name.is_empty() || name == self.registry.datacenter {

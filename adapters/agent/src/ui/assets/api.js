@@ -73,7 +73,7 @@ export function hiddenIn({ headers }, ...kinds) {
  */
 export const mostHidden = (...parts) => (parts.includes("all") ? "all" : parts.find(Boolean));
 
-/** The other data centre that the page shows; `null`: the agent's own. */
+/** The other datacenter that the page shows; `null`: the agent's own. */
 export const elsewhere = new URLSearchParams(location.search).get("dc")?.toLowerCase() || null;
 
 /** The address of the API as this browser reaches it, for commands to copy. */

@@ -1,4 +1,4 @@
-// The choice of a data centre. The agent that serves the page asks the others through its gateways.
+// The choice of a datacenter. The agent that serves the page asks the others through its gateways.
 
 import { elsewhere, pause, request } from "./api.js";
 import { h, redraw } from "./dom.js";
@@ -48,7 +48,7 @@ export function datacenterChooser() {
     all.length > 1 &&
     h(
       "select",
-      { "aria-label": "Data centre", onchange: (event) => open(event.target.value) },
+      { "aria-label": "Datacenter", onchange: (event) => open(event.target.value) },
       all.map((name) => h("option", { key: name, selected: name === current }, name)),
     )
   );

@@ -28,10 +28,10 @@ async function update(index, signal) {
       return 0;
     }
   }
-  // The copy of another data centre's answer outlasts a cut.
+  // The copy of another datacenter's answer outlasts a cut.
   const age = Number(response.headers.get("X-Consul-LastContact"));
   connection.updated = Number(response.headers.get("X-Tidings-Time")) + foreignClockOffset() - age;
-  connection.error = age ? new Error(`data centre ${elsewhere} cannot be reached`) : null;
+  connection.error = age ? new Error(`datacenter ${elsewhere} cannot be reached`) : null;
   (age ? stopClock : setClock)(connection.updated);
   cluster.agent = overview.Agent ?? cluster.agent;
   const { node, service, event } = hiddenIn(response, "node", "service", "event");

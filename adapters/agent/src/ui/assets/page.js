@@ -144,7 +144,7 @@ function footer() {
     "footer",
     dotted(
       [elsewhere ? "As seen by gateway " : "Served by ", nodeLink(Name)],
-      h("span.word", `data centre ${Datacenter}`),
+      h("span.word", `datacenter ${Datacenter}`),
       h("span.word", Commit ? `Tidings ${Version} (${Commit})` : `Tidings ${Version}`),
     ),
   );

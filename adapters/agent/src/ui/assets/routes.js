@@ -29,7 +29,7 @@ function split() {
   return [path, new URLSearchParams(query.join("?"))];
 }
 
-/** The current view and name. Links of Consul's UI have a data centre before them, and a tab after. */
+/** The current view and name. Links of Consul's UI have a datacenter before them, and a tab after. */
 export function currentRoute() {
   const parts = split()[0].split("/").slice(1).map(decoded);
   const at = parts.findIndex((part) => VIEWS.includes(part));

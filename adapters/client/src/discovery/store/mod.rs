@@ -105,7 +105,7 @@ pub trait Store: Send + Sync + 'static {
         None
     }
 
-    /// The store of another data centre. `None`: there are none.
+    /// The store of another datacenter. `None`: there are none.
     fn elsewhere(&self, _datacenter: &str) -> Option<Arc<dyn Store>> {
         None
     }

@@ -61,7 +61,7 @@ pub(super) struct AgentResponse {
     /// From `X-Consul-Index`, which counts as 0 if it is missing.
     pub(super) version: Version,
     from: usize,
-    /// The data centre named in the request, if any.
+    /// The datacenter named in the request, if any.
     datacenter: Option<String>,
 }
 

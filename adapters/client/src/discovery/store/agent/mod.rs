@@ -104,7 +104,7 @@ impl Agent {
         self.hosts.request(Method::PUT, path, body).await
     }
 
-    /// Adds the data centre of the URL to the query of a path.
+    /// Adds the datacenter of the URL to the query of a path.
     fn there(&self, path: String) -> String {
         let joint = if path.contains('?') { '&' } else { '?' };
         match &self.datacenter {
