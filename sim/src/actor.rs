@@ -1,4 +1,4 @@
-//! Actors on simulated members: the same type that a driver runs in production.
+//! Runs actors on simulated members. An actor is the same type that a driver runs in production.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Write as _};
@@ -13,12 +13,12 @@ use crate::machine::host::HostInput;
 use crate::net::HostId;
 use crate::rider::{Rider, RiderInput, RiderOutput};
 
-/// The rider that drives an [`Actor`]; [`Plan::actors`] makes it.
+/// The rider that drives an [`Actor`]. Created by [`Plan::actors`].
 pub struct ActorRider<A: Actor> {
     runner: ActorRunner<A>,
-    /// Calls that wait for the process, oldest first.
+    /// Calls that the process has not handled yet, oldest first.
     calls: VecDeque<(CallId, A::Call)>,
-    /// The replies of all runs of this host: a caller has its reply even if the process ends.
+    /// Replies from every run of this host's process, so that a caller keeps its reply after the process ends.
     replies: BTreeMap<CallId, A::CallReply>,
     phase: Phase,
 }
@@ -72,7 +72,7 @@ impl<A: Actor> Rider for ActorRider<A> {
                     runner.handle_call(now, node, id, call);
                 }
             }
-            // Actors send neither.
+            // Actors use neither rider messages nor rider streams.
             RiderInput::Message { .. } | RiderInput::Stream { .. } => {}
         }
     }
@@ -88,7 +88,7 @@ impl<A: Actor> Rider for ActorRider<A> {
         }
         Some(match self.runner.poll_output()? {
             ActorOutput::Command { token, command } => RiderOutput::Command { token, command },
-            // Only one write is outstanding, so it needs no name.
+            // Only one write is outstanding at a time, so a constant token is enough.
             ActorOutput::Persist { bytes, replace } => {
                 RiderOutput::Persist { token: Token(0), bytes, replace }
             }
@@ -115,12 +115,12 @@ impl<A: Actor> Rider for ActorRider<A> {
 impl Plan<()> {
     /// Puts an actor on each host, and enables the registry and requests, as a driver does.
     ///
-    /// `make` is called for each run of a host's process. The actor's storage is on the host's [`Disk`](crate::Disk):
-    /// a write takes a millisecond, a power loss tears one that is under way, and a full disk ends the process.
+    /// `make` is called each time a host's process starts. The actor's storage is on the host's [`Disk`](crate::Disk):
+    /// a write takes a millisecond, a power loss tears a write in progress, and a full disk ends the process.
     /// [The front page](crate#your-own-service) has an example.
     ///
     /// # Panics
-    /// If the plan has an [invariant](Plan::invariant) already.
+    /// If the plan already has an [invariant](Plan::invariant).
     #[track_caller]
     pub fn actors<A: Actor>(self, make: impl Fn(HostId) -> A + 'static) -> Plan<ActorRider<A>> {
         let plan = self.configure(|_, config| {
@@ -132,9 +132,10 @@ impl Plan<()> {
 }
 
 impl<A: Actor> Cluster<ActorRider<A>> {
-    /// Calls a host's actor, as another task of its program would. [`reply`](Self::reply) has the result.
+    /// Calls a host's actor, as another task in the same program would. Get the result from [`reply`](Self::reply).
     ///
-    /// A call to a frozen or busy host waits. There is never a reply if the process does not run, or ends first.
+    /// A call to a frozen or busy host is queued. The call never gets a reply if the process is not running, or ends
+    /// before replying.
     ///
     /// # Panics
     /// If there is no such host.
@@ -150,17 +151,17 @@ impl<A: Actor> Cluster<ActorRider<A>> {
         id
     }
 
-    /// The reply to a call; `None`: there is none yet. It stays available when its host crashes or restarts.
+    /// The reply to a call, or `None` if there is none yet. A reply stays available after its host crashes or restarts.
     ///
-    /// Replies to commands of the test are at [`World::reply`](crate::World::reply), which this hides:
-    /// `World::reply(&cluster, host, token)`.
+    /// This method shadows [`World::reply`](crate::World::reply), which returns the replies to the test's commands.
+    /// Call that method as `World::reply(&cluster, host, token)`.
     #[must_use]
     pub fn reply(&self, id: CallId) -> Option<&A::CallReply> {
         self.hosts().iter().find_map(|host| host.rider.replies.get(&id))
     }
 
-    /// A host's actor, to inspect. If the process has ended, it is as it was then: an invariant about several hosts
-    /// should look at the [living](crate::World::living) ones.
+    /// A host's actor, for inspection. If the process has ended, the actor keeps its last state, so an invariant that
+    /// spans several hosts should look only at the [living](crate::World::living) ones.
     ///
     /// # Panics
     /// If there is no such host.

@@ -9,22 +9,23 @@ use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::speed::{Speed, growth, processor_time, resident_bytes};
 
-/// Interval of polling whether all members have detected a crash.
+/// How often to check whether all members have detected a crash.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Number of progress reports during the quiet time.
+/// Number of progress reports during the quiet phase.
 const SLICES: u32 = 50;
 
-/// A cluster that starts converged, and what happens to it.
+/// A benchmark scenario: a cluster that starts converged, stays quiet for a while, and then may lose members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// Its name on the command line.
+    /// The scenario's name on the command line.
     pub name: &'static str,
-    /// Hosts when the run begins.
+    /// Number of hosts at the start of the run.
     pub members: usize,
-    /// Virtual time in which nothing happens.
+    /// Length of the quiet phase, in virtual time.
     pub quiet: Duration,
-    /// Members that crash together after that; the run goes on until all others agree on it.
+    /// Number of members that crash at once after the quiet phase. The run continues until all others
+    /// agree that they have failed.
     pub crash: usize,
     /// Virtual time allowed for that agreement.
     pub within: Duration,
@@ -47,37 +48,37 @@ const fn quiet(name: &'static str, members: usize, seconds: u64) -> Scenario {
 /// The measurements of a scenario.
 #[derive(Clone, Debug)]
 pub struct Measured {
-    /// The quiet time.
+    /// Speed during the quiet phase.
     pub quiet: Speed,
-    /// From the crash until all agreed, if there was one.
+    /// Speed from the crash until all members agreed on it, or `None` if no member crashed.
     pub crash: Option<Speed>,
-    /// Real time it took to make the cluster.
+    /// Wall time taken to create the cluster.
     pub start: Duration,
-    /// Whether all came to agree in time.
+    /// Whether all members agreed within the time allowed.
     pub agreed: bool,
 }
 
-/// How far a scenario has come.
+/// A progress report from a running scenario.
 #[derive(Clone, Copy, Debug)]
 pub enum Progress<'a> {
-    /// The cluster was created, in this wall time.
+    /// The cluster was created, which took this much wall time.
     Made(Duration),
-    /// Virtual time that it has reached.
+    /// The run has reached this virtual time.
     At(Time),
-    /// The quiet time is over.
+    /// The quiet phase is over.
     Quiet(&'a Speed),
-    /// All agree on the crash, or the time for that is over.
+    /// All members agree on the crash, or the wait has timed out.
     Crash(&'a Speed),
 }
 
 impl Scenario {
-    /// The scenario of a name.
+    /// Looks up a scenario by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Scenario> {
         SCENARIOS.into_iter().find(|scenario| scenario.name == name)
     }
 
-    /// Runs the scenario; with `checked`, under all invariants.
+    /// Runs the scenario. If `checked` is set, also checks all invariants.
     ///
     /// ```
     /// use std::time::Duration;
@@ -97,7 +98,7 @@ impl Scenario {
         self.measure_telling(seed, checked, &mut |_| {})
     }
 
-    /// As [`measure`](Self::measure), with progress reports: 100,000 members take a long time.
+    /// Like [`measure`](Self::measure), but reports progress, because a run with 100,000 members takes a long time.
     ///
     /// # Panics
     /// If an invariant is violated.
@@ -143,7 +144,7 @@ impl Scenario {
         Measured { quiet, crash, start, agreed }
     }
 
-    /// The hosts that crash: spread over all numbers, never the first.
+    /// The hosts that crash, spread evenly over the host IDs. Never includes the first host.
     fn victims(&self) -> Vec<HostId> {
         (0..self.crash).map(|nth| (2 * nth + 1) * self.members / (2 * self.crash)).collect()
     }
@@ -164,7 +165,7 @@ fn timed(cluster: &mut Cluster, before: Option<u64>, what: impl FnOnce(&mut Clus
     }
 }
 
-/// Runs until every running host sees the victims as failed and all others as alive; `false` on time-out.
+/// Runs until every running host sees the victims as failed and all others as alive. Returns `false` on timeout.
 fn know(
     cluster: &mut Cluster,
     crashed: &[HostId],
@@ -200,7 +201,7 @@ mod tests {
         assert!(measured.agreed && steps == 3);
         assert!(reached.since(Time::ZERO) > Duration::from_secs(4), "{reached}");
         assert_eq!(measured.quiet.virtual_time, Duration::from_secs(3));
-        // Three inputs for each of two probes a member and second: the time to probe, a ping, an ack.
+        // Each member probes twice per second, and each probe takes three inputs: the timer, a ping and an ack.
         assert!((600..900).contains(&measured.quiet.inputs), "{}", measured.quiet.inputs);
         let crash = measured.crash.unwrap();
         assert!(crash.virtual_time > Duration::from_secs(1), "{:?}", crash.virtual_time);

@@ -1,4 +1,4 @@
-//! Identifies this build. Seed and build determine a run.
+//! Identifies this build. The seed and the build together determine a run.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -20,7 +20,7 @@ pub fn id() -> &'static str {
     })
 }
 
-/// The executable of this process. Linux still has it after a newer build has replaced the file.
+/// Opens this process's executable. On Linux this works even after a newer build has replaced the file.
 fn program() -> io::Result<File> {
     File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))
 }

@@ -1,7 +1,7 @@
-//! Two scripts, or two configurations of one, run with the same seeds: distributions side by side.
+//! Runs two scripts, or two configurations of one script, with the same seeds and compares the distributions.
 //!
-//! Both get the same random choices wherever their scripts agree, since each fault, job and node has its own
-//! RNG stream. So differences are paired by seed, which is less noisy than comparing two means.
+//! Both get the same random choices wherever their scripts agree, since each fault, job and node has its own RNG
+//! stream. Differences are therefore paired by seed, which is less noisy than comparing two means.
 
 use std::fmt;
 
@@ -11,11 +11,11 @@ use crate::report::{Alarm, News, Recording};
 use crate::run::Outcome;
 use crate::script::Script;
 
-/// Bins of a histogram.
+/// Number of bins in a histogram.
 const BINS: usize = 16;
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// What is measured of a run, in the order of [`Figures`].
+/// Names of the measurements taken from each run, in the order of [`Figures`].
 pub const FIGURES: [&str; 10] = [
     "first detection, mean, s",
     "known to all, mean, s",
@@ -29,7 +29,7 @@ pub const FIGURES: [&str; 10] = [
     "violations",
 ];
 
-/// What was measured of a run; `None`: there was nothing to measure.
+/// The measurements of one run. An entry is `None` if there was nothing to measure.
 pub type Figures = [Option<f64>; FIGURES.len()];
 
 /// Runs a script and measures it.
@@ -65,7 +65,7 @@ fn average(values: impl Iterator<Item = f64>) -> Option<f64> {
 /// Two scripts' figures, seed by seed.
 #[derive(Clone, Debug, Default)]
 pub struct Comparison {
-    /// Seeds and what was measured with each.
+    /// Each seed, with the measurements of both scripts.
     pub runs: Vec<(u64, [Figures; 2])>,
 }
 
@@ -74,7 +74,7 @@ impl Comparison {
         self.runs.iter().filter_map(|(_, sides)| sides[side][figure]).collect()
     }
 
-    /// How much the second is above the first, with the same seeds; `None`: no seed has both.
+    /// Mean of the second script's figure minus the first's, paired by seed. `None` if no seed has both values.
     #[must_use]
     pub fn difference(&self, figure: usize) -> Option<Estimate> {
         let both = self.runs.iter().filter_map(|(_, [a, b])| Some(b[figure]? - a[figure]?));
@@ -82,8 +82,7 @@ impl Comparison {
         (!both.is_empty()).then(|| mean(&both))
     }
 
-    /// As CSV: a line for each seed and script; a field is empty where there was nothing to
-    /// measure.
+    /// Formats the runs as CSV, with one line per seed and script. A field is empty if there was nothing to measure.
     #[must_use]
     pub fn csv(&self) -> String {
         let names = FIGURES.map(|name| format!("\"{name}\""));
@@ -107,7 +106,7 @@ fn short(value: f64) -> String {
     }
 }
 
-/// A distribution in a line of bars, over a range.
+/// Draws a one-line histogram of `values` over the range from `low` to `high`.
 fn bars(values: &[f64], low: f64, high: f64) -> String {
     let mut counts = [0_usize; BINS];
     for value in values {
@@ -191,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_difference_is_taken_seed_by_seed() {
-        // Far apart from seed to seed, always by about one within a seed.
+        // The values vary widely between seeds, but the two values of each seed always differ by about one.
         let close = comparison(&[(1.0, 2.0), (50.0, 51.1), (200.0, 200.9), (7.0, 8.0)]);
         let apart = close.difference(2).expect("a difference");
         assert!((apart.value - 1.0).abs() < 1e-9 && apart.low > 0.9, "{apart:?}");

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use tidings_core::{Event, MemberEvent, Output, StreamAction, Time, UserEvent};
 
-/// A running hash, not cryptographic. Two histories collide by chance once in 2^64.
+/// A running, non-cryptographic hash. Two different histories collide with a probability of 1 in 2^64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Digest(u64);
 
@@ -35,7 +35,7 @@ impl Digest {
         self.0 = (product >> 64) as u64 ^ product as u64 ^ self.0.rotate_left(23);
     }
 
-    /// Hashes bytes, and how many there are.
+    /// Hashes a byte slice and its length.
     pub fn bytes(&mut self, bytes: &[u8]) {
         let (words, rest) = bytes.as_chunks();
         for word in words {
@@ -88,7 +88,7 @@ impl Digest {
         self.word(u64::from(event.coalesce));
     }
 
-    /// Fast path: member events and user events are the frequent ones.
+    /// Hashes a member event field by field. Member and user events are frequent, so they skip the slower `Debug` path.
     fn members(&mut self, member_event: &MemberEvent) {
         self.bytes(member_event.kind.as_str().as_bytes());
         self.word(member_event.members.len() as u64);

@@ -1,8 +1,8 @@
 //! A deterministic simulator of whole Tidings clusters.
 //!
-//! It drives the same [`Node`](tidings_core::Node) that the agent runs: a thousand of them in one thread, in
-//! virtual time, on a network that drops, delays, duplicates and corrupts packets, on machines that crash,
-//! freeze and lose power. One RNG seed determines the run, byte for byte.
+//! The simulator drives the same [`Node`](tidings_core::Node) that the agent runs, and can run a thousand nodes in one
+//! thread, in virtual time. Its network drops, delays, duplicates and corrupts packets, and its machines crash, freeze
+//! and lose power. One RNG seed determines the run, byte for byte.
 //!
 //! # Building, running and inspecting a cluster
 //!
@@ -83,9 +83,10 @@
 //!
 //! # Your own service
 //!
-//! Most bugs are in what an application builds on membership: leaders, shards, replicas. Write yours once, as an
-//! [`Actor`](tidings_core::Actor). [`Plan::actors`] runs it on each member, with its storage on the simulated disk, and
-//! `spawn_actor` of `tidings-tokio` runs the same type in production. Here is a counter of page hits, and its test:
+//! Most bugs are in what an application builds on top of membership: leaders, shards, replicas. Write
+//! your service once, as an [`Actor`](tidings_core::Actor). [`Plan::actors`] runs it on each member, with
+//! its storage on the simulated disk, and `spawn_actor` in `tidings-tokio` runs the same type in
+//! production. Here is a page hit counter and its test:
 //!
 //! ```
 //! use std::{collections::BTreeMap, time::Duration};
@@ -157,17 +158,18 @@
 //! # no_confirmed_hit_is_lost();
 //! ```
 //!
-//! Remove the check of `size`, and the test fails. [`Script::start_with`] and [`run::run_with`] run actors under the random
-//! faults of a script, and [`shrink::shrink_with`] makes a failure small; `examples/lease.rs` does so for a lease that one
-//! member holds.
+//! If you remove the `size` check, the test fails. [`Script::start_with`] and [`run::run_with`] run actors under a
+//! script's random faults, and [`shrink::shrink_with`] minimizes a failing script. `examples/lease.rs` demonstrates
+//! this with a lease that one member holds.
 //!
-//! A [`Rider`] is a state machine for the simulator alone, with datagrams and streams of its own. `examples/rider.rs` shows in
-//! virtual minutes why electing the first live member is unsafe.
+//! A [`Rider`] is a state machine that runs only in the simulator and has its own datagrams and streams.
+//! `examples/rider.rs` uses one to show, in a few minutes of virtual time, why electing the first live
+//! member is unsafe.
 //!
 //! # Invariants: the protocol's and your own
 //!
-//! [`Checks`] verifies the protocol's invariants at every event. Your own can inspect the cluster after each
-//! input of a node ([`Cluster::invariant`]), or observe each packet and decision ([`Watch`]).
+//! [`Checks`] verifies the protocol's invariants at every event. Your own invariants can inspect the cluster after each
+//! input to a node ([`Cluster::invariant`]), or observe each packet and decision ([`Watch`]).
 //!
 //! ```
 //! use std::time::Duration;
@@ -204,9 +206,9 @@
 //!
 //! # Scripts
 //!
-//! A script is a run as text: written by hand, generated from a seed ([`Script::expand`]) or recorded from a
-//! test ([`Cluster::script`]). Each fault has its own RNG stream, so removing one does not change the random
-//! choices of the others.
+//! A script describes a run as text. It can be written by hand, generated from a seed ([`Script::expand`]) or recorded
+//! from a test ([`Cluster::script`]). Each fault has its own RNG stream, so removing one fault does not change the
+//! random choices of the others.
 //!
 //! ```
 //! use tidings_core::Time;
@@ -251,7 +253,7 @@
 //! # The parts
 //!
 //! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, [`World`] is the event loop below it.
-//! * [`Fault`] and [`Work`] are what a script plans.
+//! * [`Fault`] and [`Work`] are the faults and workloads that a script schedules.
 //! * [`Watch`] observes every event, [`report::Recorder`] charts a run, and [`statistics`] aggregates many.
 //! * [`federation`] runs several datacenters.
 //! * [`Queue`] orders pending events, [`SeededRng`] makes all random choices.

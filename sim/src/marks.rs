@@ -1,10 +1,11 @@
-//! Bugs and rare branches of the nodes, as scripts name them. Only with the feature `testing`.
+//! Reads and writes the names that scripts use for the nodes' injected bugs and rare branches. Requires
+//! the `testing` feature.
 
 use serde::{Deserialize, Deserializer, Serializer, de};
 use tidings_core::testing::bugs::Bug;
 use tidings_core::testing::rare::Rare;
 
-/// A mark in the core that has a name.
+/// A named marker in the core: an injected bug or a rare branch.
 pub(crate) trait Mark: Copy + 'static {
     const ALL: &'static [Self];
     fn name(self) -> &'static str;
@@ -30,7 +31,7 @@ pub(crate) fn serialize<M: Mark, S: Serializer>(marks: &[M], serializer: S) -> R
     serializer.collect_seq(marks.iter().map(|mark| mark.name()))
 }
 
-/// Reads a list of names; `all` stands for every one.
+/// Reads a list of names. The name `all` selects every mark.
 pub(crate) fn deserialize<'de, M: Mark, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<M>, D::Error> {
     let names = Vec::<String>::deserialize(deserializer)?;
     if !names.is_empty() && !tidings_core::testing::HOOKS {

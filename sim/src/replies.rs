@@ -10,11 +10,11 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// The longest that any command takes: a join waits 10 s for each address, a leave 11 s in all.
+/// Upper bound on how long a command takes. A join waits 10 s per address, and a leave takes 11 s in total.
 const REPLY_TIME: Duration = Duration::from_secs(60);
 
 impl<R: Rider> Cluster<R> {
-    /// Hands a command to a host's node and runs until it is answered.
+    /// Sends a command to a host's node and runs until the node replies.
     ///
     /// ```
     /// use tidings_core::{Command, CommandError};
@@ -26,23 +26,23 @@ impl<R: Rider> Cluster<R> {
     /// ```
     ///
     /// # Errors
-    /// Those of the command.
+    /// If the command fails.
     ///
     /// # Panics
-    /// If there is no answer within a minute.
+    /// If there is no reply within a minute.
     #[track_caller]
     pub fn ask(&mut self, host: HostId, command: Command) -> Result<Reply, CommandError> {
         let token = self.command(host, command);
         self.answer(host, token)
     }
 
-    /// Runs until a command given earlier is answered.
+    /// Runs until the node replies to an earlier command.
     ///
     /// # Errors
-    /// Those of the command.
+    /// If the command fails.
     ///
     /// # Panics
-    /// If there is no answer within a minute.
+    /// If there is no reply within a minute.
     #[track_caller]
     pub fn answer(&mut self, host: HostId, token: Token) -> Result<Reply, CommandError> {
         self.eventually(REPLY_TIME, |c| c.reply(host, token).is_some());
@@ -53,11 +53,11 @@ impl<R: Rider> Cluster<R> {
 /// The acks and responses of a query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answers {
-    /// The members that acknowledged it, in order of arrival.
+    /// The members that acknowledged the query, in order of arrival.
     pub acks: Vec<String>,
     /// The responses with their senders, in order of arrival.
     pub responses: Vec<(String, Bytes)>,
-    /// How long the query was open; `None`: it still is.
+    /// How long the query was open, or `None` if it is still open.
     pub done: Option<Duration>,
 }
 
@@ -67,7 +67,7 @@ impl<R: Rider> World<R> {
         (0..self.hosts().len()).for_each(|host| self.host_mut(host).events.clear());
     }
 
-    /// The queries of this name that were delivered at a host.
+    /// The queries with this name that were delivered to a host.
     #[must_use]
     pub fn queries(&self, host: HostId, name: &str) -> Vec<QueryId> {
         let queries = self.host(host).events().iter().filter_map(|(_, event)| match event {

@@ -1,4 +1,4 @@
-//! The user's own state machine on each simulated node.
+//! Riders: user-defined state machines that run alongside each simulated node.
 
 use std::net::SocketAddr;
 
@@ -8,55 +8,56 @@ use tidings_core::{Command, CommandError, Event, Node, Reply, StreamAction, Stre
 
 use crate::digest::Digest;
 
-/// An input of a rider.
+/// An input to a rider.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum RiderInput<'a> {
     /// The process has started; the node may not know any member yet.
     Started {
-        /// What earlier riders of this host stored on its disk; empty at first.
+        /// What earlier riders on this host stored on its disk. Empty on the first start.
         kept: &'a [u8],
     },
-    /// The moment of [`Rider::poll_timeout`] has come.
+    /// The deadline from [`Rider::poll_timeout`] has been reached.
     Timeout,
     /// The node delivers an event.
     Event(&'a Event),
-    /// A command of the rider was answered.
+    /// The node replied to one of the rider's commands.
     Reply {
-        /// As given with the command.
+        /// The token that was passed with the command.
         token: Token,
-        /// The reply, or why the command was refused.
+        /// The reply, or the reason the command was rejected.
         result: &'a Result<Reply, CommandError>,
     },
-    /// An event of a request between members: one that this rider sent, or an incoming one.
+    /// An event on a request between members, either outgoing (sent by this rider) or incoming.
     Request {
         /// The request.
         id: RequestId,
-        /// What has happened.
+        /// What happened to the request.
         news: &'a RequestEvent,
     },
     /// A write is durable, or has failed.
     Persisted {
-        /// As given with the write.
+        /// The token that was passed with the write.
         token: Token,
-        /// Why nothing was written.
+        /// On failure, the reason nothing was written.
         result: &'a Result<(), String>,
     },
-    /// A message of another rider arrived.
+    /// A message from another rider arrived.
     Message {
-        /// The address of the node it rides on.
+        /// The address of the sending rider's node.
         from: SocketAddr,
-        /// Its bytes.
+        /// The message's bytes.
         payload: &'a [u8],
     },
-    /// A stream event. The accepting side learns the address of the dialler's node.
+    /// A stream event. The accepting side learns the address of the dialer's node.
     Stream {
-        /// The stream that this is about.
+        /// The stream that the event belongs to.
         id: RiderStream,
         /// The event, as a node would receive it.
         event: StreamEvent<'a>,
     },
-    /// The oldest call of [`Cluster::call`](crate::Cluster::call) is due. Only an actor's rider gets it.
+    /// The oldest call queued by [`Cluster::call`](crate::Cluster::call) is due. Only an actor's rider
+    /// receives this input.
     #[doc(hidden)]
     Call,
 }
@@ -64,9 +65,9 @@ pub enum RiderInput<'a> {
 /// The local ID of a stream between two riders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RiderStream {
-    /// Dialled by this rider, with a number that it chooses and never reuses until a restart.
+    /// Dialed by this rider. The rider chooses the number, and must not reuse it until a restart.
     Dialled(u64),
-    /// Dialled by another rider; numbered by the simulator.
+    /// Dialed by another rider. The simulator assigns the number.
     Accepted(u64),
 }
 
@@ -81,8 +82,8 @@ pub enum RiderOutput {
         /// The command for the node.
         command: Command,
     },
-    /// Send a message to the rider of another node: it travels as a datagram, through the same
-    /// network and its faults.
+    /// Send a message to another node's rider. The message travels as a datagram over the same network as the nodes'
+    /// packets, and is subject to the same faults.
     Send {
         /// The address of that node.
         to: SocketAddr,
@@ -90,14 +91,14 @@ pub enum RiderOutput {
         payload: Bytes,
     },
     /// Dial or use a stream to another node's rider. Data arrives complete and in order, or the stream fails.
-    /// As for a node, a stream has no more events once it has failed or this end has closed it.
+    /// Like a node's stream, it gets no more events once it has failed or this end has closed it.
     Stream {
-        /// The stream. Dialling with a number that is in use panics.
+        /// The stream. Dialing with a number that is in use panics.
         id: RiderStream,
         /// The action, as a node would request it.
         action: StreamAction,
     },
-    /// Write to the host's disk. Until the write is confirmed, a power loss may leave any part of it; a
+    /// Write to the host's disk. Until the write is confirmed, a power loss may leave only part of it on the disk. A
     /// replacement is atomic.
     Persist {
         /// Returned in the confirmation.
@@ -107,16 +108,17 @@ pub enum RiderOutput {
         /// Replace the stored bytes instead of appending.
         replace: bool,
     },
-    /// End the process, as a crash does. Nothing restarts it but the test or a script's `start`.
+    /// End the process, as a crash would. Only the test or a script's `start` task restarts it.
     Stop,
     /// Add a result that the simulator cannot see, such as a reply to the program, to the
     /// [digest of the run](crate::World::digest).
     Record(Digest),
 }
 
-/// An application's state machine on a node, without I/O like the node itself. Each start of a host creates a
-/// new one, which gets what its predecessor stored on the host's disk. So replicated logs and elections can
-/// be tested against crashes, torn writes and old backups.
+/// An application's state machine that runs alongside a node. Like the node, it performs no I/O.
+///
+/// Each start of a host creates a new rider, which receives what its predecessor stored on the host's disk. This lets
+/// you test replicated logs and elections against crashes, torn writes and old backups.
 ///
 /// A rider runs only in the simulator. An [actor](crate::Plan::actors) runs in production too.
 ///
@@ -161,7 +163,7 @@ pub trait Rider: Sized + 'static {
     /// The next deadline in the host's local time, if any.
     fn poll_timeout(&self) -> Option<Time>;
 
-    /// At a restart, takes from the host's previous rider what belongs to the test and not to the process.
+    /// On a restart, takes over the previous rider's state that belongs to the test rather than to the process.
     #[doc(hidden)]
     fn inherit(&mut self, _previous: Self) {}
 }

@@ -6,31 +6,30 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u64)]
 pub enum Purpose {
-    /// The seed of a node, by host and restart count.
+    /// A node's seed, indexed by host and restart count.
     Node = 1,
-    /// How long a message takes, by sender.
+    /// Message latency, indexed by sender.
     Latency = 2,
-    /// A fault's own choices, by fault.
+    /// A fault's random choices, indexed by fault.
     Fault = 3,
-    /// The work given to the cluster, by piece of work.
+    /// A workload's random choices, indexed by job.
     Work = 4,
-    /// The making of a random script.
+    /// Generating a random script.
     Script = 5,
-    /// The order of events that carry the same time.
+    /// The order of events that are scheduled for the same time.
     Ties = 6,
     /// The order in which views are hashed.
     Views = 7,
-    /// The members whose settings differ.
+    /// Choosing the members whose settings differ from the rest.
     Settings = 8,
-    /// Results of health probes, by host.
+    /// Results of health probes, indexed by host.
     Checks = 9,
 }
 
-/// A stream of numbers made from a seed, a purpose and an index (splitmix64).
+/// A stream of random numbers (splitmix64), derived from a seed, a purpose and an index.
 ///
-/// The n-th number is a function of these and n alone: [`SeededRng::nth`] gives it without drawing the
-/// others. So a fault decides about the n-th packet of a sender in the same way whatever other
-/// faults there are.
+/// The n-th number depends only on those three values and n, and [`SeededRng::nth`] computes it without drawing the
+/// earlier ones. A fault therefore treats a sender's n-th packet the same way regardless of other faults.
 ///
 /// ```
 /// use tidings_sim::{Draw, Purpose};
@@ -58,7 +57,7 @@ const fn scramble(z: u64) -> u64 {
 }
 
 impl SeededRng {
-    /// The stream of this seed for the `index`-th thing of this purpose.
+    /// Creates the stream for a seed, a purpose and an index within that purpose, such as a host ID.
     #[must_use]
     pub const fn of(seed: u64, purpose: Purpose, index: u64) -> Self {
         let key = scramble(seed.wrapping_add(GOLDEN));
@@ -75,7 +74,7 @@ impl SeededRng {
         }
     }
 
-    /// The `n`-th number of the stream, drawn or not.
+    /// The `n`-th number of the stream, whether or not it has been drawn yet.
     #[must_use]
     pub const fn nth(&self, n: u64) -> u64 {
         scramble(self.key.wrapping_add(n.wrapping_add(1).wrapping_mul(GOLDEN)))
@@ -93,7 +92,7 @@ impl SeededRng {
         ((u128::from(self.u64()) * u128::from(n)) >> 64) as u64
     }
 
-    /// An index into something of length `n`.
+    /// A random index into a collection of length `n`.
     pub fn index(&mut self, n: usize) -> usize {
         self.below(n as u64) as usize
     }
@@ -114,14 +113,14 @@ impl SeededRng {
         Duration::from_nanos(low + self.below(high.saturating_sub(low) + 1))
     }
 
-    /// Puts a slice in random order (Fisher and Yates).
+    /// Shuffles a slice (Fisher-Yates).
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             items.swap(last, self.index(last + 1));
         }
     }
 
-    /// `count` different numbers of `0..n` in random order, or all if there are fewer.
+    /// Returns `count` distinct numbers from `0..n` in random order, or all of them if `n` is less than `count`.
     pub fn choose(&mut self, n: usize, count: usize) -> Vec<usize> {
         let mut all: Vec<usize> = (0..n).collect();
         self.shuffle(&mut all);
@@ -139,7 +138,7 @@ impl SeededRng {
     }
 }
 
-/// A number as a fraction in `[0, 1)`, 53 bits fine.
+/// Maps a number to a fraction in `[0, 1)`, with 53 bits of precision.
 #[must_use]
 pub(crate) fn unit(number: u64) -> f64 {
     (number >> 11) as f64 / (1u64 << 53) as f64

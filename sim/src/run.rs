@@ -35,7 +35,7 @@ pub struct Outcome {
     pub seed: u64,
     /// The violation, if any.
     pub violation: Option<Violation>,
-    /// The last packets that concern the members of the violation, a line each.
+    /// The last packets that involve the violation's members, one per line.
     pub packets: Vec<String>,
     /// Digest of everything that happened.
     pub digest: Digest,
@@ -43,22 +43,22 @@ pub struct Outcome {
     pub virtual_time: Duration,
     /// Real time that passed.
     pub wall_time: Duration,
-    /// Hosts at the end.
+    /// Number of hosts at the end of the run.
     pub members: usize,
-    /// Bytes by which the process grew; means something only while nothing else runs in it.
+    /// Growth of the process's memory, in bytes. Meaningful only if nothing else runs in the process.
     pub memory: Option<u64>,
-    /// From the end of the last fault until all agreed for the first time; `None`: there was none, or
-    /// something was wrong before.
+    /// Time from the end of the last fault until all hosts first agreed. `None` if the script has no faults or the run
+    /// violated an invariant.
     pub healed_after: Option<Duration>,
-    /// Events handled: inputs that nodes were handed.
+    /// Number of inputs that nodes handled.
     pub events: u64,
-    /// Datagrams that hosts sent.
+    /// Number of datagrams that hosts sent.
     pub datagrams: u64,
-    /// Bytes of these datagrams.
+    /// Total size of those datagrams, in bytes.
     pub bytes: u64,
 }
 
-/// An outcome as it is written to files.
+/// The form of an [`Outcome`] that is written to files.
 #[derive(Clone, Debug, Serialize)]
 #[allow(missing_docs, reason = "as in `Outcome`")]
 pub struct Record {
@@ -81,7 +81,7 @@ pub struct Record {
 }
 
 impl Outcome {
-    /// As it is written to files.
+    /// Converts the outcome to the form that is written to files.
     #[must_use]
     pub fn record(&self) -> Record {
         let wrong = self.violation.as_ref();
@@ -104,7 +104,7 @@ impl Outcome {
         }
     }
 
-    /// How fast it was.
+    /// How fast the run was.
     #[must_use]
     pub const fn speed(&self) -> Speed {
         let Outcome { virtual_time, wall_time, events: inputs, members, memory, .. } = *self;
@@ -112,17 +112,18 @@ impl Outcome {
     }
 }
 
-/// Runs a script, with its random parts drawn from the seed. After a violation it runs again, to record the packets.
+/// Runs a script, with its random parts drawn from the seed. After a violation, runs the script a second
+/// time to record the packets.
 #[must_use]
 pub fn run(script: &Script, seed: u64) -> Outcome {
     run_watched(script, seed, |_| {}, |_| {})
 }
 
-/// As [`run`], with actors or riders: `prepare` adds them and their [invariants](Plan::invariant), as for
-/// [`Script::start_with`]. It must do the same each time.
+/// Like [`run`], but with actors or riders. `prepare` adds them and their [invariants](Plan::invariant) to the plan, as
+/// in [`Script::start_with`], and must do the same on every call.
 ///
-/// The cluster must agree after the last fault, as in any run. That it then becomes quiet is not demanded while
-/// they issue commands.
+/// As in any run, the cluster must agree after the last fault. However, it is not required to become quiet while the
+/// actors or riders keep issuing commands.
 #[must_use]
 pub fn run_with<R: Rider>(script: &Script, seed: u64, prepare: impl Fn(Plan) -> Plan<R>) -> Outcome {
     let mut outcome = run_prepared(script, seed, &prepare, |_| {}, |_| {});
@@ -132,7 +133,8 @@ pub fn run_with<R: Rider>(script: &Script, seed: u64, prepare: impl Fn(Plan) -> 
     outcome
 }
 
-/// Runs a script, and returns the violation of one invariant. Others are ignored as long as the run can continue.
+/// Runs a script and returns the violation of one invariant, if any. Other invariants are ignored as long
+/// as the run can continue.
 #[cfg(feature = "testing")]
 #[must_use]
 pub fn run_for(script: &Script, seed: u64, invariant: &'static str) -> Option<Violation> {
@@ -143,8 +145,8 @@ pub fn run_for(script: &Script, seed: u64, invariant: &'static str) -> Option<Vi
     run_once(script, seed, watch, |_| {}).violation.filter(|found| found.invariant == invariant)
 }
 
-/// As [`run`], with hooks: `before` gets the cluster before the first event, to attach watchers, and `after`
-/// gets it at the end. The run is the same as without them.
+/// Like [`run`], but with hooks: `before` gets the cluster before the first event, to attach watchers, and `after` gets
+/// it at the end. The hooks do not change the run.
 #[must_use]
 pub fn run_watched(
     script: &Script,
@@ -159,7 +161,7 @@ pub fn run_watched(
     outcome
 }
 
-/// The last packets that concern the members of a violation.
+/// Repeats the run and returns the last packets that involve the violation's members.
 fn packets_of<R: Rider>(
     script: &Script,
     seed: u64,
@@ -170,13 +172,13 @@ fn packets_of<R: Rider>(
     let record = |cluster: &mut Cluster<R>| log = Some(Log::of(&violation.members, &mut cluster.world));
     match run_prepared(script, seed, prepare, record, |_| {}).violation {
         Some(again) if again == *violation => log.map(|log| log.lines()).unwrap_or_default(),
-        // M17 is violated too; packets of a different run would mislead.
+        // The second run differed, so M17 is violated too. Packets from a different run would be misleading.
         Some(again) => vec![format!("unknown: run again, the seed broke {again}")],
         None => vec!["unknown: run again, the seed broke nothing".into()],
     }
 }
 
-/// As [`run_watched`], without the packets.
+/// Like [`run_watched`], but does not record the packets.
 pub(crate) fn run_once(
     script: &Script,
     seed: u64,
@@ -186,7 +188,7 @@ pub(crate) fn run_once(
     run_prepared(script, seed, |plan| plan, before, after)
 }
 
-/// As [`run_once`], with what `prepare` adds to the plan.
+/// Like [`run_once`], but lets `prepare` extend the plan.
 pub(crate) fn run_prepared<R: Rider>(
     script: &Script,
     seed: u64,
@@ -199,7 +201,7 @@ pub(crate) fn run_prepared<R: Rider>(
     let wall = Instant::now();
     let mut cluster = script.start_planned(seed, prepare);
     before(&mut cluster);
-    // A node that panics must not take the other seeds' outcomes with it.
+    // Catch panics, so that one panicking node does not discard the outcomes of the other seeds.
     let ended = panic::catch_unwind(AssertUnwindSafe(|| run_phases(&mut cluster, &script)));
     let (violation, healed_after) = match ended {
         Ok(Ok(healed)) => (None, healed),
@@ -229,8 +231,8 @@ pub(crate) fn broke_down(at: Time, panicked: &dyn Any) -> Violation {
     Violation { invariant: "panic".into(), at, members: Vec::new(), what: panic_text(panicked).to_owned() }
 }
 
-/// Runs a script up to and including a time. Returns the cluster, to inspect or [fork](Cluster::fork), and
-/// any violation until then.
+/// Runs a script up to and including `time`. Returns the cluster, to inspect or [fork](Cluster::fork), and any
+/// violation found so far.
 #[must_use]
 pub fn stop_at(script: &Script, seed: u64, time: Time) -> (Cluster, Option<Violation>) {
     let script = script.expand(seed);
@@ -247,7 +249,7 @@ fn run_phases<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Opt
     let apart = !script.converged && script.seeds > 1;
     let mut healed = Healed { core: None, tainted: script.has_lies(), apart, agreed: None };
     let (start, fault_over) = (cluster.now(), last_fault_over(script));
-    // A chosen core can converge only after it is healed.
+    // If the script has a core, it can converge only once it is healed, so there is no point in polling earlier.
     let watched = fault_over.filter(|_| script.core.is_none()).unwrap_or(script.time);
     cluster.try_run(watched)?;
     healed.pass(cluster, script.time - watched)?;
@@ -267,7 +269,7 @@ fn run_phases<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Opt
     let agreed = healed.agreed.unwrap_or(cluster.now());
     let quiet_from = cluster.now();
     if let Err(violation) = healed.silence(cluster) {
-        // Riders that go on with commands keep a cluster busy, by no fault of the protocol.
+        // Riders that keep issuing commands keep the cluster busy, which is not the protocol's fault.
         let is_busy = cluster.riders.intervened_at.is_some_and(|at| at > quiet_from);
         if !is_busy || cluster.violations().contains(&violation) {
             return Err(violation);
@@ -276,13 +278,13 @@ fn run_phases<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Opt
     Ok(fault_over.map(|over| agreed.since(start + over)))
 }
 
-/// When the last fault is over, from the start; `None`: there is none.
+/// When the last fault ends, measured from the start of the run. `None` if the script has no faults.
 fn last_fault_over(script: &Script) -> Option<Duration> {
     let over = |fault: &Fault| fault.lasts.map_or(script.time, |lasts| script.time.min(fault.at + lasts));
     script.fault.iter().map(over).max()
 }
 
-/// How long after their fault replayed packets may arrive.
+/// How long replayed packets may keep arriving after the replay fault has ended.
 fn aftermath(script: &Script) -> Duration {
     let longest = script.fault.iter().map(|fault| match &fault.what {
         FaultKind::Replay { until, .. } => *until,
@@ -291,8 +293,8 @@ fn aftermath(script: &Script) -> Duration {
     longest.max().unwrap_or_default()
 }
 
-/// How long a member that receives nothing accuses the core's members before it sees all as dead: the slowest
-/// probe of each, plus the longest suspicion.
+/// How long a member that receives nothing keeps accusing the core's members before it considers them all dead: one
+/// probe of each member at the slowest rate, plus the longest suspicion timeout.
 fn exhaustion<R: Rider>(cluster: &Cluster<R>) -> Duration {
     let n = cluster.hosts().len();
     let scale = libm::log10(n as f64).max(1.0);
@@ -303,18 +305,18 @@ fn exhaustion<R: Rider>(cluster: &Cluster<R>) -> Duration {
     cluster.hosts().iter().map(|host| of_one(host.config())).max().unwrap_or_default()
 }
 
-/// The hosts that must come to agree: a chosen core, or all.
+/// The hosts that must converge: the script's core if it has one, and otherwise all hosts.
 struct Healed {
     core: Option<Vec<HostId>>,
     tainted: bool,
-    /// Hosts joined through seeds that know nothing of each other.
+    /// Whether the hosts joined through several seed hosts that do not know about each other.
     apart: bool,
-    /// When all agreed for the first time since the last fault.
+    /// When the hosts first agreed after the last fault.
     agreed: Option<Time>,
 }
 
 impl Healed {
-    /// Those of them that run.
+    /// The hosts that must converge and are running.
     fn living<R: Rider>(&self, cluster: &Cluster<R>) -> Vec<HostId> {
         let mut living = cluster.living();
         if let Some(core) = &self.core {
@@ -323,9 +325,8 @@ impl Healed {
         living
     }
 
-    /// Retries joins as agents do: each restarted or isolated host joins through some of the oldest members,
-    /// since restarted ones may know only each other. All other hosts that ever knew each other must
-    /// reconnect by themselves.
+    /// Retries joins as agents do. Each restarted or isolated host joins through some of the oldest members, since
+    /// restarted hosts may know only each other. All other hosts that ever knew each other must reconnect without help.
     fn rejoin<R: Rider>(&self, cluster: &mut Cluster<R>) {
         let came_back = |cluster: &Cluster<R>, host| cluster.host(host).life() > 0;
         self.join(cluster, |cluster, host| {
@@ -355,7 +356,7 @@ impl Healed {
         if self.tainted { cluster.agreement_among_lies(&living) } else { cluster.agreement_among(&living) }
     }
 
-    /// Lets time pass, and notes when all agree for the first time.
+    /// Runs for `time`, and records when the hosts first agree.
     fn pass<R: Rider>(&mut self, cluster: &mut Cluster<R>, time: Duration) -> Result<(), Violation> {
         let (start, until) = (cluster.now(), cluster.now() + time);
         while self.agreed.is_none() && cluster.now() < until {
@@ -366,7 +367,7 @@ impl Healed {
         cluster.try_run(until.since(cluster.now()))
     }
 
-    /// L1 to L4: all agree within the time allowed.
+    /// Checks L1 to L4: all hosts agree within the time allowed.
     fn agree<R: Rider>(&self, cluster: &mut Cluster<R>, within: Duration) -> Result<(), Violation> {
         let start = cluster.now();
         let mut retry = RETRY;
@@ -376,7 +377,7 @@ impl Healed {
                 return Err(self.violation(cluster, &wrong, within));
             }
             if waited >= retry {
-                // When hundreds join at once, the contacts reject some.
+                // When hundreds of hosts join at once, the contacts reject some of them.
                 self.join(cluster, is_isolated);
                 retry = waited + RETRY;
             }
@@ -386,7 +387,7 @@ impl Healed {
     }
 
     fn violation<R: Rider>(&self, cluster: &Cluster<R>, wrong: &Disagreement, within: Duration) -> Violation {
-        // A member that cannot be reached must not be held alive.
+        // No host may consider an unreachable member alive.
         let living = self.living(cluster);
         let held = |at: HostId, of: HostId| {
             matches!(cluster.state(at, of), Some(State::Alive | State::Suspect)) && !living.contains(&of)
@@ -403,7 +404,7 @@ impl Healed {
         Violation { invariant: invariant.into(), at: cluster.now(), members, what }
     }
 
-    /// L2: the views stay equal, and nothing happens unless requested.
+    /// Checks L2: the views stay equal, and nothing happens unless requested.
     fn silence<R: Rider>(&self, cluster: &mut Cluster<R>) -> Result<(), Violation> {
         cluster.try_run(SETTLE)?;
         let living = self.living(cluster);
@@ -416,7 +417,7 @@ impl Healed {
     }
 }
 
-/// The pause before the next convergence check. Comparing all views takes much of a long wait.
+/// The pause before the next convergence check. Comparing all views is expensive, so long waits poll less often.
 const fn next_poll(waited: Duration) -> Duration {
     if waited.as_nanos() < SETTLE.as_nanos() { POLL_INTERVAL } else { Duration::from_secs(5) }
 }

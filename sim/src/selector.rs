@@ -1,4 +1,4 @@
-//! Picks hosts for tasks: by number, by chance, or only those that run.
+//! Picks hosts for tasks: by ID, at random, or only among running hosts.
 
 use tidings_core::{Command, Time};
 
@@ -7,7 +7,7 @@ use crate::machine::host::Host;
 use crate::net::{HostId, Net};
 use crate::rng::SeededRng;
 
-/// All hosts at one moment, to pick some of.
+/// A view of all hosts at one moment, from which a task picks its hosts.
 pub(crate) struct Selector<'a, R> {
     pub(crate) now: Time,
     pub(crate) hosts: &'a [Host<R>],
@@ -19,14 +19,14 @@ impl<R> Selector<'_, R> {
         pick.of(self.hosts.len(), self.net, draw)
     }
 
-    /// Those picked whose processes run.
+    /// The picked hosts whose processes are running.
     pub(crate) fn running(&self, pick: &Pick, draw: &mut SeededRng) -> Vec<HostId> {
         let mut hosts = self.picked(pick, draw);
         hosts.retain(|host| self.hosts[*host].node.is_some());
         hosts
     }
 
-    /// The command by which a host joins through others.
+    /// Builds the command that makes `host` join through the hosts in `via`.
     pub(crate) fn join(&self, host: HostId, via: &[HostId]) -> Command {
         let others = via.iter().filter(|other| **other != host);
         let addresses = others.map(|other| self.hosts[*other].addr().to_string()).collect();

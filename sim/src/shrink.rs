@@ -1,9 +1,16 @@
-//! Shrinking: the smallest script with which a seed still breaks the same invariant.
+//! Shrinking: finds the smallest script that still violates the same invariant with the same seed.
 //!
-//! These steps repeat until none helps: end the fault phase at the violation; drop faults, work and variants,
-//! halves first; drop the core, zones, delays, the join storm and single settings; use fewer members and
-//! kinds of forgery; shorten faults and reduce their targets; repeat work less often; move everything earlier
-//! and to round times. The quiet phase is never shortened, or slow convergence would violate L2.
+//! The following steps repeat until none makes progress:
+//!
+//! * End the fault phase at the violation.
+//! * Drop faults, work and variants, in large chunks first.
+//! * Drop the core, zones, delays, the join storm and individual settings.
+//! * Use fewer members and fewer kinds of forgery.
+//! * Shorten faults and reduce their targets.
+//! * Repeat work fewer times.
+//! * Move everything earlier, and round the times.
+//!
+//! The quiet phase is never shortened, because slow convergence would then violate L2.
 
 mod parts;
 
@@ -17,26 +24,26 @@ use crate::run::run_once;
 use crate::script::{NetSettings, Script, Settings};
 use crate::watch::Violation;
 
-/// What is left after shrinking.
+/// The result of shrinking.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
     /// The smallest script found.
     pub script: Script,
-    /// The invariant it breaks.
+    /// The invariant that the script violates.
     pub invariant: String,
-    /// Runs that were made to find it.
+    /// Number of runs that shrinking took.
     pub runs: u32,
 }
 
-/// Removes faults, work, settings, time and members while the same invariant is still violated, in at most
-/// `runs_max` runs. `None` if the seed violates none.
+/// Removes faults, work, settings, time and members as long as the same invariant is still violated, using at most
+/// `runs_max` runs. Returns `None` if the script violates no invariant with this seed.
 #[must_use]
 pub fn shrink(script: &Script, seed: u64, runs_max: u32) -> Option<Shrunk> {
     shrink_watched(script, seed, runs_max, |_| {})
 }
 
-/// As [`shrink`], for invariants of your own: `before` is handed the cluster of each run before
-/// anything happens, to have it watched. It must do the same each time.
+/// Like [`shrink`], but for your own invariants. `before` gets each run's cluster before the first event, to attach
+/// watchers, and must do the same on every call.
 ///
 /// ```
 /// use tidings_core::Status;
@@ -75,9 +82,9 @@ pub fn shrink_watched(
     shrink_with(script, seed, runs_max, |script| run_once(script, seed, &before, |_| {}).violation)
 }
 
-/// As [`shrink`], for any run, such as one with actors: `run` runs a script with this seed and returns what it
-/// violates. It must return the same for the same script. [`Script::start_with`] and
-/// [`run_with`](crate::run::run_with) make such runs; `examples/lease.rs` shrinks one.
+/// Like [`shrink`], but for any kind of run, such as one with actors. `run` runs a script with this seed and returns
+/// the violation, if any. It must return the same result for the same script. Use [`Script::start_with`] or
+/// [`run_with`](crate::run::run_with) to implement it; see `examples/lease.rs` for an example.
 #[must_use]
 pub fn shrink_with(
     script: &Script,
@@ -86,7 +93,7 @@ pub fn shrink_with(
     mut run: impl FnMut(&Script) -> Option<Violation>,
 ) -> Option<Shrunk> {
     let mut best = script.expand(seed);
-    // The remaining parts get the same random draws when others are removed.
+    // Pin the RNG streams, so that removing one part does not change the random draws of the others.
     best.number_streams();
     let found = run(&best)?;
     let mut shrinker = Shrinker { run: &mut run, found, best, tried: HashSet::new(), runs: 1, runs_max };
@@ -98,9 +105,9 @@ pub fn shrink_with(
 struct Shrinker<'a> {
     run: &'a mut dyn FnMut(&Script) -> Option<Violation>,
     best: Script,
-    /// What the best script breaks.
+    /// The violation that `best` causes.
     found: Violation,
-    /// Scripts that did not break it.
+    /// The text of every candidate script that has been run.
     tried: HashSet<String>,
     runs: u32,
     runs_max: u32,
@@ -114,7 +121,7 @@ impl Shrinker<'_> {
         if smaller == self.best || self.runs >= self.runs_max || !smaller.is_valid() {
             return false;
         }
-        // Passes come back to what they tried before.
+        // Later passes generate some of the same candidates again.
         if !self.tried.insert(smaller.to_text()) {
             return false;
         }
@@ -129,7 +136,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// One round of everything; whether anything helped.
+    /// Tries every shrinking step once. Returns whether any step made progress and runs remain.
     fn pass(&mut self) -> bool {
         let mut helped = self.less_time();
         helped |= self.drop_parts(|script| &mut script.fault);
@@ -145,7 +152,7 @@ impl Shrinker<'_> {
         helped && self.runs < self.runs_max
     }
 
-    /// Leaves out some of a list: halves first, then one by one.
+    /// Removes elements from a list, in chunks that halve in size down to single elements.
     fn drop_parts<T>(&mut self, list: impl Fn(&mut Script) -> &mut Vec<T>) -> bool {
         let mut helped = false;
         let mut size = list(&mut self.best).len();
@@ -190,7 +197,7 @@ impl Shrinker<'_> {
         self.best.members < all
     }
 
-    /// Settings that the failure does not need, each by itself.
+    /// Removes settings that the failure does not need: all at once if possible, and otherwise one at a time.
     fn fewer_settings(&mut self) -> bool {
         let mut helped = self.attempt(|script| script.config = Settings::default());
         for key in self.best.config.keys() {
@@ -207,14 +214,14 @@ impl Shrinker<'_> {
         helped
     }
 
-    /// Ends the run at the violation, which leaves its history unchanged, or else ever earlier.
+    /// Ends the fault phase at the violation, which leaves the history up to then unchanged. Then tries earlier ends.
     fn less_time(&mut self) -> bool {
         let happened = self.found.at.since(Time::ZERO);
         let ends = Duration::from_secs(happened.as_secs() + 1);
         let mut helped = ends < self.best.time && self.attempt(|script| script.end_at(ends));
         for divisor in [2, 4] {
             helped |= self.attempt(|script| {
-                // Down to whole seconds, so that it comes to an end.
+                // Subtract whole seconds only, so that shrinking terminates.
                 script.end_at(script.time - Duration::from_secs(script.time.as_secs() / divisor));
             });
         }

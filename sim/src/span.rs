@@ -16,10 +16,10 @@ const UNITS: [(&str, u64); 6] = [
     ("ns", 1),
 ];
 
-/// Reads a duration.
+/// Parses a duration.
 ///
 /// # Errors
-/// If the text is no duration. The message shows what is allowed.
+/// If the text is not a duration. The message describes the accepted format.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let wrong = || format!("`{text}` is no duration: a number and one of h, m, s, ms, us, ns, as in `1.5s`");
     let digits = text.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?;
@@ -36,12 +36,12 @@ fn decimal(number: &str, size: u64) -> Option<u64> {
     u64::try_from(digits.checked_mul(size.into())? / scale).ok()
 }
 
-/// Writes a duration so that [`parse`] reads the same again: `2h`, `90s`, `51.3165s`, `1.5ms`.
+/// Formats a duration so that it round-trips through [`parse`]: `2h`, `90s`, `51.3165s`, `1.5ms`.
 #[must_use]
 pub fn format(duration: Duration) -> String {
     let nanos = duration.as_nanos() as u64;
     let second = 1_000_000_000;
-    // Minutes and hours are not written with a point.
+    // Minutes and hours are used only for whole numbers, never with a decimal point.
     let fits = |(_, size): &&(&str, u64)| nanos.is_multiple_of(*size) || *size <= second.min(nanos);
     match UNITS.iter().find(fits) {
         Some((unit, size)) if nanos > 0 => {
@@ -77,7 +77,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     deserializer.deserialize_str(Text)
 }
 
-/// The same for durations that may be absent.
+/// Serde helpers for optional durations.
 pub(crate) mod option {
     use std::time::Duration;
 

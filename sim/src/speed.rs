@@ -4,7 +4,7 @@ use std::fmt;
 use std::fs;
 use std::time::Duration;
 
-/// What a run, or a part of it, took.
+/// The time and memory used by a run, or by part of one.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Speed {
     /// Virtual time that passed.
@@ -13,35 +13,35 @@ pub struct Speed {
     pub wall_time: Duration,
     /// CPU time of the thread, which is what counts on a shared machine; `None` if unavailable.
     pub processor_time: Option<Duration>,
-    /// Inputs that nodes were handed: datagrams, what happens to streams, time-outs, commands.
+    /// Number of inputs that nodes handled: datagrams, stream events, timeouts and commands.
     pub inputs: u64,
-    /// Members of the cluster.
+    /// Number of members in the cluster.
     pub members: usize,
-    /// Memory by which the process has grown since before the cluster was made; `None`: unknown on
-    /// this system, or shared with other runs.
+    /// Growth of the process's memory since before the cluster was created. `None` if this system does not report it,
+    /// or if other runs share the process.
     pub bytes: Option<u64>,
 }
 
 impl Speed {
-    /// Inputs handled in a second of real time.
+    /// Inputs handled per second of real time.
     #[must_use]
     pub fn inputs_per_second(&self) -> f64 {
         self.inputs as f64 / self.seconds()
     }
 
-    /// How many times faster than real time it was.
+    /// How many times faster than real time the run was.
     #[must_use]
     pub fn times_real(&self) -> f64 {
         self.virtual_time.as_secs_f64() / self.seconds()
     }
 
-    /// What an input cost, in nanoseconds of real time.
+    /// Real time per input, in nanoseconds.
     #[must_use]
     pub fn nanos_per_input(&self) -> f64 {
         1e9 * self.seconds() / self.inputs.max(1) as f64
     }
 
-    /// Bytes of memory for each member.
+    /// Bytes of memory per member.
     #[must_use]
     pub fn bytes_per_member(&self) -> Option<u64> {
         Some(self.bytes? / self.members.max(1) as u64)
@@ -51,7 +51,7 @@ impl Speed {
         self.wall_time.as_secs_f64().max(1e-9)
     }
 
-    /// Processor time for each input, in nanoseconds.
+    /// CPU time per input, in nanoseconds.
     #[must_use]
     pub fn processor_nanos_per_input(&self) -> Option<f64> {
         Some(1e9 * self.processor_time?.as_secs_f64() / self.inputs.max(1) as f64)
@@ -79,7 +79,7 @@ impl fmt::Display for Speed {
     }
 }
 
-/// Memory of this process that is in use now, where available (Linux).
+/// This process's resident memory in bytes, where available (Linux).
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
@@ -88,14 +88,14 @@ pub fn resident_bytes() -> Option<u64> {
     Some(1024 * kib)
 }
 
-/// Processor time of this thread so far, where available (Linux).
+/// CPU time used by this thread so far, where available (Linux).
 #[must_use]
 pub fn processor_time() -> Option<Duration> {
     let stat = fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     Some(Duration::from_nanos(stat.split_whitespace().next()?.parse().ok()?))
 }
 
-/// Bytes by which this process has grown since it used `before`; `None` if unavailable.
+/// Growth of resident memory since the reading `before`, in bytes. `None` if unavailable.
 #[must_use]
 pub fn growth(before: Option<u64>) -> Option<u64> {
     resident_bytes().zip(before).map(|(after, before)| after.saturating_sub(before))

@@ -12,7 +12,7 @@ use crate::net::{HEADER_BYTES, HostId, Latency};
 use crate::watch::Observation;
 use crate::world::World;
 
-/// The network between the members, one way.
+/// Minimum and maximum one-way latency between members.
 const LATENCY: (Duration, Duration) = (Duration::from_micros(200), Duration::from_micros(700));
 /// An event that takes longer counts as missed.
 const LATE: Duration = Duration::from_secs(2);
@@ -20,44 +20,44 @@ const LATE: Duration = Duration::from_secs(2);
 /// The parameters of a dissemination measurement.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread {
-    /// Members.
+    /// Number of members.
     pub members: usize,
-    /// The share of datagrams that is lost.
+    /// The fraction of datagrams that are lost.
     pub loss: f64,
-    /// User events, sent by one member after the other.
+    /// Number of user events. The members take turns sending them.
     pub events: usize,
-    /// The time between them.
+    /// The time between events.
     pub every: Duration,
-    /// The share of the members that crashes after the events.
+    /// The fraction of members that crash after the events.
     pub crash: f64,
     /// Whether members gossip on [rings](tidings_core::config::Gossip::rings).
     pub rings: bool,
-    /// The share of members that do not know of rings.
+    /// The fraction of members that do not support rings.
     pub old: f64,
 }
 
 /// The results of a measurement.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Spreading {
-    /// Copies of an event that a member received.
+    /// Copies received, per member and event.
     pub copies: f64,
-    /// Datagrams that a member received for an event, beside those of a quiet cluster.
+    /// Datagrams received per member and event, beyond the traffic of a quiet cluster.
     pub packets: f64,
-    /// Bytes on the wire that a member received for an event, beside those of a quiet cluster.
+    /// Bytes on the wire received per member and event, beyond the traffic of a quiet cluster.
     pub bytes: f64,
-    /// From an event until half of the members, 99 % of them and the last one had it.
+    /// Time for an event to reach 50%, 99% and all of the members.
     pub reached: [Duration; 3],
-    /// Events that came after two seconds or not at all, of how many that had to come.
+    /// Number of deliveries that took more than two seconds or never happened, and the number of expected deliveries.
     pub late: (usize, usize),
-    /// If members crashed: how many.
+    /// Number of members that crashed.
     pub crashed: usize,
-    /// From the crash until it was first known.
+    /// Time from the crashes until the first one was detected.
     pub noticed: Duration,
-    /// From the first member that knew of a crash until all did; of all crashes the longest.
+    /// Time from the first member detecting a crash until all members knew of it. The maximum over all crashes.
     pub known: Duration,
-    /// Datagrams that a member received for each crash, beside those of a quiet cluster.
+    /// Datagrams received per member and crash, beyond the traffic of a quiet cluster.
     pub crash_packets: f64,
-    /// Processor time of the crashes, a virtual second.
+    /// Seconds of wall time per virtual second during the crash phase.
     pub crash_time: f64,
 }
 
@@ -70,7 +70,7 @@ fn received(cluster: &Cluster) -> (u64, u64) {
 }
 
 impl Spread {
-    /// Runs it.
+    /// Runs the measurement.
     #[must_use]
     pub fn measure(&self, seed: u64) -> Spreading {
         let old = (self.old * self.members as f64).round() as usize;
@@ -79,10 +79,11 @@ impl Spread {
             .latency(Latency::Uniform { min: LATENCY.0, max: LATENCY.1 })
             .keep_events(false)
             .configure(|host, config| {
-                // The same ones however many there are, and not side by side.
+                // Scatter the members without rings over the host IDs. The choice is deterministic, so raising `old`
+                // only adds to the same set.
                 config.gossip.rings = self.rings && host * 7919 % self.members >= old;
                 config.push_pull.interval = None;
-                // Copies are counted in packets as they come.
+                // Copies are counted by searching the raw packets, so the packets must not be compressed.
                 config.packet.compression = false;
             })
             .start();
@@ -189,13 +190,13 @@ impl Spread {
 
 #[derive(Clone, Copy, Debug)]
 struct DetectionTimes {
-    /// When the first member declared it.
+    /// When the first member declared the crashed member failed.
     first: Time,
-    /// When the last one did so far.
+    /// When the most recent member did so.
     last: Time,
-    /// Members that have.
+    /// Number of members that have done so.
     by: usize,
 }
 
-/// What the names of the events begin with, which no other message holds.
+/// Prefix of the event names. It appears in no other message.
 const MARK: &[u8] = b"spread-news-";

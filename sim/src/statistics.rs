@@ -11,7 +11,7 @@ pub use crate::report::run_recorded;
 use crate::report::{News, Recording};
 use crate::run::Outcome;
 
-/// What is measured, with its unit.
+/// The name and unit of each figure.
 const FIGURES: [(&str, &str); 6] = [
     ("first detection of a crash", "s"),
     ("detection at all members", "s"),
@@ -22,7 +22,7 @@ const FIGURES: [(&str, &str); 6] = [
 ];
 const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 0.999];
 
-/// Samples of many runs.
+/// Samples collected from many runs.
 ///
 /// ```
 /// use tidings_sim::script::mixed;
@@ -48,9 +48,9 @@ pub struct Statistics {
 pub struct Figure {
     /// What is measured.
     pub name: &'static str,
-    /// The unit of all its numbers.
+    /// The unit of the mean and the quantiles.
     pub unit: &'static str,
-    /// How many samples it comes from: crashes, events, or runs.
+    /// Number of samples. Depending on the figure, a sample is a crash, an event or a run.
     pub samples: usize,
     /// The mean.
     pub mean: Bounded,
@@ -58,13 +58,13 @@ pub struct Figure {
     pub quantiles: Vec<Bounded>,
 }
 
-/// A number with its 95 % confidence interval. `None`: too few samples.
+/// A number with its 95% confidence interval. The bounds are `None` if there are too few samples.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Bounded {
     /// The level of the quantile; `None` for a mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share: Option<f64>,
-    /// The measured value; absent: there were no samples.
+    /// The measured value, or `None` if there were no samples.
     pub value: Option<f64>,
     /// Lower bound of the confidence interval.
     pub low: Option<f64>,
@@ -101,7 +101,7 @@ impl Statistics {
         }
     }
 
-    /// The figures. They do not depend on the order in which runs were taken in.
+    /// Computes the figures. They do not depend on the order in which runs were added.
     #[must_use]
     pub fn figures(&self) -> Vec<Figure> {
         let figure = |((name, unit), samples): (&(&'static str, &'static str), &Vec<f64>)| {
@@ -124,7 +124,7 @@ impl fmt::Display for Statistics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{:31}{:>8}  mean, and quantiles with 95 % confidence", "", "samples")?;
         for figure in self.figures() {
-            // What takes milliseconds would all be 0.00 s.
+            // Show short times in milliseconds, or they would all print as 0.00 s.
             let highest = figure.quantiles.iter().filter_map(|quantile| quantile.value).fold(0.0, f64::max);
             let (unit, scale) = match figure.unit {
                 "s" if highest > 0.0 && highest < 1.0 => ("ms", 1000.0),

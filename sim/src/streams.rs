@@ -1,13 +1,13 @@
-//! Default RNG streams of the parts of a script.
+//! Assigns default RNG streams to the parts of a script, such as faults and work.
 
 use std::time::Duration;
 
 use serde::Serialize;
 
-/// The stream of the first part of this kind at `at`. It is independent of the rest of the script, so
-/// removing one fault does not change what the others draw.
+/// The default stream for the first part of this kind scheduled at `at`. It is independent of the rest of the script,
+/// so removing one fault does not change the random draws of the others.
 pub(crate) fn usual(what: &impl Serialize, at: Duration) -> u64 {
-    // FNV-1a: short, and the same for ever. 32 bits are easier to copy than 64.
+    // FNV-1a is short and will never change. Only 32 bits are kept, because people copy these numbers.
     let kind = kind(what);
     let bytes = kind.bytes().chain((at.as_nanos() as u64).to_le_bytes());
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
@@ -16,7 +16,7 @@ pub(crate) fn usual(what: &impl Serialize, at: Duration) -> u64 {
     hash >> 32
 }
 
-/// The first free stream from the default one on.
+/// The first stream at or after `usual` that is not taken.
 pub(crate) fn own(usual: u64, taken: &[u64]) -> u64 {
     (usual..).find(|stream| !taken.contains(stream)).unwrap_or(usual)
 }
@@ -24,7 +24,7 @@ pub(crate) fn own(usual: u64, taken: &[u64]) -> u64 {
 /// The default stream and the configured one, for each part of one kind.
 pub(crate) type Parts<'s> = Vec<(u64, &'s mut Option<u64>)>;
 
-/// Makes default streams explicit, so that changes to other parts cannot move them.
+/// Makes default streams explicit, so that changes to other parts cannot renumber them.
 pub(crate) fn make_explicit(parts: Parts<'_>) {
     let mut taken = Vec::new();
     for (usual, stream) in parts {

@@ -17,19 +17,19 @@ use crate::net::{
 };
 use crate::rider::RiderStream;
 
-/// Dialled streams come from ports above this.
+/// Lowest source port of a dialed stream.
 const PORTS_FROM: u16 = 40_000;
-/// Set in the number of an accepted stream, it makes [`StreamId::is_request`] true.
+/// Setting this bit in an accepted stream's number makes [`StreamId::is_request`] true.
 const ACCEPTED_REQUEST: u64 = 1 << 62;
 /// Round trip to a firewall that rejects a connection.
 const REJECT_TIME: Duration = Duration::from_micros(500);
 
-/// The network, with its open connections and what waits for links to be released.
+/// The network, its open connections, and the datagrams that link faults are holding back.
 #[derive(Clone, Debug)]
 pub(crate) struct Traffic {
     pub(crate) net: Net,
     connections: Connections,
-    /// By the link fault that delays them.
+    /// Held datagrams, keyed by the link fault that holds them.
     held: BTreeMap<ConditionId, Vec<DelayedDatagram>>,
 }
 
@@ -46,7 +46,7 @@ struct DelayedDatagram {
 #[derive(Debug)]
 pub(crate) struct Loss {
     pub(crate) from: HostId,
-    /// `None`: no host has the address.
+    /// `None` if no host has the address.
     pub(crate) to: Option<HostId>,
     pub(crate) payload: Bytes,
     pub(crate) why: LostTo,
@@ -57,13 +57,13 @@ impl Traffic {
         Traffic { net, connections: Connections::default(), held: BTreeMap::new() }
     }
 
-    /// The connections that concern a host.
+    /// The connections that have this host at either end.
     pub(crate) fn connections_of(&self, host: HostId) -> Vec<u64> {
         self.connections.of(host)
     }
 }
 
-/// Carries what hosts send: whatever arrives somewhere becomes an event of the schedule.
+/// Carries what hosts send, by scheduling an event for each arrival.
 pub(crate) struct Carrier<'a, R> {
     pub(crate) traffic: &'a mut Traffic,
     pub(crate) hosts: &'a mut [Host<R>],
@@ -71,7 +71,7 @@ pub(crate) struct Carrier<'a, R> {
 }
 
 impl<R> Carrier<'_, R> {
-    /// Sends a datagram of a node; returns it if it is lost.
+    /// Sends a node's datagram. Returns the datagram if it is lost.
     pub(crate) fn send_datagram(&mut self, from: HostId, to: SocketAddr, payload: Bytes) -> Option<Loss> {
         let host = &mut self.hosts[from];
         if host.blocked > 0 {
@@ -85,7 +85,7 @@ impl<R> Carrier<'_, R> {
         self.transmit(from, to, payload, false)
     }
 
-    /// Sends a message of a rider.
+    /// Sends a rider's message.
     pub(crate) fn send_message(&mut self, from: HostId, to: SocketAddr, payload: Bytes) -> Option<Loss> {
         if self.hosts[from].blocked > 0 {
             return None;
@@ -116,8 +116,8 @@ impl<R> Carrier<'_, R> {
         self.carry(datagram, Time::ZERO).1
     }
 
-    /// Releases in order the datagrams that a link fault delayed; with `core`, only those between its hosts.
-    /// Returns the losses.
+    /// Releases the datagrams that a link fault held back, in order. If `core` is given, releases only datagrams
+    /// between its hosts. Returns the datagrams that are lost.
     pub(crate) fn release(&mut self, condition: ConditionId, core: Option<&BTreeSet<HostId>>) -> Vec<Loss> {
         let held = self.traffic.held.remove(&condition).unwrap_or_default();
         let within = |held: &DelayedDatagram| {
@@ -139,8 +139,8 @@ impl<R> Carrier<'_, R> {
         losses
     }
 
-    /// Sends a datagram into the network, to arrive at some moment or later. Returns when it does, or that
-    /// moment and the datagram if it is lost.
+    /// Sends a datagram into the network, to arrive no earlier than `not_before`. Returns the arrival time, or
+    /// `not_before` and the loss if the datagram is lost. Lost rider messages are not reported.
     fn carry(&mut self, datagram: DelayedDatagram, not_before: Time) -> (Time, Option<Loss>) {
         let DelayedDatagram { from, to, for_rider, payload } = datagram;
         let (number, now) = (self.number(from, for_rider), self.schedule.now());
@@ -161,7 +161,7 @@ impl<R> Carrier<'_, R> {
         (first, None)
     }
 
-    /// The number of a host's next message, which indexes its random draws.
+    /// Allocates the sequence number of a host's next message. The number indexes the message's random draws.
     fn number(&mut self, from: HostId, is_application: bool) -> u64 {
         let host = &mut self.hosts[from];
         if is_application {
@@ -181,7 +181,7 @@ impl<R> Carrier<'_, R> {
                 self.send_part(host, name, Part::End);
                 self.hosts[host].streams.remove(&name);
             }
-            // The core knows no other action.
+            // The core has no other stream actions.
             _ => {}
         }
     }
@@ -221,7 +221,7 @@ impl<R> Carrier<'_, R> {
         }
     }
 
-    /// Tries again to send what waits at one side.
+    /// Retries sending the parts queued at one side of a connection.
     pub(crate) fn pump_again(&mut self, connection: u64, side: usize) {
         if let Some(found) = self.traffic.connections.get_mut(connection) {
             found.ends[side].waiting = false;
@@ -229,7 +229,7 @@ impl<R> Carrier<'_, R> {
         }
     }
 
-    /// Sends what waits at one side, as far as the network lets it through.
+    /// Sends the parts queued at one side of a connection, or schedules a retry if the network blocks them.
     fn pump(&mut self, connection: u64, side: usize) {
         let Some(found) = self.traffic.connections.get_mut(connection) else { return };
         let (from, to) = (found.ends[side].host, found.ends[1 - side].host);
@@ -286,7 +286,7 @@ impl<R> Carrier<'_, R> {
             self.schedule.push(now, cause, SimEvent::Cut { connection });
             return not_before;
         };
-        // Two parts never arrive at the same moment: their order must not be left to chance.
+        // Two parts must never arrive at the same time, because ties may be shuffled and a stream is ordered.
         let at = (now + *delay).max(not_before + Duration::from_nanos(1));
         let side = 1 - side as u8;
         let event = SimEvent::Segment { connection, side, part: Box::new(part) };
@@ -294,7 +294,7 @@ impl<R> Carrier<'_, R> {
         at
     }
 
-    /// Handles a segment that has reached a side; returns the input for the process there.
+    /// Handles a segment that has reached one side of a connection. Returns the input for that side's process.
     pub(crate) fn segment_arrives(
         &mut self,
         connection: u64,
@@ -338,7 +338,7 @@ impl<R> Carrier<'_, R> {
 
     fn accept(&mut self, connection: u64, host: HostId) -> Option<(HostId, HostInput)> {
         if !self.hosts[host].powered {
-            // The dialler retries until its node times out.
+            // The dialer retries until its node times out.
             return None;
         }
         if self.hosts[host].node.is_none() {
@@ -364,12 +364,13 @@ impl<R> Carrier<'_, R> {
         machine.streams.insert(name, (connection, 1));
         found.ends[1].name = Some(name);
         found.ends[1].life = machine.life;
-        // Before any data that the process sends at once.
+        // Queue `Opened` first, so that it precedes any data that the process sends right after accepting.
         self.push_part(connection, 1, Part::Opened);
         Some((host, HostInput::Stream { name, event: StreamInput::Accepted(from) }))
     }
 
-    /// Drops the streams of an ended process, with a reset by its kernel or silently.
+    /// Drops the streams of a process that has ended. If `sends_reset` is set, the kernel resets them; otherwise they
+    /// disappear silently.
     pub(crate) fn drop_streams(&mut self, host: HostId, sends_reset: bool) {
         for (connection, side) in std::mem::take(&mut self.hosts[host].streams).into_values() {
             if sends_reset {
@@ -395,7 +396,7 @@ impl<R> Carrier<'_, R> {
         inputs.collect()
     }
 
-    /// Dials a host in another's name, sends each part at its time, and ignores the reply.
+    /// Dials `to` while impersonating `from`, delivers each part at its given time, and ignores the reply.
     pub(crate) fn forge(&mut self, from: HostId, to: HostId, id: StreamId, parts: [(Time, Part); 3]) {
         let dialler = (from, self.hosts[from].life, StreamName::Node(id));
         let mut connection = Connection::new(dialler, (to, self.hosts[to].life), self.schedule.now());

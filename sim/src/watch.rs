@@ -12,30 +12,30 @@ use crate::net::{HostId, LostTo};
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Observation<'a> {
-    /// Its process has started.
+    /// The host's process has started.
     Started,
-    /// Its process is about to end.
+    /// The host's process is about to end.
     Stopped,
-    /// Its node is about to handle this input.
+    /// The host's node is about to handle this input.
     Input(&'a Input<'a>),
-    /// Its node has produced this output.
+    /// The host's node has produced this output.
     Output(&'a Output),
-    /// One of its datagrams will not reach `to`; `None`: no host has the address.
+    /// A datagram that the host sent will not reach its destination.
     Lost {
-        /// The host it was for.
+        /// The destination host, or `None` if no host has the address.
         to: Option<HostId>,
         /// The payload as it was sent.
         payload: &'a [u8],
         /// The cause of the loss.
         why: LostTo,
     },
-    /// A fault begins or ends; host 0 stands for all.
+    /// A fault begins or ends. Always reported at host 0, whichever hosts the fault affects.
     Fault {
-        /// The fault begins; otherwise it ends.
+        /// `true` if the fault begins, `false` if it ends.
         begins: bool,
         /// The fault, with its targets resolved.
         what: &'a FaultKind,
-        /// How long it is to last, if it begins and that is known.
+        /// How long the fault will last. Set only when the fault begins and its duration is known.
         lasts: Option<Duration>,
     },
 }
@@ -43,9 +43,9 @@ pub enum Observation<'a> {
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's stable name: `M4 no resurrection`.
+    /// The invariant's stable name, such as `M4 no resurrection`.
     pub invariant: String,
-    /// When, in the world's time.
+    /// When the violation happened, in world time.
     pub at: Time,
     /// The members involved, the offender first.
     pub members: Vec<String>,
@@ -57,7 +57,7 @@ pub struct Violation {
 const END: &str = "the end";
 
 impl Violation {
-    /// Nothing is wrong: the run was to end here.
+    /// A pseudo-violation that only signals that the run has reached its planned end.
     pub(crate) fn end(at: Time) -> Self {
         Violation { invariant: END.into(), at, members: Vec::new(), what: String::new() }
     }

@@ -19,16 +19,16 @@ use crate::util::defaults::is_default;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Work {
-    /// When it is done first, from the start of the run.
+    /// When the task first runs, measured from the start of the run.
     #[serde(with = "crate::span")]
     pub at: Duration,
     /// The time between repetitions.
     #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
     pub every: Option<Duration>,
-    /// How often it is done.
+    /// How many times the task runs.
     #[serde(default = "once", skip_serializing_if = "is_once")]
     pub times: u32,
-    /// Number of its random stream; absent: one that follows from its kind and `at`.
+    /// The number of the task's RNG stream. By default it is derived from the task's kind and `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
     /// The task.
@@ -72,24 +72,24 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Pick>,
     },
-    /// Each of the members changes a tag of its own.
+    /// Each of the members changes one of its tags.
     Tags {
         #[serde(default = "one")]
         members: Pick,
         key: String,
     },
-    /// Each of the members (again) joins through the others picked.
+    /// Each of the members joins, or rejoins, through the hosts in `via`.
     Join {
         members: Pick,
         #[serde(default = "one")]
         via: Pick,
     },
-    /// The members leave; their processes end when they have.
+    /// The members leave, and their processes end afterward.
     Leave {
         #[serde(default = "one")]
         members: Pick,
     },
-    /// One member forces others out that have failed.
+    /// One running member force-leaves the given failed members.
     ForceLeave {
         members: Pick,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -101,36 +101,36 @@ pub enum Task {
         #[serde(default = "one")]
         via: Pick,
     },
-    /// For each of the running members, a second host starts with its name at another address and joins: an
-    /// address conflict.
+    /// For each of the members that is running, a second host starts with the same name at another address and joins.
+    /// This causes an address conflict.
     Double {
         #[serde(default = "one")]
         members: Pick,
         #[serde(default = "one")]
         via: Pick,
     },
-    /// Something about services: `do.registry.register = { service = "web" }`.
+    /// A service registry task, such as `do.registry.register = { service = "web" }`.
     Registry(RegistryTask),
 }
 
-/// Time from a leave to the end of the process: the longest that the leave needs to spread.
+/// Time from a leave until the process ends. This is the longest that a leave needs to spread.
 pub(crate) const LEAVE_TIME: Duration = Duration::from_secs(15);
 
 /// A step of a task, performed by an application or its operator.
 #[derive(Debug)]
 pub(crate) enum Action {
-    /// It hands its node a command.
+    /// Sends a command to the host's node.
     Command(HostId, Command),
-    /// It leaves, and its process ends [`LEAVE_TIME`] later.
+    /// The host leaves, and its process ends [`LEAVE_TIME`] later.
     Leave(HostId),
-    /// The host's process starts if it does not run, and joins through `via`.
+    /// If the host's process is not running, it starts and joins through `via`.
     Start(HostId, Rc<[HostId]>),
-    /// Another host starts under its name, and joins through `via`.
+    /// A second host starts with this host's name, and joins through `via`.
     Double(HostId, Rc<[HostId]>),
 }
 
 impl Task {
-    /// The members that work, and those whom the work concerns.
+    /// The task's host selections: the members that perform it, and the members that it targets.
     pub(crate) fn picks(&mut self) -> Vec<&mut Pick> {
         match self {
             Self::Event { members, .. }
@@ -209,16 +209,16 @@ impl Task {
     }
 }
 
-/// A piece of work and how often it has been done.
+/// A scheduled task and the number of times it has run.
 #[derive(Clone, Debug)]
 struct Job {
     work: Work,
-    /// The random stream it draws from.
+    /// The number of the job's RNG stream.
     stream: u64,
     done: u32,
 }
 
-/// All work of a run, by number.
+/// All jobs of a run, indexed by job number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Jobs(Vec<Job>);
 
@@ -227,7 +227,7 @@ pub(crate) struct Occurrence {
     pub(crate) what: Task,
     pub(crate) repetition: u32,
     pub(crate) draw: SeededRng,
-    /// After how long it is done again.
+    /// The delay until the next repetition, if there is one.
     pub(crate) again: Option<Duration>,
 }
 
@@ -241,12 +241,12 @@ impl Jobs {
         taken.len()
     }
 
-    /// All of it, as it was planned.
+    /// All work, as it was scheduled.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Work> {
         self.0.iter().map(|job| &job.work)
     }
 
-    /// The number of a job's random stream.
+    /// The number of a job's RNG stream.
     pub(crate) fn stream(&self, number: usize) -> u64 {
         self.0[number].stream
     }
@@ -258,7 +258,7 @@ impl Jobs {
         }
     }
 
-    /// A job is done once more, if it is not over.
+    /// Counts and returns a job's next repetition, or returns `None` if the job is finished.
     pub(crate) fn next(&mut self, number: usize, seed: u64) -> Option<Occurrence> {
         let Job { work, stream, done } = &mut self.0[number];
         if *done >= work.times {

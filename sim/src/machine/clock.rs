@@ -8,32 +8,32 @@ use crate::rng::SeededRng;
 
 /// A monotonic clock that may be ahead, drift, or stand still.
 ///
-/// A host's process sees only this clock; the world sees only its own time. A clock that is set back stands
-/// still until it has caught up. That is what a process sees of a monotonic clock such as Rust's `Instant`,
-/// and the core rejects time that goes back. Only the time of day goes back at once.
+/// A host's process sees only this clock, and the world sees only world time. A clock that is set back stands still
+/// until it has caught up. This matches a monotonic clock such as Rust's `Instant`, and the core rejects time that goes
+/// backward. Only the time of day jumps back immediately.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
-    /// Whether it was ever changed. Until then it shows the world's time: a fast path, as every event reads it.
+    /// Whether the clock was ever changed. Until then it shows world time, a fast path because every event reads it.
     touched: bool,
-    /// A moment of the world, and what the clock showed then.
+    /// The world time of the last change. `shown` is what the clock read at that time.
     since: Time,
     shown: Time,
-    /// Parts per million that it is fast (or, negative, slow).
+    /// Drift in parts per million. Positive is fast, and negative is slow.
     drift_ppm: i64,
-    /// Timers fire only at multiples of this (by the world's time); zero: exactly.
+    /// Timers fire only at multiples of this duration, in world time. Zero means that timers are exact.
     grain: Duration,
     /// Maximum timer delay, and the RNG that draws each delay.
     late: Option<(SeededRng, Duration)>,
     stopped: bool,
-    /// Local time still to catch up since it was set back.
+    /// Local time that must still pass before the clock advances again after being set back.
     behind: Duration,
-    /// By how much it was ever set back.
+    /// Total amount by which the clock has been set back.
     set_back: Duration,
-    /// By how much its time of day is ahead.
+    /// Total amount by which the time of day has been set ahead.
     ahead: Duration,
 }
 
-/// Limits the rate to between half and one and a half times the true one.
+/// Maximum drift in parts per million, which keeps the rate between 0.5 and 1.5 times the true rate.
 pub(crate) const DRIFT_MAX: i64 = 500_000;
 const MILLION: i128 = 1_000_000;
 
@@ -49,8 +49,8 @@ impl Clock {
         self.shown + self.ran(now).saturating_sub(self.behind)
     }
 
-    /// Whether timers fire when they are due: they are not coarse, nor late, nor does the clock stand still
-    /// since it was set back.
+    /// Whether timers fire on time: they are neither coarse nor delayed, and the clock is not standing
+    /// still after being set back.
     #[must_use]
     pub fn is_punctual(&self, now: Time) -> bool {
         self.grain.is_zero() && self.late.is_none() && self.behind <= self.ran(now)
@@ -122,7 +122,7 @@ impl Clock {
         self.ahead += by;
     }
 
-    /// Is set back: it stands still until it has caught up.
+    /// Sets the clock back. It stands still until it has caught up.
     pub fn set_back(&mut self, now: Time, by: Duration) {
         self.settle(now);
         self.behind += by;
@@ -135,7 +135,7 @@ impl Clock {
         self.behind = Duration::ZERO;
     }
 
-    /// Runs faster (or, negative, slower) from now on.
+    /// Sets the drift from now on, in parts per million. Positive is faster, and negative is slower.
     pub fn drift(&mut self, now: Time, ppm: i64) {
         self.settle(now);
         self.drift_ppm = ppm.clamp(-DRIFT_MAX, DRIFT_MAX);
@@ -147,7 +147,7 @@ impl Clock {
         self.grain = grain;
     }
 
-    /// Delays each timer by a random time up to the given one; `None` ends this.
+    /// Delays each timer by a random amount up to the given duration. `None` turns the delay off.
     pub fn delay_timers(&mut self, late: Option<(SeededRng, Duration)>) {
         self.touched = true;
         self.late = late;

@@ -1,5 +1,5 @@
-//! A host's disk: the snapshot, the keyring, the log of registrations and that of the rider, with writes
-//! that may fail or tear.
+//! A host's disk, which holds the snapshot, the keyring, the registration log and the rider's log. Writes
+//! may fail or tear.
 
 use std::collections::VecDeque;
 
@@ -11,13 +11,13 @@ use tidings_core::{Persist, PersistId};
 pub struct Disk {
     /// The snapshot as it is on the disk.
     snapshot: Vec<u8>,
-    /// Bytes of it that would survive a loss of power.
+    /// Number of snapshot bytes that would survive a power loss.
     durable: usize,
     registry: Log,
     rider: Log,
     /// A backup of the snapshot and both logs.
     aside: Option<[Vec<u8>; 3]>,
-    /// The content differs from what the last process wrote.
+    /// Whether the contents differ from what the last process wrote, as after a wipe or a restore from backup.
     is_other: bool,
     keyring: Vec<Bytes>,
     full: bool,
@@ -27,9 +27,9 @@ pub struct Disk {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Log {
     bytes: Vec<u8>,
-    /// Bytes that would survive a loss of power.
+    /// Number of bytes that would survive a power loss.
     durable: usize,
-    /// Writes that have not reached the disk, oldest first, and how long the log is with them.
+    /// Writes that are not durable yet, oldest first, each with the length of the log after that write.
     pending: VecDeque<(PersistId, usize)>,
     /// The content before a pending replacement.
     before: Option<(PersistId, Vec<u8>)>,
@@ -48,7 +48,7 @@ impl Log {
         self.pending.push_back((id, self.bytes.len()));
     }
 
-    /// A write, and all before it, have reached the disk.
+    /// Marks a write, and all earlier writes, as durable.
     fn synced(&mut self, id: PersistId) {
         while let Some((of, len)) = self.pending.front().copied().filter(|(of, _)| of.0 <= id.0) {
             self.pending.pop_front();
@@ -124,7 +124,7 @@ impl Disk {
         if self.full { Err("no space left on device".into()) } else { Ok(()) }
     }
 
-    /// The log of the rider.
+    /// The bytes of the rider's log.
     #[must_use]
     pub fn kept_by_rider(&self) -> &[u8] {
         &self.rider.bytes
@@ -136,7 +136,7 @@ impl Disk {
         &self.snapshot
     }
 
-    /// The bytes of the log of registrations.
+    /// The bytes of the registration log.
     #[must_use]
     pub fn registrations(&self) -> &[u8] {
         &self.registry.bytes
@@ -153,7 +153,8 @@ impl Disk {
         self.is_other
     }
 
-    /// Cleared once a process has read the content, or is going to overwrite it.
+    /// Sets the [`is_other`](Self::is_other) flag. It is cleared once a process has read the contents, or
+    /// is about to overwrite them.
     pub(crate) const fn set_other(&mut self, other: bool) {
         self.is_other = other;
     }
@@ -179,7 +180,8 @@ impl Disk {
         &self.keyring
     }
 
-    /// The power fails: of what was not flushed, a part is lost, perhaps in the middle of a line.
+    /// Simulates a power loss. Only the fraction `share` of the unflushed data survives, so the data may end in the
+    /// middle of a line.
     pub fn tear(&mut self, share: f64) {
         let loose = self.snapshot.len() - self.durable;
         let kept = (loose as f64 * share.clamp(0.0, 1.0)) as usize;
@@ -200,7 +202,7 @@ impl Disk {
         self.aside = Some([half(&self.snapshot), half(&self.registry.bytes), half(&self.rider.bytes)]);
     }
 
-    /// Restores that backup.
+    /// Restores the backup made by [`put_aside`](Self::put_aside).
     pub fn bring_back(&mut self) {
         if let Some([snapshot, registry, rider]) = self.aside.take() {
             self.durable = snapshot.len();
@@ -210,7 +212,7 @@ impl Disk {
         }
     }
 
-    /// Whether writes fail from now on.
+    /// Sets whether the disk is full, which makes all writes fail.
     pub const fn set_full(&mut self, full: bool) {
         self.full = full;
     }

@@ -1,4 +1,4 @@
-//! A machine of the simulated cluster: a process that may run, a clock, a socket buffer, a disk.
+//! A machine in the simulated cluster, with a clock, a socket buffer, a disk, and a process that may be running.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use super::disk::Disk;
 use super::wake::WakeSlot;
 use crate::net::stream::StreamName;
 
-/// An input of a process. It owns its bytes, so that it can be queued.
+/// An input to a process. It owns its bytes, so that it can be queued.
 #[derive(Clone, Debug)]
 pub(crate) enum HostInput {
     Datagram {
@@ -40,7 +40,7 @@ pub(crate) enum HostInput {
         id: PersistId,
         result: Result<(), String>,
     },
-    /// A probe of a service has ended.
+    /// A service's health probe has finished.
     CheckResult {
         id: CheckId,
         status: Health,
@@ -52,21 +52,21 @@ pub(crate) enum HostInput {
         from: SocketAddr,
         payload: Bytes,
     },
-    /// A write of the rider has ended.
+    /// A rider's write has finished.
     RiderPersisted {
         id: PersistId,
         token: Token,
         result: Result<(), String>,
     },
-    /// The test calls the rider, which holds the call.
+    /// The test calls the rider. The call itself is queued in the rider.
     Call,
     /// The socket stops or resumes accepting datagrams.
     Stalled(bool),
-    /// The process ends by its own decision.
+    /// The process exits voluntarily.
     Stop,
 }
 
-/// A [`StreamEvent`] with bytes of its own.
+/// An owned version of [`StreamEvent`].
 #[derive(Clone, Debug)]
 pub(crate) enum StreamInput {
     Accepted(SocketAddr),
@@ -77,7 +77,7 @@ pub(crate) enum StreamInput {
 }
 
 impl HostInput {
-    /// Converts it for the node; `None` if it is for the rider.
+    /// Converts this to a node input, or returns `None` if it is not meant for the node.
     pub(crate) fn as_input(&self) -> Option<Input<'_>> {
         Some(match self {
             Self::Datagram { from, payload } => Input::Datagram { from: *from, payload },
@@ -102,7 +102,7 @@ impl HostInput {
         })
     }
 
-    /// Bytes it takes in a socket's buffer; `None`: it does not go through one.
+    /// Bytes that this input occupies in the socket buffer, or `None` if it does not use that buffer.
     fn buffered(&self) -> Option<usize> {
         match self {
             Self::Datagram { payload, .. } | Self::Message { payload, .. } => {
@@ -112,7 +112,7 @@ impl HostInput {
         }
     }
 
-    /// Whether it comes from the network.
+    /// Whether this input comes from the network.
     fn is_network(&self) -> bool {
         matches!(self, Self::Datagram { .. } | Self::Stream { .. } | Self::Message { .. })
     }
@@ -130,18 +130,18 @@ impl StreamInput {
     }
 }
 
-/// What the kernel charges a datagram in a socket's buffer for, beside its bytes.
+/// Bytes that the kernel charges against the socket buffer for each datagram, in addition to the payload.
 const BUFFER_OVERHEAD: usize = 768;
 
 /// The resource limits of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
-    /// Bytes of received datagrams that may wait (768 bytes of overhead each counted in); more are
-    /// dropped. 208 KiB is Linux's default.
+    /// Size of the socket's receive buffer in bytes. Each datagram also counts 768 bytes of overhead, and datagrams
+    /// that do not fit are dropped. Linux's default is 208 KiB.
     pub socket_buffer: usize,
     /// Packets that a sending task buffers while the process's I/O is blocked; more are dropped.
     pub blocked_sends: usize,
-    /// Time the processor takes for each input; zero: none.
+    /// CPU time needed to handle each input. Zero means that inputs are handled instantly.
     pub service: Duration,
 }
 
@@ -151,30 +151,30 @@ impl Default for Machine {
     }
 }
 
-/// The counters and the alarm of a host's rider and requests. They are apart from those of the protocol, so that a
-/// node does the same with and without an application.
+/// The counters and timer for a host's rider and requests. They are separate from the protocol's, so that a node
+/// behaves the same with and without an application.
 #[derive(Clone, Debug)]
 pub(crate) struct Application {
-    /// Messages and parts of streams sent across restarts.
+    /// Number of messages and stream parts sent, across restarts.
     pub(crate) sent: u64,
-    /// Streams accepted across restarts.
+    /// Number of streams accepted, across restarts.
     pub(crate) accepted: u64,
-    /// Writes across restarts.
+    /// Number of writes, across restarts.
     pub(crate) writes: u64,
     pub(crate) wake: WakeSlot,
 }
 
 /// One machine of the cluster.
-// The fields that every event reads come first, next to the node's: with thousands of hosts, each access
-// starts with a cache miss.
+// The fields that every event reads come first, next to the node's fields, because with thousands of hosts each access
+// to a host starts with a cache miss.
 #[repr(C)]
 #[derive(Clone, Debug)]
 pub struct Host<R = ()> {
     pub(crate) clock: Clock,
     pub(crate) machine: Machine,
-    /// Faults that stop the process; their number, since they may overlap.
+    /// Number of active faults that freeze the process. This is a count because faults may overlap.
     pub(crate) frozen: u32,
-    /// Faults that block its I/O.
+    /// Number of active faults that block the process's I/O.
     pub(crate) blocked: u32,
     pub(crate) busy_until: Time,
     /// Messages sent across restarts: the RNG index of the next one.
@@ -184,7 +184,7 @@ pub struct Host<R = ()> {
     /// The user's state machine, recreated at each restart.
     pub(crate) rider: R,
     pub(crate) life: u32,
-    /// Its process restored state from the disk.
+    /// Whether the process restored its state from the disk.
     pub(crate) restored: bool,
     pub(crate) disk: Disk,
     /// The socket buffer limit in bytes of each fault that lowers it.
@@ -192,9 +192,9 @@ pub struct Host<R = ()> {
     pub(crate) resuming: bool,
     inbox: VecDeque<HostInput>,
     inbox_bytes: usize,
-    /// Sent while blocked.
+    /// Datagrams sent while I/O was blocked, waiting to be flushed.
     pub(crate) outbox: Vec<(SocketAddr, Bytes)>,
-    /// Streams of the node and the rider: connection and side.
+    /// The connection number and side of each stream of the node and the rider.
     pub(crate) streams: BTreeMap<StreamName, (u64, usize)>,
     pub(crate) accepted: u64,
     pub(crate) events: Vec<(Time, Event)>,
@@ -205,9 +205,9 @@ pub struct Host<R = ()> {
     pub(crate) probes: u64,
     /// Datagrams dropped because the socket's buffer was full.
     pub(crate) overflowed: u64,
-    /// When a fault that froze, blocked or slowed it ended last.
+    /// The last time a fault that froze, blocked or slowed the process ended.
     pub(crate) eased: Option<Time>,
-    /// Until when its clock was wrong last; [`Time::MAX`]: it still is.
+    /// The last time the clock was wrong, or [`Time::MAX`] if it still is.
     pub(crate) clock_wrong_until: Option<Time>,
     /// Without power, the machine does not even refuse connections.
     pub(crate) powered: bool,
@@ -253,13 +253,13 @@ impl<R> Host<R> {
         }
     }
 
-    /// Its name in the cluster.
+    /// The host's name in the cluster.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.config.name
     }
 
-    /// Its address.
+    /// The host's advertised address.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
         self.config.advertise
@@ -271,13 +271,13 @@ impl<R> Host<R> {
         &self.config
     }
 
-    /// The running node; `None`: the process is dead.
+    /// The running node, or `None` if the process is not running.
     #[must_use]
     pub const fn node(&self) -> Option<&Node> {
         self.node.as_ref()
     }
 
-    /// The member of that name in the view of its node, if that runs.
+    /// Looks up a member by name in the node's view. Returns `None` if the node is not running.
     pub(crate) fn member(&self, name: &str) -> Option<&Member> {
         self.node()?.members().get(name)
     }
@@ -288,13 +288,13 @@ impl<R> Host<R> {
         &self.rider
     }
 
-    /// What is on its disk.
+    /// The host's disk.
     #[must_use]
     pub const fn disk(&self) -> &Disk {
         &self.disk
     }
 
-    /// How often it has been restarted.
+    /// How many times the host's process has ended. For a running host, this is the number of restarts.
     #[must_use]
     pub const fn life(&self) -> u32 {
         self.life
@@ -324,20 +324,20 @@ impl<R> Host<R> {
         self.frozen > 0 || self.blocked > 0 || self.machine.service > Duration::ZERO
     }
 
-    /// Whether it is [hampered](Self::is_hampered), or was at some time since then.
+    /// Whether the host is [hampered](Self::is_hampered), or has been at any point since `time`.
     #[must_use]
     pub fn was_hampered_since(&self, time: Time) -> bool {
         self.is_hampered() || self.eased.is_some_and(|eased| eased >= time)
     }
 
-    /// Whether its clock is wrong, or was at some time since then: a fault moved it, makes it run
-    /// fast or slow, or makes its timers coarse.
+    /// Whether the host's clock is wrong, or has been at any point since `time`. A clock is wrong if a fault moves it,
+    /// makes it run fast or slow, or makes its timers coarse or late.
     #[must_use]
     pub fn had_wrong_clock_since(&self, time: Time) -> bool {
         self.clock_wrong_until.is_some_and(|until| until >= time)
     }
 
-    /// Whether its process handles an input at once, and is then ready for more.
+    /// Whether the process can handle an input immediately, without becoming busy.
     pub(crate) fn is_free(&self, now: Time) -> bool {
         self.node.is_some()
             && self.frozen == 0
@@ -346,10 +346,10 @@ impl<R> Host<R> {
             && self.machine.service.is_zero()
     }
 
-    /// Whether something that reaches it now must wait.
+    /// Whether an input that arrives now must be queued.
     pub(crate) fn must_wait(&self, now: Time, input: &HostInput) -> bool {
         if matches!(input, HostInput::Stalled(_)) {
-            // The sending tasks stop and go on beside the receiving one and its backlog.
+            // The sending tasks stall and resume independently of the receiving task and its backlog.
             return self.frozen > 0;
         }
         self.frozen > 0
@@ -394,8 +394,8 @@ impl<R> Host<R> {
         }
     }
 
-    /// Numbers the coming run of the process, as an agent does by the time of day: in milliseconds, and no
-    /// two runs alike.
+    /// Sets the registry generation for the next run of the process. As in an agent, it is based on the wall-clock time
+    /// in milliseconds, and no two runs get the same value.
     pub(crate) fn number_run(&mut self, now: Time) {
         if self.config.registry.enabled {
             let millis = self.clock.time_of_day(now).as_millis() as u64;

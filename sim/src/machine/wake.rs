@@ -1,5 +1,6 @@
-//! The deadline and source address of each host, which the event loop reads at every event. Packed densely,
-//! the slots of ten thousand hosts stay in the CPU cache when the hosts do not.
+//! The deadline and source address of each host, which the event loop reads at every event. They are
+//! stored apart from the hosts and packed densely, so that the slots of ten thousand hosts fit in the CPU
+//! cache even when the hosts do not.
 
 use std::net::SocketAddr;
 
@@ -7,20 +8,20 @@ use tidings_core::Time;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WakeSlot {
-    /// Where its packets come from.
+    /// The source address of the host's packets.
     pub(crate) addr: SocketAddr,
-    /// The time of the valid queued wake-up; others are ignored. [`Time::MAX`]: none.
+    /// The time of the one queued wake-up that is valid, or [`Time::MAX`] if none is. Other wake-ups are ignored.
     armed: Time,
-    /// The host's deadline, not before `armed`. [`Time::MAX`]: none.
+    /// The host's deadline, or [`Time::MAX`] if it has none. Never earlier than `armed`.
     due: Time,
 }
 
-/// What becomes of a queued wake-up.
+/// What to do with a queued wake-up when its time comes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wake {
-    /// Another one replaced it.
+    /// The wake-up was replaced by another one, and is ignored.
     Void,
-    /// What it was for has been done. The host is woken at this time instead.
+    /// The deadline has moved, so the host must be woken at this later time instead.
     Later(Time),
     /// The host has something to do.
     Now,
@@ -44,7 +45,7 @@ impl WakeSlot {
         (self.armed, self.due) = (Time::MAX, Time::MAX);
     }
 
-    /// The wake-up queued for `at` has come.
+    /// Handles the wake-up that was queued for `at`.
     pub(crate) fn wake(&mut self, at: Time) -> Wake {
         if self.armed != at {
             return Wake::Void;

@@ -22,7 +22,7 @@ pub enum Links {
     All,
     /// Links with one of these hosts at either end.
     Touching(BTreeSet<HostId>),
-    /// Links from one set of hosts to another, and the way back if `both`.
+    /// Links from one set of hosts to another, and in the reverse direction too if `both` is set.
     Between {
         /// The hosts that send.
         from: BTreeSet<HostId>,
@@ -31,16 +31,16 @@ pub enum Links {
         /// Also from `to` to `from`.
         both: bool,
     },
-    /// Those between hosts of different groups; hosts without a group form one.
+    /// Links between hosts in different groups. Hosts without a group together form one more group.
     Across(BTreeMap<HostId, u32>),
-    /// Those between hosts that have no group in common: overlapping groups (bridge, ring).
+    /// Links between hosts that have no group in common. Groups may overlap, as in a bridge or ring partition.
     Apart(BTreeMap<HostId, BTreeSet<u32>>),
-    /// These, but for those between two of the hosts.
+    /// The given links, except those with both ends in the given set of hosts.
     Except(Box<Links>, BTreeSet<HostId>),
 }
 
 impl Links {
-    /// Whether the link from one host to another is among them.
+    /// Whether the link from one host to another is included.
     #[must_use]
     pub fn contain(&self, from: HostId, to: HostId) -> bool {
         match self {
@@ -62,10 +62,10 @@ impl Links {
     }
 }
 
-/// What is done to the parcels on the links.
+/// What a fault does to the parcels on its links.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// Nothing passes. Streams notice only by time-out.
+    /// Nothing passes. Streams detect this only by timing out.
     Block {
         /// Datagrams are blocked.
         datagrams: bool,
@@ -74,53 +74,52 @@ pub enum Change {
     },
     /// Packets wait until the fault is lifted, then arrive in order.
     Hold,
-    /// A share of the datagrams is lost; of the parts of streams, the same share is late by a
-    /// retransmission.
+    /// This fraction of datagrams is lost. The same fraction of stream parts is delayed by a retransmission.
     Loss(f64),
-    /// Losses come in bursts (two states, moved along by each packet of the sender).
+    /// Losses come in bursts. Each link is a two-state Markov chain that advances with every packet sent on it.
     Burst {
         /// Probability that a packet begins a burst.
         enter: f64,
-        /// Probability that a packet ends it.
+        /// Probability that a packet ends a burst.
         leave: f64,
-        /// Share lost within a burst.
+        /// Fraction of packets lost during a burst.
         loss: f64,
     },
-    /// A share arrives twice, the second copy later by up to this.
+    /// This fraction of datagrams arrives twice, with the second copy up to this much later.
     Duplicate(f64, Duration),
-    /// A share is late by up to this, and overtaken.
+    /// This fraction of datagrams is delayed by up to this duration, so that later ones overtake them.
     Reorder(f64, Duration),
-    /// A share comes back much later, between these delays.
+    /// This fraction of datagrams arrives again much later, after a delay between the two durations.
     Replay(f64, Duration, Duration),
-    /// A share has a bit flipped.
+    /// This fraction of datagrams has one bit flipped.
     Corrupt(f64),
-    /// A share is truncated at a random length.
+    /// This fraction of datagrams is truncated at a random length.
     Truncate(f64),
-    /// Every message takes longer, by this distribution.
+    /// Every message gets an extra delay, drawn from this distribution.
     Delay(super::Latency),
     /// Datagrams above this size, headers included, are dropped.
     Mtu(usize),
-    /// Links carry this many bytes a second and queue this many bytes; more is dropped.
+    /// Each link has a limited bandwidth and a bounded queue.
     Rate {
-        /// What the link carries, in bytes a second.
+        /// The link's bandwidth.
         bytes_per_second: u64,
-        /// How many bytes may wait for the link; more are lost.
+        /// Capacity of the link's queue. Datagrams are dropped while the queue is full.
         queue_bytes: u64,
     },
-    /// Streams carry this many bytes a second on each link; datagrams pass by them.
+    /// Streams are limited to this many bytes per second on each link. Datagrams are not affected.
     StreamRate(u64),
-    /// Datagrams that carry something of this sort are dropped.
+    /// Datagrams of this kind are dropped.
     Drop(Sort),
-    /// The n-th datagram (from 1) on these links is dropped, and no other. Messages of riders are counted apart.
+    /// Only the n-th datagram on these links, counting from 1, is dropped. Riders' messages are counted separately.
     DropNth(u64),
-    /// Streams end in the middle: each part of one ends it with this chance.
+    /// Each part of a stream has this probability of resetting the stream.
     Reset(f64),
 }
 
-/// A sort of datagrams, by what they carry.
+/// A kind of datagram, defined by its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sort {
-    /// Those with a message of this type.
+    /// Datagrams that contain a message of this type.
     With(MessageType),
     /// Gossip packets: updates, and no probe messages.
     News,
@@ -129,7 +128,7 @@ pub enum Sort {
 }
 
 impl Sort {
-    /// Whether such a datagram carries this.
+    /// Whether a datagram with these contents is of this kind.
     fn has(self, contents: Contents) -> bool {
         match self {
             Self::With(kind) => contents.have(kind),
@@ -139,7 +138,7 @@ impl Sort {
     }
 }
 
-/// A change to some links, while it lasts.
+/// An active fault that applies a [`Change`] to a set of links.
 #[derive(Clone, Debug)]
 pub struct LinkFault {
     links: Links,
@@ -147,11 +146,11 @@ pub struct LinkFault {
     /// New connections on these links are refused.
     rejects: bool,
     draw: SeededRng,
-    /// Datagrams so far, of the protocol and of applications.
+    /// Number of datagrams seen so far: from the protocol (index 0) and from applications (index 1).
     seen: [u64; 2],
-    /// Links within a burst, for the protocol (`false`) or for applications.
+    /// Links that are currently in a burst. The flag is `false` for protocol traffic and `true` for applications.
     bursts: BTreeSet<(HostId, HostId, bool)>,
-    /// When each link has sent what it was given, for [`Change::Rate`].
+    /// When each link will finish sending its queue, for [`Change::Rate`].
     busy_until: BTreeMap<(HostId, HostId), Time>,
 }
 
@@ -163,7 +162,7 @@ pub type Condition = LinkFault;
 const RETRANSMIT: Duration = Duration::from_millis(200);
 
 impl LinkFault {
-    /// A change to these links, with its own RNG stream.
+    /// Creates a fault that applies `change` to `links`, with its own RNG stream.
     #[must_use]
     pub fn new(links: Links, change: Change, draw: SeededRng) -> Self {
         let (bursts, busy_until) = (BTreeSet::new(), BTreeMap::new());
@@ -286,7 +285,7 @@ impl LinkFault {
         }
     }
 
-    /// Streams hide loss behind delay; damage and repetition do not get past their checksums.
+    /// Applies this fault to a stream part. Loss appears as delay, and corruption and duplicates are filtered out.
     fn apply_to_stream(
         &mut self,
         now: Time,
@@ -348,7 +347,7 @@ mod tests {
     use tidings_core::Config;
 
     const MS: Duration = Duration::from_millis(1);
-    /// A hundred bytes that begin as a ping does.
+    /// A 100-byte payload that starts with a ping's type byte.
     const PING: [u8; 100] = [0; 100];
 
     fn net(changes: &[(u64, Change)]) -> Net {

@@ -1,4 +1,4 @@
-//! Which types of message a datagram carries, for faults that choose by them.
+//! Finds the message types in a datagram, for faults that select datagrams by type.
 
 use tidings_core::Config;
 use tidings_core::wire::Keyring;
@@ -6,19 +6,19 @@ use tidings_core::wire::digest::{self, Digest};
 use tidings_core::wire::message::MessageType;
 use tidings_core::wire::packet::{Opener, unwrap};
 
-/// Types of message, those that others are wrapped in included.
+/// A set of message types, including wrapper types such as compound and compressed messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contents(u32);
 
 /// The bit for digests; no message type has this number.
 const DIGEST: u32 = 1 << 31;
 
-/// Types of which a packet of gossip has none.
+/// The probe message types. A gossip packet contains none of them.
 const PROBES: [MessageType; 4] =
     [MessageType::Ping, MessageType::IndirectPing, MessageType::Ack, MessageType::Nack];
 
 impl Contents {
-    /// What a datagram carries, as a host with this configuration reads it; nothing if it cannot.
+    /// Decodes a datagram as a host with this configuration would. The result is empty if decoding fails.
     #[must_use]
     pub fn of(payload: &[u8], config: &Config) -> Self {
         let mut contents = Contents::default();
@@ -41,7 +41,7 @@ impl Contents {
         if let [kind, digest::TYPE, body @ ..] = message
             && *kind == MessageType::User as u8
         {
-            // Ages precede all updates on the rings, and do not count as digests.
+            // An `Ages` message precedes all updates gossiped on rings, so it does not count as a digest.
             self.0 |= if let Ok(Digest::Ages(_)) = Digest::decode(body) { 0 } else { DIGEST };
             return;
         }
@@ -54,13 +54,13 @@ impl Contents {
         (kind as u32) < u32::BITS && self.0 >> kind as u32 & 1 == 1
     }
 
-    /// Whether it advertises, requests or resends updates.
+    /// Whether the datagram advertises, requests or resends updates.
     #[must_use]
     pub const fn have_digest(self) -> bool {
         self.0 & DIGEST != 0
     }
 
-    /// Whether it is a gossip packet: updates, and no probe messages.
+    /// Whether the datagram is a gossip packet, which has updates but no probe messages.
     #[must_use]
     pub fn are_news(self) -> bool {
         self.0 != 0 && !PROBES.iter().any(|kind| self.have(*kind))

@@ -8,12 +8,12 @@ use crate::rng::unit;
 
 /// A distribution of one-way delays.
 ///
-/// Each maps one uniform number to a delay, so a slower link is slower for every message: two runs that
-/// differ only in latency get the same random draws.
+/// Each distribution maps one uniform random number to a delay. Two runs that differ only in latency therefore get the
+/// same random draws, and a slower link is slower for every message.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Latency {
-    /// Always the same.
+    /// A fixed delay.
     Constant(#[serde(with = "crate::span")] Duration),
     /// Uniform between two bounds.
     Uniform {
@@ -24,40 +24,40 @@ pub enum Latency {
         #[serde(with = "crate::span")]
         max: Duration,
     },
-    /// A floor, and an exponential part above it.
+    /// A minimum delay plus an exponentially distributed part.
     Exponential {
         /// The shortest delay.
         #[serde(with = "crate::span")]
         min: Duration,
-        /// Mean of the part above the floor.
+        /// Mean of the part above the minimum.
         #[serde(with = "crate::span")]
         mean: Duration,
     },
-    /// Log-normal: most near the median, some far above.
+    /// Log-normal: most delays are near the median, and some are far above it.
     LogNormal {
         /// Half of all messages are faster.
         #[serde(with = "crate::span")]
         median: Duration,
-        /// Standard deviation of the logarithm; 0.5 is moderate, 1.5 wild.
+        /// Standard deviation of the logarithm. 0.5 is moderate, and 1.5 is extreme.
         sigma: f64,
     },
-    /// Pareto: a heavy tail above a floor.
+    /// Pareto: a heavy tail above a minimum delay.
     HeavyTail {
         /// The shortest delay.
         #[serde(with = "crate::span")]
         min: Duration,
-        /// The exponent, above 0; the smaller, the heavier (below 1 the mean is infinite).
+        /// The exponent, which must be above 0. A smaller value gives a heavier tail; below 1 the mean is infinite.
         shape: f64,
     },
 }
 
-/// The heaviest tail there is.
+/// The smallest Pareto shape allowed, which gives the heaviest tail.
 pub(crate) const SHAPE_MIN: f64 = 0.01;
 /// Caps all delays, including heavy tails.
 const LONGEST: Duration = Duration::from_secs(3600);
 
 impl Latency {
-    /// The delay that a uniform number stands for.
+    /// Maps a uniform random number to a delay.
     #[must_use]
     pub fn delay(&self, number: u64) -> Duration {
         let share = unit(number);
@@ -76,8 +76,7 @@ fn scale(duration: Duration, factor: f64) -> Duration {
     Duration::try_from_secs_f64(duration.as_secs_f64() * factor).unwrap_or(LONGEST)
 }
 
-/// The number that a standard normal variable stays below with this probability (Acklam's rational
-/// approximation, relative error below 1.2e-9).
+/// The inverse CDF of the standard normal distribution (Acklam's rational approximation, relative error below 1.2e-9).
 fn normal_quantile(p: f64) -> f64 {
     const A: [f64; 6] = [
         -3.969_683_028_665_376e1,

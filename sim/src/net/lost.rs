@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-/// Why a datagram did not reach the process it was for.
+/// Why a datagram did not reach its destination process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum LostTo {
-    /// The random loss of a link.
+    /// Random loss on a link.
     Loss,
     /// A burst of losses.
     Burst,
@@ -14,9 +14,9 @@ pub enum LostTo {
     Cut,
     /// The queue of a rate-limited link was full.
     LinkQueue,
-    /// It was larger than the link takes.
+    /// The datagram exceeded the link's MTU.
     Mtu,
-    /// A fault that drops its type of message.
+    /// A fault dropped the datagram because of its message type.
     DropType,
     /// A fault that drops the n-th datagram.
     DropNth,
@@ -26,7 +26,7 @@ pub enum LostTo {
     SocketBuffer,
     /// No host has the address.
     NoAddress,
-    /// The receiver's process does not run.
+    /// The receiver's process is not running.
     NoProcess,
 }
 

@@ -1,8 +1,8 @@
-//! The network: what becomes of a packet that a host sends.
+//! The network, which decides what happens to each packet that a host sends.
 //!
-//! A packet's fate depends only on its sender, on how many that has sent before, and on the active link
-//! faults. No packet consumes a random number that another could have had. What applications send (messages
-//! and streams of riders, requests) is counted apart, so it does not change the fate of the protocol's packets.
+//! A packet's fate depends only on its sender, the number of packets that the sender has sent before, and the active
+//! link faults. No packet consumes a random number that another packet could have used. Application traffic (requests,
+//! and riders' messages and streams) is counted separately, so it does not change the fate of the protocol's packets.
 
 pub mod condition;
 mod contents;
@@ -31,10 +31,10 @@ pub use lost::LostTo;
 /// Bytes of IP and UDP headers, which count against a link's rate and its MTU.
 pub const HEADER_BYTES: usize = 28;
 
-/// Set in the numbers of parcels and connections of applications: riders and requests.
+/// This bit is set in the numbers of parcels and connections that belong to applications (riders and requests).
 pub(crate) const APPLICATION: u64 = 1 << 63;
 
-/// Whether a parcel or connection of this number belongs to an application.
+/// Whether the parcel or connection with this number belongs to an application.
 pub(crate) const fn is_application(number: u64) -> bool {
     number & APPLICATION != 0
 }
@@ -42,7 +42,7 @@ pub(crate) const fn is_application(number: u64) -> bool {
 /// Hosts by address.
 pub type Addresses = HashMap<SocketAddr, HostId, BuildHasherDefault<FastHasher>>;
 
-/// Number of a host; hosts are numbered from 0 in the order they were added.
+/// A host's ID. Hosts are numbered from 0 in the order they were added.
 pub type HostId = usize;
 
 /// The address of a host in clusters made by a [`Plan`](crate::Plan).
@@ -54,29 +54,29 @@ pub fn address(host: HostId) -> SocketAddr {
 /// How a message travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// A datagram: it may be lost.
+    /// A datagram, which may be lost.
     Datagram,
-    /// Part of a stream: what does not get through is tried again.
+    /// Part of a stream, which is retransmitted if it does not get through.
     Stream,
 }
 
 #[doc(hidden)]
 pub use self::Transport as Carriage;
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct Parcel<'a> {
-    /// The host that sends it.
+    /// The sending host.
     pub from: HostId,
-    /// The host that it is for.
+    /// The destination host.
     pub to: HostId,
-    /// How it travels.
+    /// Whether the message is a datagram or part of a stream.
     pub carriage: Transport,
-    /// How many the sender has sent before. Those of applications are counted apart, and have the highest bit set.
+    /// The sender's sequence number. Application parcels are counted separately, and have the highest bit set.
     pub number: u64,
     /// The bytes as they were sent.
     pub payload: &'a [u8],
-    /// What a datagram carries; nothing unless [`Net::looks_inside`].
+    /// The message types in a datagram. Empty unless [`Net::looks_inside`] is true.
     pub contents: Contents,
 }
 
@@ -85,7 +85,7 @@ pub struct Parcel<'a> {
 pub struct Arrival {
     /// Time from sending to arrival.
     pub delay: Duration,
-    /// What was done to its bytes.
+    /// How the copy was damaged, if at all.
     pub damage: Damage,
 }
 
@@ -93,18 +93,18 @@ pub struct Arrival {
 #[deprecated(note = "renamed to `Arrival`")]
 pub type Copy = Arrival;
 
-/// What may happen to a message's bytes on the way.
+/// Damage to a message's bytes in transit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Nothing.
+    /// The message is intact.
     None,
     /// A bit is flipped; the number selects it.
     Flip(u64),
-    /// Cut off after this many bytes.
+    /// The message is truncated to this many bytes.
     Cut(usize),
 }
 
-/// The copies of a message that arrive: mostly one.
+/// The copies of a message that arrive. There is usually exactly one.
 pub type Arrivals = SmallVec<[Arrival; 1]>;
 
 #[doc(hidden)]
@@ -114,13 +114,13 @@ pub type Copies = Arrivals;
 /// The network between the hosts.
 #[derive(Clone, Debug)]
 pub struct Net {
-    /// One-way delay within a zone, and everywhere without zones.
+    /// One-way delay within a zone, or between any two hosts if there are no zones.
     pub latency: Latency,
     /// One-way delays between zones, in both directions.
     pub zones: HashMap<(u32, u32), Latency>,
     /// The zone of each host; hosts without one are in zone 0.
     pub zone_of: Vec<u32>,
-    /// Which host has an address.
+    /// The host that owns each address.
     pub addresses: Addresses,
     /// The addresses that each name resolves to.
     pub names: HashMap<String, Vec<IpAddr>>,
@@ -131,18 +131,18 @@ pub struct Net {
     seed: u64,
     /// Datagrams that hosts have sent so far.
     pub datagrams: u64,
-    /// Bytes of these datagrams, without headers.
+    /// Total size of those datagrams in bytes, without headers.
     pub datagram_bytes: u64,
     /// Datagrams dropped by link faults.
     pub lost: u64,
     /// The cause of the last of these losses.
     lost_to: LostTo,
-    /// Blocked links refuse new connections instead of dropping them.
+    /// Whether blocked links refuse new connections instead of silently dropping them.
     pub(crate) rejects: bool,
 }
 
 impl Net {
-    /// A network without faults whose messages take 0.2 to 0.7 ms, as in one rack.
+    /// Creates a network without faults, with a latency of 0.2 to 0.7 ms, as within one rack.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Net {
@@ -203,7 +203,7 @@ impl Net {
         self.spared.contains(&from) && self.spared.contains(&to)
     }
 
-    /// Whether anything can get from one host to another now.
+    /// Whether this transport can currently get from one host to another.
     #[must_use]
     pub fn passes(&self, from: HostId, to: HostId, carriage: Transport) -> bool {
         self.is_spared(from, to)
@@ -215,7 +215,7 @@ impl Net {
         !self.is_spared(from, to) && self.conditions.iter().any(|(_, condition)| condition.rejects(from, to))
     }
 
-    /// The link fault that clogs this link, if any.
+    /// The link fault that holds back packets on this link, if any.
     #[must_use]
     pub fn held_by(&self, from: HostId, to: HostId) -> Option<ConditionId> {
         if self.is_spared(from, to) {
@@ -236,8 +236,8 @@ impl Net {
         if self.looks_inside() { Contents::of(payload, config) } else { Contents::default() }
     }
 
-    /// Decides which copies of a parcel sent at `now` arrive, and when. If none of a stream segment does, the
-    /// stream ends there.
+    /// Decides which copies of a parcel sent at `now` arrive, and when. If no copy of a stream segment arrives, the
+    /// stream is reset.
     pub fn carry(&mut self, now: Time, parcel: &Parcel<'_>) -> Arrivals {
         let base = self.base_delay(parcel.from, parcel.to, parcel.number);
         let mut copies: Arrivals = smallvec::smallvec![Arrival { delay: base, damage: Damage::None }];
@@ -261,7 +261,7 @@ impl Net {
         self.lost_to
     }
 
-    /// The delay of a host's message of this number, without link faults.
+    /// The delay of the sender's message with this sequence number, before link faults are applied.
     pub(crate) fn base_delay(&self, from: HostId, to: HostId, number: u64) -> Duration {
         let latency = if self.zones.is_empty() {
             &self.latency

@@ -9,18 +9,18 @@ use tidings_core::{StreamId, Time};
 use super::{APPLICATION, HostId};
 use crate::rider::RiderStream;
 
-/// First wait before a part that did not get through is sent again; doubled each time.
+/// Initial delay before resending a part that did not get through. It doubles with each retry.
 pub(crate) const RETRY_FIRST: Duration = Duration::from_millis(200);
 pub(crate) const RETRY_LONGEST: Duration = Duration::from_secs(8);
 
 /// A part of a stream, as one end sends it to the other.
 #[derive(Clone, Debug)]
 pub(crate) enum Part {
-    /// The dialler requests a connection.
+    /// The dialer requests a connection.
     Open,
     /// The other end has accepted.
     Opened,
-    /// No process listens there.
+    /// No process is listening at the address.
     Refused,
     Data(Bytes),
     /// This end will send nothing more.
@@ -46,7 +46,7 @@ pub(crate) enum StreamName {
 }
 
 impl StreamName {
-    /// Whether it is a stream of a rider or of a request.
+    /// Whether the stream belongs to a rider or to a request.
     const fn is_application(self) -> bool {
         match self {
             Self::Node(id) => id.is_request(),
@@ -60,21 +60,21 @@ impl StreamName {
 pub(crate) struct End {
     pub(crate) host: HostId,
     pub(crate) life: u32,
-    /// What the host calls it; `None`: not accepted yet.
+    /// The host's ID for the stream, or `None` if the stream has not been accepted yet.
     pub(crate) name: Option<StreamName>,
-    /// What could not be sent yet.
+    /// Parts that could not be sent yet.
     pub(crate) unsent: VecDeque<Part>,
-    /// Nothing sent arrives before what was sent earlier.
+    /// Arrival time of the last part sent. Later parts must arrive after it, which keeps the stream in order.
     pub(crate) not_before: Time,
     /// How long to wait after the next failure.
     pub(crate) retry: Duration,
-    /// Another attempt is scheduled.
+    /// Whether a retry is scheduled.
     pub(crate) waiting: bool,
-    /// This end sends nothing more.
+    /// Whether this end has finished sending.
     pub(crate) done: bool,
 }
 
-/// A connection: side 0 dialled, side 1 was dialled.
+/// A connection. Side 0 is the dialer, and side 1 is the listener.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) ends: [End; 2],
@@ -99,7 +99,7 @@ impl Connection {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connections {
     open: BTreeMap<u64, Connection>,
-    /// Connections so far, of the protocol and of applications.
+    /// Number of connections created so far: by the protocol (index 0) and by applications (index 1).
     added: [u64; 2],
 }
 
@@ -117,7 +117,7 @@ impl Connections {
         self.open.get_mut(&number)
     }
 
-    /// The host at one side of a connection; an invalid number once the connection is removed.
+    /// The host at one side of a connection, or `u32::MAX` if the connection has been removed.
     pub(crate) fn host(&self, number: u64, side: u8) -> u32 {
         self.open.get(&number).map_or(u32::MAX, |connection| connection.ends[usize::from(side)].host as u32)
     }
@@ -127,7 +127,7 @@ impl Connections {
         self.open.remove(&number);
     }
 
-    /// The connections that concern a host.
+    /// The connections that have this host at either end.
     pub(crate) fn of(&self, host: HostId) -> Vec<u64> {
         let touches = |connection: &Connection| connection.ends.iter().any(|end| end.host == host);
         self.open.iter().filter(|(_, c)| touches(c)).map(|(number, _)| *number).collect()

@@ -23,7 +23,7 @@ use crate::watch::Observation;
 use crate::workload::{Action, LEAVE_TIME, Work};
 
 impl Core {
-    /// The members of the core and the rest of the hosts.
+    /// Splits the hosts into the core's members and the rest.
     #[must_use]
     pub fn split<R: Rider>(&self, world: &World<R>) -> (Vec<HostId>, Vec<HostId>) {
         self.among(world.hosts.len(), world.net(), world.seed)
@@ -31,7 +31,7 @@ impl Core {
 }
 
 impl<R: Rider> World<R> {
-    /// Schedules a fault; one whose time has passed begins at once.
+    /// Schedules a fault. If its start time has already passed, it begins immediately.
     pub fn plan(&mut self, fault: Fault) {
         let (start, lasts) = (Time::ZERO + fault.at, fault.lasts);
         let number = self.faults.add(fault);
@@ -47,7 +47,7 @@ impl<R: Rider> World<R> {
         self.faults.end_by(end);
     }
 
-    /// All faults, with the times and streams by which a script repeats them.
+    /// All faults, with the times and RNG streams that a script needs to reproduce them.
     pub(crate) fn faults_for_script(&self) -> impl Iterator<Item = Fault> {
         self.faults.for_script()
     }
@@ -70,9 +70,9 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Ends all faults of a core's hosts and of the links between them, restarts its crashed hosts, and
-    /// cancels future faults. The other hosts' faults stay as they are, and their fate is added. Returns the
-    /// core.
+    /// Ends all faults on a core's hosts and on the links between them, restarts the core's crashed hosts, and cancels
+    /// future faults. The other hosts keep their faults, and also get the fate that `core` specifies for them. Returns
+    /// the core's hosts.
     pub fn heal_core(&mut self, core: &Core) -> Vec<HostId> {
         let (inside, outside) = core.split(self);
         let members: Rc<BTreeSet<HostId>> = Rc::new(inside.iter().copied().collect());
@@ -176,7 +176,8 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Restarts a host unless it has restarted meanwhile. It joins through `contacts` unless its snapshot has members.
+    /// Restarts a host, unless it has already been restarted. The host restores any state on its disk, and joins
+    /// through `contacts` if there are any.
     pub(super) fn restart(&mut self, host: HostId, life: u32, contacts: &[HostId]) {
         if self.hosts[host].life != life || self.hosts[host].node.is_some() {
             return;
@@ -214,7 +215,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Plans a piece of work.
+    /// Schedules a workload.
     pub fn plan_work(&mut self, work: Work) {
         let at = Time::ZERO + work.at;
         let number = self.jobs.add(work);
@@ -226,7 +227,7 @@ impl<R: Rider> World<R> {
         self.schedule.push(at, cause, SimEvent::Work(number as u32));
     }
 
-    /// All work, as it was planned.
+    /// All work, as it was scheduled.
     pub(crate) fn works(&self) -> impl Iterator<Item = &Work> {
         self.jobs.all()
     }
@@ -237,7 +238,7 @@ impl<R: Rider> World<R> {
         self.set_check_luck(CheckLuck::default());
     }
 
-    /// Does a piece of work once.
+    /// Runs one repetition of a job, and schedules the next.
     pub(super) fn work(&mut self, number: usize) {
         let Some(occurrence) = self.jobs.next(number, self.seed) else { return };
         let selector = self.selector();
@@ -277,7 +278,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// A host joins through others.
+    /// Makes `host` join through the hosts in `via`.
     pub fn join(&mut self, host: HostId, via: &[HostId]) -> Token {
         let command = self.selector().join(host, via);
         self.command(host, command)
@@ -292,7 +293,7 @@ impl<R: Rider> World<R> {
         self.check_luck
     }
 
-    /// Hands a request to a host's registry.
+    /// Sends a command to a host's registry.
     pub fn ask_registry(&mut self, host: HostId, command: RegistryCommand) -> Token {
         self.command(host, Command::Registry(Box::new(command)))
     }

@@ -25,7 +25,7 @@ impl<R: Rider + Clone> World<R> {
             watchers: self.watchers.iter().map(|watcher| watcher.fork()).collect(),
             violations: self.violations.clone(),
             make_rider: Rc::clone(&self.make_rider),
-            // Existing views stay shared. Later changes would rarely match, so each world has its own pool.
+            // Existing views stay shared. Later views would rarely match across worlds, so each gets its own pool.
             pool: ViewPool::new(),
             digest: self.digest,
             tally: self.tally,

@@ -23,25 +23,25 @@ impl<R: Rider> World<R> {
         &self.hosts[host]
     }
 
-    /// The name of the host that has or dials from an address, or else the address itself.
+    /// The name of the host that listens on or dials from an address. Falls back to the address itself.
     pub(crate) fn name_at(&self, addr: SocketAddr) -> String {
-        // A stream comes from a port of its own.
+        // A stream's source port differs from the port that its host listens on.
         self.host_at(addr).map_or_else(|| addr.to_string(), |host| self.hosts[host].name().to_owned())
     }
 
-    /// The host with that address, or else with its IP address: streams come from other ports.
+    /// The host with this address, or else with the same IP address, since streams use other source ports.
     pub(crate) fn host_at(&self, addr: SocketAddr) -> Option<HostId> {
         let by_ip = || self.hosts.iter().position(|host| host.addr().ip() == addr.ip());
         self.net().addresses.get(&addr).copied().or_else(by_ip)
     }
 
-    /// How a command was answered; `None`: not yet.
+    /// The reply to a command, or `None` if there is none yet.
     #[must_use]
     pub fn reply(&self, host: HostId, token: Token) -> Option<&Result<Reply, CommandError>> {
         self.hosts[host].replies.get(&token).map(|(_, result)| result)
     }
 
-    /// The hosts whose process runs.
+    /// The hosts whose processes are running.
     #[must_use]
     pub fn living(&self) -> Vec<HostId> {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].node.is_some()).collect()
@@ -65,19 +65,19 @@ impl<R: Rider> World<R> {
         self.member(at, of).map(|member| member.state())
     }
 
-    /// Whether every other running host sees a host with this status.
+    /// Whether every other running host sees host `of` with this status.
     #[must_use]
     pub fn all_hold(&self, of: HostId, status: Option<Status>) -> bool {
         self.living().into_iter().filter(|at| *at != of).all(|at| self.status(at, of) == status)
     }
 
-    /// Whether all running hosts agree on all members, and see exactly each other as alive.
+    /// Whether all running hosts agree on all members, and consider exactly the running hosts alive.
     #[must_use]
     pub fn converged(&self) -> bool {
         self.agreement().is_ok()
     }
 
-    /// As [`converged`](Self::converged), with the details for an assertion.
+    /// Like [`converged`](Self::converged), but returns details for an assertion message.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -85,7 +85,8 @@ impl<R: Rider> World<R> {
         self.agreement_among(&self.living())
     }
 
-    /// Checks that those of these hosts that run agree on all members, and see exactly each other as alive.
+    /// Checks that the running hosts among `hosts` agree on all members, and consider each other, and no
+    /// one else, alive.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -93,8 +94,11 @@ impl<R: Rider> World<R> {
         self.agreement_with(hosts, equal)
     }
 
-    /// As [`agreement_among`](Self::agreement_among), after forgeries: incarnations and tags may differ.
-    /// Neither of two claims at one incarnation wins, and the highest incarnation cannot be exceeded.
+    /// Like [`agreement_among`](Self::agreement_among), but for runs with forged messages, where
+    /// incarnations and tags may differ.
+    ///
+    /// Such differences can be permanent: neither of two claims with the same incarnation wins, and a claim with the
+    /// maximum incarnation cannot be superseded.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -142,8 +146,8 @@ impl<R: Rider> World<R> {
         Ok(())
     }
 
-    /// How running hosts differ from the largest group that agrees: the hosts, grouped by view, the member in
-    /// question, and both entries.
+    /// Lists how running hosts differ from the largest group that agrees. Each item names the hosts that share a
+    /// differing view, the member in question, and both entries for that member.
     #[must_use]
     pub fn differences(&self) -> Vec<Disagreement> {
         let mut groups: Vec<(View, Vec<HostId>)> = Vec::new();
@@ -155,7 +159,7 @@ impl<R: Rider> World<R> {
                 None => groups.push((view, vec![host])),
             }
         }
-        // Of groups of the same size, the first.
+        // If several groups are the largest, use the first.
         let Some((common, most)) = groups.iter().rev().max_by_key(|(_, hosts)| hosts.len()) else {
             return Vec::new();
         };
@@ -176,7 +180,7 @@ impl<R: Rider> World<R> {
         hosts.iter().map(|host| self.hosts[*host].name()).collect::<Vec<_>>().join(", ")
     }
 
-    /// The times at which a host delivered this event about another.
+    /// The times at which host `at` delivered this kind of event about host `of`.
     #[must_use]
     pub fn heard(&self, at: HostId, kind: MemberEventKind, of: HostId) -> Vec<Time> {
         let name = &self.hosts[of].config.name;
@@ -189,7 +193,7 @@ impl<R: Rider> World<R> {
         member_event.collect()
     }
 
-    /// The user events of this name that were delivered at a host.
+    /// The user events with this name that were delivered to a host.
     #[must_use]
     pub fn user_events(&self, at: HostId, name: &str) -> Vec<&UserEvent> {
         let member_event = self.hosts[at].events.iter().filter_map(|(_, event)| match event {
@@ -223,10 +227,10 @@ impl<R: Rider> World<R> {
     }
 }
 
-/// Two hosts that do not agree, or one that is wrong about another.
+/// A disagreement between two hosts, or one host's wrong view of another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disagreement {
-    /// The name of the deviating host, or of all that share its view.
+    /// The name of the host that differs, or the names of all hosts that share its view.
     pub at: String,
     /// The member on which they disagree.
     pub about: String,
@@ -247,7 +251,7 @@ fn same(a: &View, b: &View) -> bool {
     same
 }
 
-/// As [`equal`], but neither incarnations nor tags count.
+/// Like [`equal`], but ignores incarnations and tags.
 fn coarsely_equal(old: &Member, new: &Member) -> bool {
     (old.status(), old.state(), old.addr()) == (new.status(), new.state(), new.addr())
 }
@@ -274,7 +278,7 @@ fn here(member: &Member) -> bool {
     matches!(member.status(), Status::Alive | Status::Leaving)
 }
 
-/// Calls back with both entries of each member on which two views differ.
+/// Calls `see` with both entries for each member on which two views differ.
 fn each_difference(
     a: &View,
     b: &View,
@@ -289,7 +293,7 @@ fn each_difference(
             // Details of departed members are no longer gossiped.
             (Some(old), Some(new)) if !here(old) && !here(new) => old.status() == new.status(),
             (Some(old), Some(new)) => equal(old, new),
-            // New members do not learn of those that departed earlier.
+            // New members never learn about members that departed before they joined.
             (Some(only), None) | (None, Some(only)) => !here(only),
             (None, None) => true,
         };
@@ -299,15 +303,16 @@ fn each_difference(
     });
 }
 
-/// For each departed member: its status at the first host that knows it, and that host.
+/// For each departed member: its status according to the first host that knows it, and that host's name.
 type Departures<'a> = BTreeMap<String, (Status, &'a str)>;
 
 /// The departed members on which two hosts disagree, with the difference.
 ///
-/// That counts where most hosts know of such a member. Where it was pruned, the few that still do have
-/// to meet each other to agree, since no other member forwards updates about it: if `k` of `n` know it,
-/// one of them meets none of the others in `m` exchanges with a chance of `(1 - (k-1)/(n-1))^m`. In the
-/// 20 or so of ten quiet minutes among 60 hosts that is 71 % for two, and one in 750,000 for half.
+/// The caller counts such a disagreement only if most hosts know the member. If the member was pruned, the few hosts
+/// that still know it must exchange state directly to agree, since no other host forwards updates about it. If `k` of
+/// `n` hosts know the member, one of them meets none of the others in `m` exchanges with probability
+/// `(1 - (k-1)/(n-1))^m`. Ten quiet minutes allow about 20 exchanges among 60 hosts, so the probability is 71% if two
+/// hosts know the member, and 1 in 750,000 if half of them do.
 fn departed<'a>(
     (first, reference): (&'a str, &View),
     (name, view): (&'a str, &View),

@@ -1,8 +1,8 @@
 //! The world: hosts, the network between them, and one clock. The event loop is [`World::step`].
 //!
-//! The owner of the state decides what follows from an event: [`Traffic`] for packets, [`Faults`] for faults,
-//! [`Jobs`] for applications. The world feeds inputs to nodes, notifies watchers, and performs the effects
-//! that those three cannot.
+//! Each event is handled by the component that owns the relevant state: [`Traffic`] for packets, [`Faults`] for faults,
+//! and [`Jobs`] for applications. The world feeds inputs to nodes, notifies watchers, and performs the effects that
+//! those three cannot perform themselves.
 
 mod actions;
 mod fork;
@@ -39,13 +39,14 @@ use crate::workload::Jobs;
 /// The counters of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Inputs handed to nodes.
+    /// Number of inputs that nodes have handled.
     pub inputs: u64,
 }
 
 /// A cluster of hosts on a virtual network, in virtual time.
 ///
-/// The seed and the calls made determine everything that happens. [`Cluster`](crate::Cluster) adds the API for tests.
+/// The seed and the sequence of calls determine everything that happens. [`Cluster`](crate::Cluster) adds
+/// the API for tests.
 pub struct World<R: Rider = ()> {
     seed: u64,
     schedule: Schedule,
@@ -55,20 +56,20 @@ pub struct World<R: Rider = ()> {
     faults: Faults,
     jobs: Jobs,
     check_luck: CheckLuck,
-    /// Hosts store delivered events for inspection.
+    /// Whether hosts store delivered events for inspection.
     keep_events: bool,
-    /// Applications answer every query with their name.
+    /// Whether applications respond to every query with their host's name.
     answer_queries: bool,
     watchers: Vec<Box<dyn Watcher<R>>>,
     violations: Vec<Violation>,
     make_rider: Rc<dyn Fn(HostId) -> R>,
-    /// Lets the nodes' views share what is equal.
+    /// Deduplicates data that is equal across the nodes' views.
     pool: ViewPool,
     digest: Digest,
     tally: Tally,
-    /// The last token of a command.
+    /// The most recently issued command token.
     tokens: u64,
-    /// Time-outs handled since time moved on.
+    /// Timeouts handled since time last advanced.
     wakes_at_once: u64,
     pub(crate) riders: RiderActivity,
     pub(crate) script_clock: ScriptClock,
@@ -79,9 +80,9 @@ pub struct World<R: Rider = ()> {
 pub enum Start<'a> {
     /// Alone, without known members.
     Fresh,
-    /// In the middle of a converged cluster.
+    /// As a member of an already converged cluster with this view.
     Converged(&'a View),
-    /// With what it finds on its disk.
+    /// With the state saved on its disk.
     Restored,
 }
 
@@ -113,7 +114,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// The world's time, which no host's clock need show.
+    /// The current world time. A host's own clock may show a different time.
     #[must_use]
     pub const fn now(&self) -> Time {
         self.schedule.now()
@@ -137,7 +138,7 @@ impl<R: Rider> World<R> {
         self.digest
     }
 
-    /// What the run has done so far.
+    /// The run's counters so far.
     #[must_use]
     pub const fn tally(&self) -> Tally {
         self.tally
@@ -164,7 +165,7 @@ impl<R: Rider> World<R> {
         self.answer_queries = answer;
     }
 
-    /// Events of the same time come in an order drawn from the seed.
+    /// Makes simultaneous events run in a random order derived from the seed.
     pub(crate) fn shuffle_ties(&mut self) {
         self.schedule.shuffle(Ties::new(SeededRng::of(self.seed, Purpose::Ties, 0)));
     }
@@ -185,13 +186,13 @@ impl<R: Rider> World<R> {
         self.watchers.push(Box::new(watcher));
     }
 
-    /// Dismisses all watchers.
+    /// Removes all watchers.
     #[cfg(feature = "testing")]
     pub(crate) fn unwatch(&mut self) {
         self.watchers.clear();
     }
 
-    /// As [`watch`](Self::watch), but the watcher first observes every running process as if it had just started.
+    /// Like [`watch`](Self::watch), but the watcher first observes every running process as if it had just started.
     pub fn watch_from_now(&mut self, mut watcher: impl Watch<R> + Clone + 'static) {
         for host in 0..self.hosts.len() {
             if self.hosts[host].node.is_some() {
@@ -214,12 +215,12 @@ impl<R: Rider> World<R> {
         self.watchers = watchers;
     }
 
-    /// Adds a host whose process does not run yet; returns its number.
+    /// Adds a host without starting its process, and returns the host's ID.
     pub fn add(&mut self, config: impl Into<Arc<Config>>) -> HostId {
         self.add_machine(config.into(), Machine::default())
     }
 
-    /// As [`add`](Self::add), with the machine's resource limits.
+    /// Like [`add`](Self::add), but also sets the machine's resource limits.
     pub(crate) fn add_machine(&mut self, config: Arc<Config>, machine: Machine) -> HostId {
         let host = self.hosts.len();
         self.traffic.net.addresses.insert(config.advertise, host);
@@ -232,7 +233,7 @@ impl<R: Rider> World<R> {
     /// Starts a host's process.
     ///
     /// # Panics
-    /// If it runs already, or its configuration is not valid.
+    /// If the process is already running, or its configuration is invalid.
     pub fn start(&mut self, host: HostId, how: Start<'_>) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         assert!(machine.node.is_none(), "{} runs already", machine.name());
@@ -297,18 +298,18 @@ impl<R: Rider> World<R> {
         Token(self.tokens)
     }
 
-    /// A datagram from anywhere arrives at a host now.
+    /// Delivers a datagram to a host immediately, from any source address.
     pub fn inject(&mut self, from: SocketAddr, host: HostId, payload: &[u8]) {
         self.deliver(host, HostInput::Datagram { from, payload: Bytes::copy_from_slice(payload) });
     }
 
-    /// The carrier of what is sent at this moment.
+    /// Borrows the parts of the world that are needed to send traffic.
     fn carrier(&mut self) -> Carrier<'_, R> {
         let World { traffic, hosts, schedule, .. } = self;
         Carrier { traffic, hosts, schedule }
     }
 
-    /// Handles the next event if it is due by `until`; `false`: there is none.
+    /// Handles the next event if it is due by `until`. Returns `false` if no event is due.
     pub fn step(&mut self, until: Time) -> bool {
         let before = self.now();
         let Some(event) = self.schedule.pop(until) else { return false };

@@ -1,6 +1,6 @@
-//! The cluster's environment: streams of external peers, with arbitrary bytes and segments, and the resolver.
+//! The cluster's environment: the name resolver, and streams from external peers with arbitrary bytes and segmentation.
 //!
-//! [`World::inject`] is the same for datagrams. What a host answers is found with [`World::collect`].
+//! [`World::inject`] does the same for datagrams. Use [`World::collect`] to capture a host's responses.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,7 +13,7 @@ use crate::net::HostId;
 use crate::net::stream::StreamName;
 use crate::rider::Rider;
 
-/// The connection of streams that end outside the network: there is none of this number.
+/// Placeholder connection number for streams whose peer is outside the network. No real connection has this number.
 const OUTSIDE: u64 = u64::MAX;
 
 impl<R: Rider> World<R> {
@@ -46,7 +46,7 @@ impl<R: Rider> World<R> {
             StreamEvent::Failed(reason) | StreamEvent::Refused(reason) => {
                 StreamInput::Failed(reason.to_owned())
             }
-            // `Connected`, which only diallers receive.
+            // `Connected`, which only dialers receive.
             _ => StreamInput::Connected,
         };
         self.deliver(host, HostInput::Stream { name: StreamName::Node(id), event });
@@ -54,14 +54,14 @@ impl<R: Rider> World<R> {
 }
 
 impl<R: Rider> World<R> {
-    /// The resolver knows these addresses of a name from now on.
+    /// Makes `name` resolve to these addresses from now on.
     pub fn name_resolves_to(&mut self, name: &str, addresses: &[IpAddr]) {
         self.traffic.net.names.insert(name.to_owned(), addresses.to_vec());
     }
 }
 
 impl<R> Host<R> {
-    /// The streams that its node has open, or is opening.
+    /// The streams that the host's node has open, or is opening.
     pub fn streams(&self) -> impl Iterator<Item = StreamId> {
         self.streams.keys().filter_map(|name| match name {
             StreamName::Node(id) => Some(*id),

@@ -1,4 +1,4 @@
-//! The processes of hosts: feeds them inputs, and performs the outputs of their nodes.
+//! Drives the hosts' processes: feeds them inputs, and performs their nodes' outputs.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,11 +21,11 @@ use crate::rider::{Rider, RiderInput};
 use crate::traffic::Loss;
 use crate::watch::Observation;
 
-/// How long a name takes to be looked up, and a record to be written.
+/// How long a name lookup or a disk write takes.
 pub(super) const LOCAL_WORK: Duration = Duration::from_millis(1);
-/// The time of day at the start of a run, since 1970.
+/// The wall-clock time at the start of a run, since the Unix epoch.
 const FIRST_DAY: Duration = Duration::from_secs(1_000_000_000);
-/// More consecutive time-outs per host without time advancing count as a hang.
+/// Timeouts allowed per host while time does not advance. More than this counts as a hang.
 const WAKES_AT_ONCE: u64 = 1000;
 
 impl<R: Rider> World<R> {
@@ -68,7 +68,7 @@ impl<R: Rider> World<R> {
         self.deliver_later(Duration::ZERO, host, HostInput::Command { token, command: Box::new(command) });
     }
 
-    /// Handles queued inputs, as far as the host can.
+    /// Handles queued inputs for as long as the host is able to.
     pub(super) fn resume(&mut self, host: HostId) {
         let now = self.now();
         while self.hosts[host].node.is_some()
@@ -82,7 +82,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// A wake-up that was queued for a host has come.
+    /// Handles a host's queued wake-up.
     pub(super) fn wake(&mut self, host: HostId) {
         let now = self.now();
         match self.slots[host].wake(now) {
@@ -97,7 +97,7 @@ impl<R: Rider> World<R> {
         self.arm(host);
     }
 
-    /// Counts a wake-up and returns the host's local time; `None`: its process cannot handle one now.
+    /// Counts a wake-up and returns the host's local time, or `None` if its process cannot handle a wake-up now.
     pub(super) fn begin_wake(&mut self, host: HostId) -> Option<Time> {
         let (now, machine) = (self.now(), &self.hosts[host]);
         if machine.node.is_none() || machine.frozen > 0 || machine.busy_until > now {
@@ -114,7 +114,7 @@ impl<R: Rider> World<R> {
         self.schedule.push(due, Cause::Host(host), SimEvent::Wake { host });
     }
 
-    /// Hands a process what comes from outside.
+    /// Dispatches an external input to the host's node or rider.
     fn feed(&mut self, host: HostId, input: &HostInput) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         if let HostInput::Stream { name, event } = input
@@ -155,7 +155,7 @@ impl<R: Rider> World<R> {
         self.arm(host);
     }
 
-    /// The one place where a node is handed an input.
+    /// Passes an input to a host's node. All node inputs go through this function.
     fn input(&mut self, host: HostId, local: Time, input: Input<'_>) {
         self.tally.inputs += 1;
         self.script_clock.host_acts(self.now());
@@ -253,11 +253,12 @@ impl<R: Rider> World<R> {
             }
             Output::ReadClock => {
                 let time = self.hosts[host].clock.time_of_day(self.now());
-                // The run begins at no time of day in particular.
+                // The run starts at an arbitrary, fixed wall-clock time.
                 self.deliver_later(Duration::ZERO, host, HostInput::Clock(FIRST_DAY + time));
             }
             Output::Request { id, news } => self.notify_rider(host, RiderInput::Request { id, news: &news }),
-            // Decisions are for watchers, which have seen them.
+            // The remaining outputs trace the node's decisions. They are only for watchers, which were
+            // notified already.
             _ => {}
         }
     }
@@ -265,7 +266,7 @@ impl<R: Rider> World<R> {
     fn on_event(&mut self, host: HostId, event: Event) {
         self.notify_rider(host, RiderInput::Event(&event));
         if matches!(event, Event::NameLost { .. }) {
-            // As the agent does: it must stop, without leaving.
+            // Like the agent, a process that has lost its name stops without leaving the cluster.
             self.deliver_later(Duration::ZERO, host, HostInput::Stop);
         }
         if let (Event::Query(query), true) = (&event, self.answer_queries) {
@@ -278,7 +279,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// The state that a process restores from its disk. If it knew members, it tries to rejoin.
+    /// Reads the state that a process restores from its disk. If that state lists other members, schedules a rejoin.
     pub(super) fn restored(&mut self, host: HostId, mut config: Arc<Config>) -> (Arc<Config>, Restored) {
         let disk = &self.hosts[host].disk;
         let mut restored = Restored::read(disk.snapshot(), config.rejoin_after_leave, config.members.max);

@@ -1,4 +1,4 @@
-//! The riders of hosts: their inputs, outputs and wake-ups.
+//! Drives the hosts' riders: their inputs, outputs and wake-ups.
 
 use std::time::Duration;
 
@@ -14,20 +14,21 @@ use crate::net::HostId;
 use crate::net::stream::StreamName;
 use crate::rider::{Rider, RiderInput, RiderOutput};
 
-/// Tokens of riders have this bit; those of tests do not.
+/// This bit is set in the tokens of a rider's commands, to tell them apart from the test's commands.
 pub(super) const RIDER_TOKEN: u64 = 1 << 63;
 
 /// What the riders of a run have done.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RiderActivity {
-    /// Inputs handed to them.
+    /// Number of inputs delivered to riders.
     pub(crate) inputs: u64,
-    /// When one last changed the run of the members: by a command other than a request, or by ending its process.
+    /// When a rider last affected the membership protocol, by issuing a command other than a request or
+    /// by ending its process.
     pub(crate) intervened_at: Option<Time>,
 }
 
 impl<R: Rider> World<R> {
-    /// The one place where a rider is handed an input.
+    /// Passes an input to a host's rider. All rider inputs go through this function.
     pub(super) fn notify_rider(&mut self, host: HostId, input: RiderInput<'_>) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         let Some(node) = &machine.node else { return };
@@ -83,7 +84,7 @@ impl<R: Rider> World<R> {
         self.schedule.push(self.now() + after, Cause::Application(host as u32), event);
     }
 
-    /// A wake-up that was queued for a rider has come.
+    /// Handles a rider's queued wake-up.
     pub(super) fn wake_rider(&mut self, host: HostId) {
         let now = self.now();
         match self.hosts[host].application.wake.wake(now) {
