@@ -16,7 +16,7 @@ pub(super) struct Audiences {
     queries: HashMap<QueryId, Audience>,
 }
 
-/// The members that a query is for: those of these names (empty: any) whose tags all match.
+/// The members that a query targets: those listed in `names` (any member if empty) that match every tag filter.
 #[derive(Clone, Debug)]
 struct Audience {
     names: Vec<String>,
@@ -36,7 +36,7 @@ impl Audiences {
     pub(super) fn on_command(&mut self, host: HostId, token: Token, command: &Command) {
         let Command::Query(params) = command else { return };
         let tags = params.tags.iter().map(|(tag, expr)| Some((tag.clone(), Regex::new(expr).ok()?)));
-        // The node refuses a query whose expression cannot be compiled.
+        // The node rejects a query whose expression does not compile.
         let Some(tags) = tags.collect::<Option<Vec<_>>>() else { return };
         if !params.nodes.is_empty() || !tags.is_empty() {
             self.pending.insert((host, token), Audience { names: params.nodes.clone(), tags });

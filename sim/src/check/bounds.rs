@@ -1,7 +1,8 @@
 //! Time bounds for the liveness checkers. They apply while no fault is active.
 //!
-//! Gossip occasionally misses a member, with a probability that falls with the retransmit limit; anti-entropy
-//! repairs that. So the spread bound covers gossip plus one push/pull of the missed member.
+//! Gossip occasionally misses a member, with a probability that decreases as the retransmit limit grows, and
+//! anti-entropy repairs the miss. The spread bound (the time for an update to reach every member) therefore covers
+//! gossip plus one push/pull by the missed member.
 
 use std::time::Duration;
 
@@ -9,39 +10,39 @@ use tidings_core::Config;
 
 use crate::net::Net;
 
-/// The bounds apply only if latency is at most the probe time-out divided by this.
+/// The bounds apply only if latency is at most the probe timeout divided by this.
 const PROMPT: u32 = 4;
 /// Natural logarithm of the probability that counts as impossible: 1e-9.
 const NEVER: f64 = -20.7;
-/// Minimum reconnect rounds allowed for a heal: both sides learn that they are considered dead in the first,
-/// have refuted it in the second, and one dial may fail.
+/// Minimum number of reconnect rounds allowed for a heal. Both sides learn in the first round that they are considered
+/// dead and have refuted it by the second, and one dial may fail.
 const ROUNDS_MIN: f64 = 3.0;
-/// A heal that may need more rounds has no bound.
+/// A heal that may need more rounds than this gets no deadline.
 const ROUNDS_MAX: f64 = 1000.0;
 
 /// The spread bound among `n` members; `None` without anti-entropy.
 pub(super) fn spread(config: &Config, n: usize) -> Option<Duration> {
     let decades = (n + 1).checked_ilog10().map_or(1, |log| log + 1);
     let limit = config.gossip.fixed_limit.unwrap_or(config.gossip.retransmit_mult * decades);
-    // There and back: an accusation to its subject, the refutation to all.
+    // Two trips: the accusation to its subject, then the refutation to all members.
     let gossip = 2 * (config.gossip.interval * limit + 2 * config.probe.interval);
     Some(gossip + push_pull(config, n)? + config.stream.timeout)
 }
 
-/// Time between two full-state exchanges that a member begins (`core/docs/gossip.md#pushpull`).
+/// Time between two full-state exchanges initiated by one member (`core/docs/gossip.md#pushpull`).
 fn push_pull(config: &Config, n: usize) -> Option<Duration> {
     let steps = if n > 32 { (n as f64).log2() - 4.0 } else { 1.0 };
     config.push_pull.interval.map(|interval| interval.mul_f64(steps.ceil()))
 }
 
-/// L4: until a falsely suspected member is alive again where it was suspected. The probe interval
-/// is stretched by the worst health there is.
+/// L4: time until a falsely suspected member is alive again at the host that suspected it. The probe interval is scaled
+/// by the worst possible local health.
 pub(super) fn refutation(config: &Config, n: usize) -> Option<Duration> {
     Some(config.probe.interval * config.awareness.max + spread(config, n)?)
 }
 
-/// L1: time until no member sees a crashed one as alive. It is probed within `2n - 1` periods, stretched by
-/// the worst local health; then the longest suspicion passes, and the update spreads.
+/// L1: time until no member considers a crashed member alive. The crashed member is probed within `2n - 1` periods,
+/// scaled by the worst local health. Then the maximum suspicion timeout passes, and the update spreads.
 pub(super) fn completeness(config: &Config, n: usize) -> Option<Duration> {
     let cycle = config.probe.interval * config.awareness.max.max(1) * (2 * n as u32 - 1);
     let suspicion = config.suspicion.fixed.unwrap_or_else(|| {
@@ -74,7 +75,7 @@ pub(super) fn replacement(config: &Config, n: usize) -> Option<Duration> {
     Some(completeness(config, n)? + config.gossip.to_the_dead + spread(config, n)?)
 }
 
-/// Whether messages are fast enough for the bounds to mean something.
+/// Whether latency is low enough for the bounds to apply.
 pub(super) fn is_prompt(net: &Net, config: &Config) -> bool {
     let most = config.probe.timeout / PROMPT;
     std::iter::once(&net.latency).chain(net.zones.values()).all(|latency| latency.delay(u64::MAX) <= most)
@@ -88,7 +89,7 @@ mod tests {
     fn bounds_follow_the_rules_they_come_from() {
         let mut config = Config::lan("a", "127.0.0.1:1".parse().unwrap());
         let secs = |bound: Option<Duration>| bound.map(|bound| bound.as_secs());
-        // Gossip 2 * (0.2 * 4 + 2), an exchange, a stream's time-out.
+        // Gossip takes 2 * (0.2 * 4 + 2), plus one push/pull interval and one stream timeout.
         assert_eq!(secs(spread(&config, 8)), Some(5 + 30 + 10));
         assert_eq!(secs(spread(&config, 100)), Some(8 + 90 + 10));
         assert_eq!(secs(refutation(&config, 8)), Some(8 + 45));
@@ -96,7 +97,7 @@ mod tests {
         assert_eq!(secs(completeness(&config, 8)), Some(15 * 8 + 24 + 45));
         // In every round each member reaches another.
         assert_eq!(secs(heal(&config, 8, f64::NEG_INFINITY)), Some(4 * 30 + 53));
-        // One in two rounds reaches no member: thirty of them never happen.
+        // A round reaches no member half the time, so 30 such rounds in a row count as impossible.
         assert_eq!(secs(heal(&config, 8, -0.69)), Some(61 * 30 + 53));
         assert_eq!(heal(&config, 8, 0.0), None, "no member ever tries");
         config.push_pull.interval = None;

@@ -1,6 +1,6 @@
-//! M15: two running members with one name (`core/docs/serf.md#name-conflicts`). A member that finds its name
-//! claimed queries all others, and stops unless most responses have its address. The loser stays in the views
-//! that had it until it is dead and forgotten.
+//! M15: two running members with the same name (`core/docs/serf.md#name-conflicts`). A member that finds its name
+//! claimed by another queries all members, and stops unless most responses give its address. Views that contained the
+//! loser keep it until it is declared dead and forgotten.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ impl Conflicts {
         let Scene { world, cx, .. } = *scene;
         match observed {
             Observation::Fault { .. } => *self = Conflicts::default(),
-            // A process that starts with the name begins a new conflict.
+            // A process that starts under this name begins a new conflict.
             Observation::Started => {
                 self.due.remove(cx.name);
                 self.replacement_due.remove(cx.name);
@@ -65,8 +65,8 @@ impl Conflicts {
         match event {
             Event::Conflict { existing, .. } => {
                 let config = world.host(cx.host).config();
-                // A member that merely restarted at another address waits until its old entry is dead and
-                // forgotten. That is no conflict.
+                // A member that merely restarted at another address waits until its old entry is dead and forgotten.
+                // That is not a conflict.
                 if running(world, existing.name()).count() < 2 {
                     return None;
                 }
@@ -94,7 +94,8 @@ fn take_due(due: &mut BTreeMap<String, Time>, now: Time) -> Option<String> {
     Some(name)
 }
 
-/// The hosts that run with this name and know another member; an isolated one is unknown to all.
+/// The running hosts that have this name and know another member. Isolated hosts are excluded, since no member knows
+/// them.
 fn running<'w, R: Rider>(world: &'w World<R>, name: &'w str) -> impl Iterator<Item = HostId> + 'w {
     let known = move |node: &Node| node.members().iter().any(|member| member.name() != name);
     let named = move |host: &HostId| {
@@ -111,8 +112,8 @@ fn at_most_one<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> 
     cx.violation(NAME, name, format!("it runs at {one} and at {other}"))
 }
 
-/// M15 later: every view with the name has the winner's address. A forged packet may have claimed an address
-/// that no host had.
+/// M15 after the replacement deadline: every view that contains the name has the winner's address. This may not hold
+/// for a tainted name, since a forged packet may have claimed an address that no host had.
 fn held_there<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> Option<Violation> {
     let winner = world.host(running(world, name).next()?).addr();
     let is_stale = |held: &Member| held.addr() != winner;

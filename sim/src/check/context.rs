@@ -11,27 +11,27 @@ use crate::watch::Violation;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CheckContext<'a> {
     pub(super) world_time: Time,
-    /// The time that the host's clock shows.
+    /// The time on the host's own clock.
     pub(super) local: Time,
-    /// The name of the host. It is behind a reference, since few events need it and reading it costs a cache
-    /// miss.
+    /// The host's name. This is a `&String` because few events need it and dereferencing it costs a cache miss.
     pub(super) name: &'a String,
     pub(super) host: HostId,
 }
 
 impl CheckContext<'_> {
-    /// Whether the host was unhampered, with a correct clock, for this much local time.
+    /// Whether the host was not frozen, blocked or slowed, and had a correct clock, during the last `lately` of local
+    /// time.
     pub(super) fn was_on_time<R>(&self, host: &Host<R>, lately: Duration) -> bool {
         let nanos = u64::try_from(lately.as_nanos()).unwrap_or(u64::MAX);
         let since = Time::from_nanos(self.world_time.as_nanos().saturating_sub(nanos));
-        // Its timers may still be late when another fault of its clock has ended.
+        // The host's timers may still be late even though another fault of its clock has ended.
         host.clock().is_punctual(self.world_time)
             && !host.was_hampered_since(since)
             && !host.had_wrong_clock_since(since)
     }
 
-    /// Whether the host has timers to handle before its next input. They may close the stream that the input
-    /// came on, or declare a member dead.
+    /// Whether the host has timers to handle before its next input. Those timers may close the stream that the input
+    /// arrived on, or declare a member dead.
     pub(super) fn has_timers_due<R>(&self, host: &Host<R>) -> bool {
         host.node().and_then(Node::poll_timeout).is_some_and(|due| due <= self.local)
     }

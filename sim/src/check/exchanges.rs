@@ -16,15 +16,15 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// The streams whose peer sees this host as suspect, dead or left. Other states are not decoded: they are
-/// long, and their errors show in later packets.
+/// The streams whose peer considers this host suspect, dead or left. The full states sent on other streams are not
+/// decoded, because they are large and any errors in merging them show up in later packets.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Exchanges {
     streams: BTreeMap<(HostId, StreamId), StreamDecoder>,
 }
 
 impl Exchanges {
-    /// A host dials a peer, or is dialled by it.
+    /// Records a stream that a host dials or accepts.
     pub(super) fn opened<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -33,7 +33,7 @@ impl Exchanges {
         side: Side,
         peer: SocketAddr,
     ) {
-        // A dialled stream comes from a port of its own.
+        // An inbound stream comes from an ephemeral port, so the peer is looked up by IP address.
         let own = world.host(cx.host).addr();
         let there = world.net().addresses.get(&SocketAddr::new(peer.ip(), own.port()));
         let held = there.and_then(|host| world.host(*host).member(cx.name));
@@ -42,7 +42,7 @@ impl Exchanges {
         }
     }
 
-    /// What a host is about to read about itself in the peer's state.
+    /// Returns the accusation against the host, if any, in the peer state that it is about to read.
     pub(super) fn on_event<R>(
         &mut self,
         cx: CheckContext<'_>,

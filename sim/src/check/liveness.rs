@@ -1,7 +1,7 @@
 //! L1, L3, L4 and L9: liveness while no fault is active.
 //!
-//! An event creates an obligation with a deadline. It is checked once, at the deadline. A fault that begins
-//! cancels all obligations.
+//! An event creates an obligation, which is checked once, at its deadline. The start of a fault cancels all
+//! obligations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -23,16 +23,16 @@ type HeldMember = (HostId, Arc<str>);
 pub(super) struct Liveness {
     due: BTreeMap<(Time, u64), Obligation>,
     next_id: u64,
-    /// The members that each host holds suspect or dead, and since when.
+    /// The members that each host considers suspect or dead, and since when.
     doubted: BTreeMap<HeldMember, Time>,
     /// When each host's process started.
     started: Vec<Time>,
-    /// When the process ended of each host that does not run.
+    /// For each host that is not running, when its process ended.
     ended: BTreeMap<HostId, Time>,
     leaving: BTreeSet<HostId>,
     /// A fault began or ended: once none is active, suspect and dead members must recover.
     unhealed: bool,
-    /// The contacts of each join that is under way.
+    /// The contact addresses of each join in progress.
     joining: BTreeMap<(HostId, Token), Vec<SocketAddr>>,
 }
 
@@ -44,13 +44,13 @@ struct Obligation {
 
 #[derive(Clone, Debug)]
 enum Goal {
-    /// L1: no member that had ended before is held alive.
+    /// L1: no member whose process had already ended is considered alive.
     Detected,
-    /// L4: the member is held alive again.
+    /// L4: the member is considered alive again.
     Refuted { at: HostId, member: Arc<str> },
-    /// L3: all members that were held suspect or dead before are held alive again.
+    /// L3: all members that were considered suspect or dead are considered alive again.
     Healed,
-    /// L9: the newcomer and the members that one of its contacts knew know each other.
+    /// L9: the newcomer and the members known to one of its contacts have learned of each other.
     Joined { newcomer: HostId, known: Vec<View> },
 }
 
@@ -124,7 +124,7 @@ impl Liveness {
         let key = (at, member.clone());
         match after {
             State::Suspect | State::Dead => {}
-            // SWIM forgets the dead long before the Serf layer gives up dialling them.
+            // SWIM forgets dead members long before the Serf layer stops dialing them.
             State::Forgotten => return,
             State::Alive | State::Left => {
                 self.doubted.remove(&key);
@@ -205,7 +205,7 @@ impl Liveness {
         }
     }
 
-    /// Whether a host has run without leaving since a moment.
+    /// Whether a host has been running since `since`, is not leaving, and is not frozen, blocked or slowed.
     fn was_there<R>(&self, machine: &Host<R>, host: HostId, since: Time) -> bool {
         let started = self.started.get(host).copied().unwrap_or(Time::ZERO);
         machine.node().is_some()
@@ -214,11 +214,12 @@ impl Liveness {
             && started <= since
     }
 
-    /// The host behind a member of `at`'s view, if it has run since then, is compatible, and has the entry's address.
+    /// The host of `member` in `at`'s view, if both hosts have run since `since`, are compatible, and the entry has the
+    /// host's address.
     fn reachable<R: Rider>(&self, world: &World<R>, at: HostId, member: &str, since: Time) -> Option<HostId> {
         let here = world.host(at);
         let held = here.node()?.members().get(member)?;
-        // A member that was forced out is not dialled.
+        // A member that was forced out is not dialed.
         if matches!(held.status(), Status::Left | Status::None) {
             return None;
         }
@@ -316,14 +317,15 @@ impl Liveness {
             return None;
         }
         let missing = known.iter().map(|view| self.missing(world, made, newcomer, view));
-        // It must have joined through one of the contacts.
+        // The newcomer only needs to have joined through one of the contacts.
         let (at, of) = missing.reduce(|best, next| best.and(next))??;
         let (at_name, of_name) = (world.host(at).name(), world.host(of).name());
         let what = format!("{} joined at {made}, and {at_name} does not know {of_name}", machine.name());
         violation(world, "L9 join", at, of_name, what)
     }
 
-    /// A member of a contact's view and the newcomer of which one does not know the other.
+    /// Finds a pair of the newcomer and a member of the contact's view in which the first host does not know the
+    /// second.
     fn missing<R: Rider>(
         &self,
         world: &World<R>,
@@ -335,7 +337,7 @@ impl Liveness {
         let mine = me.node()?.view();
         let holds = |view: &View, of: &Host<R>| {
             let held = view.get(of.name());
-            // Address conflicts have their own rules. A member whose leave is being refuted is known too.
+            // Address conflicts have their own rules. A member whose leave is being refuted also counts as known.
             held.is_some_and(|held| {
                 matches!(held.status(), Status::Alive | Status::Leaving) || held.addr() != of.addr()
             })
@@ -367,19 +369,20 @@ pub(super) fn is_fault_free<R: Rider>(world: &World<R>, config: &Config) -> bool
     world.is_peaceful() && world.net().is_calm() && bounds::is_prompt(world.net(), config)
 }
 
-/// Whether some view has this name at a previous address. Such members do not forward its updates.
+/// Whether some view still has this name at a previous address. Members with such a view do not forward updates about
+/// the name.
 fn has_conflict<R: Rider>(world: &World<R>, name: &str, addr: SocketAddr) -> bool {
     world.hosts().iter().any(|host| host.member(name).is_some_and(|held| held.addr() != addr))
 }
 
-/// Whether most running hosts know this one at its address. After a restart at a new address, it receives
-/// nothing from them until they forget the old one.
+/// Whether most running hosts know this host at its current address. After restarting at a new address, a host receives
+/// nothing from the others until they forget the old address.
 fn is_known<R: Rider>(world: &World<R>, host: &Host<R>) -> bool {
     let held = world.hosts().iter().filter_map(|other| other.member(host.name()));
     2 * held.filter(|held| held.addr() == host.addr()).count() > world.living().len()
 }
 
-/// Whether two members understand each other.
+/// Whether two members have the same gossip keys and label, and so can decode each other's packets.
 pub(super) fn are_compatible(a: &Config, b: &Config) -> bool {
     a.security == b.security
 }

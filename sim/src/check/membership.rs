@@ -20,15 +20,15 @@ use crate::world::describe_tags;
 /// What members have published about themselves.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Membership {
-    /// By the numbers of their names.
+    /// Indexed by `NameId`.
     owners: Vec<Issued>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Issued {
-    /// The highest incarnation it has issued.
+    /// The highest incarnation that the member has issued.
     highest: Incarnation,
-    /// The tags it has published, in order.
+    /// The tags that the member has published, in order.
     metas: Vec<Published>,
 }
 
@@ -41,7 +41,7 @@ struct Published {
 }
 
 impl Issued {
-    /// These tags are the member's at this incarnation.
+    /// Records that the member has these tags at this incarnation.
     fn publish(&mut self, meta: &bytes::Bytes, incarnation: Incarnation) {
         self.highest = self.highest.max(incarnation);
         if self.has_published(meta, incarnation, incarnation) {
@@ -53,7 +53,7 @@ impl Issued {
         }
     }
 
-    /// Whether it has published these tags at one of these incarnations.
+    /// Whether the member published these tags at some incarnation in `from..=to`.
     fn has_published(&self, meta: &bytes::Bytes, from: Incarnation, to: Incarnation) -> bool {
         self.metas.iter().any(|known| known.meta == *meta && known.first <= to && from <= known.last)
     }
@@ -73,7 +73,7 @@ impl Notified {
         self.since.get(&id).map_or_else(before, |(status, ..)| *status)
     }
 
-    /// The address and the tags.
+    /// The member's address and tags.
     fn identity(&self, id: NameId, name: &str) -> Option<(SocketAddr, &bytes::Bytes)> {
         let before = || self.start.get(name).map(|member| (member.addr(), &member.identity().meta));
         self.since.get(&id).map_or_else(before, |(_, addr, tags)| Some((*addr, tags)))
@@ -82,11 +82,11 @@ impl Notified {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
-    /// Its view as it was checked last.
+    /// The host's view at the last check.
     pub(super) view: View,
-    /// Live members in its view, updated from its traces.
+    /// Number of live members in the host's view, updated from its traces.
     live: usize,
-    /// It has received a leave command.
+    /// The host has received a leave command.
     pub(super) leaving: bool,
     notified: Notified,
     suspicions: ByName<Suspicion>,
@@ -116,7 +116,7 @@ impl HostState {
 }
 
 impl Membership {
-    /// Notes the incarnation and tags that a running host has now.
+    /// Records the current incarnation and tags of a running host.
     pub(super) fn published<R>(&mut self, names: &mut Names, host: &Host<R>) {
         let Some(own) = host.node().and_then(|node| node.members().local()) else { return };
         let index = names.id(own.name()).index();
@@ -126,14 +126,14 @@ impl Membership {
         self.owners[index].publish(&own.identity().meta, own.incarnation());
     }
 
-    /// Notes the same of all hosts that have this name.
+    /// Records the current incarnation and tags of every host with this name.
     fn refresh<R: Rider>(&mut self, scene: &mut Scene<'_, R>, name: &str) {
         for host in scene.world.hosts().iter().filter(|host| host.name() == name) {
             self.published(scene.names, host);
         }
     }
 
-    /// The highest incarnation a member has issued so far; 0: there is no such member.
+    /// The highest incarnation that a member has issued so far, or 0 if there is no such member.
     fn issued<R: Rider>(
         &mut self,
         scene: &mut Scene<'_, R>,
@@ -166,7 +166,7 @@ impl Membership {
         scene.cx.violation("M2 owner-only incarnation", scene.names.text(member), what)
     }
 
-    /// A host's view of a member has changed.
+    /// Checks a change to one member's entry in a host's view.
     pub(super) fn changed<R: Rider>(
         &mut self,
         scene: &mut Scene<'_, R>,
@@ -190,7 +190,7 @@ impl Membership {
                 return cx.violation("M6 self is alive", name, format!("it holds itself {:?}", new.state()));
             }
         }
-        // The entry that SWIM compared the update with; it has none of a forgotten member.
+        // The entry that SWIM compared the update with. SWIM has no entry for a forgotten member.
         let mut held = old;
         if let Some(old) = old {
             let transitions = &mut seen.transitions;
@@ -213,12 +213,13 @@ impl Membership {
         check_events_match(cx, seen, id, new)
     }
 
-    /// S7: tags change only with a rising incarnation, to tags that the member published at an incarnation in
-    /// that rise. Incarnations order a member's claims within a run and across restarts, which start low if
-    /// no state was stored.
+    /// S7: tags change only when the incarnation rises, and only to tags that the member published at an incarnation
+    /// within that rise. Incarnations order a member's claims within a run and across restarts, although a restart
+    /// without stored state begins at a low incarnation.
     ///
-    /// For an alive member, that is the entry's incarnation. An accusation in the same step may have raised
-    /// it above that of the tags; then any above the previous one is accepted.
+    /// For an alive member, the tags must have been published at the entry's incarnation. Otherwise, an accusation in
+    /// the same step may have raised the entry's incarnation above that of the tags, so any incarnation above the
+    /// previous one is accepted.
     fn tags<R: Rider>(
         &mut self,
         scene: &mut Scene<'_, R>,

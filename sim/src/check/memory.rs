@@ -1,4 +1,4 @@
-//! L7: whatever comes in, nothing grows beyond what the configuration allows.
+//! L7: no input makes a resource grow beyond its configured limit.
 
 use tidings_core::{Input, ResourceUsage};
 
@@ -6,8 +6,8 @@ use super::context::CheckContext;
 use crate::machine::host::Host;
 use crate::watch::Violation;
 
-/// Checks before each input except datagrams, if a queue may have `filled` since the last check. Queues that
-/// datagrams fill drain with time, so checking at time-outs is enough.
+/// Checks resource usage before each input other than a datagram, if a queue may have `filled` since the last check.
+/// Queues filled by datagrams drain only as time passes, so checking at timeouts is enough.
 #[inline]
 pub(super) fn bounded<R>(
     cx: CheckContext<'_>,

@@ -1,72 +1,72 @@
-//! The simulator's invariants, and their checkers.
+//! The simulator's invariants and their checkers.
 //!
-//! A [`Violation`] names its invariant as this table does, with the members and the time. M, S and R
-//! (membership, the Serf layer, the registry) are checked at every event of a host. L (liveness) applies only
-//! while no fault is active and latency is low; `check/bounds.rs` computes the deadlines. L2, L5, L6 and L8
-//! are checked after the last fault, once the cluster has converged (`check/quiescence.rs`), and M17 by
-//! `--twice`.
+//! A [`Violation`] reports the invariant's name from this table, the members involved and the time. M, S and R
+//! (membership, the Serf layer, the registry) are checked at every event on a host. L (liveness) applies only while no
+//! fault is active and latency is low; `check/bounds.rs` computes the deadlines. L2, L5, L6 and L8 are checked after
+//! the last fault, once the cluster has converged (`check/quiescence.rs`). M17 is checked by `--twice`.
 //!
-//! | invariant | demands |
+//! | Invariant | Requirement |
 //! |---|---|
-//! | M1 incarnation-monotone | The incarnation held for a member never falls, unless the member was forgotten or its name moved to another address. |
-//! | M2 owner-only incarnation | No node holds or sends an incarnation of a member that is higher than the highest this member has issued. |
-//! | M3 precedence | Each change of a member's state is one that the rules of precedence allow, and none that they call for is missing after a packet. |
-//! | M4 no resurrection | A member held dead or left lives again only at a higher incarnation; taking over a free name from another address is the exception. |
-//! | M5 left stays left | A member held as left is never suspected, and never turned into a failed one. |
-//! | M6 self is alive | A running member that is not leaving holds itself alive, and answers an accusation with a higher incarnation in the same step. |
-//! | M7 suspicion window | A suspicion that ends by its own timer lasts between its shortest and longest time, and less only with three witnesses of a closed port; each accuser counts once, and none makes it longer. |
-//! | M8 one probe | A member has one probe under way at most, and probes neither itself nor a member it holds dead or left. |
-//! | M9 round robin | Between two probes of the same target lie fewer than twice as many probes as there are live members, newcomers counted extra. Probes of the ring neighbour and confirmations do not count. |
-//! | M10 retransmit limit | An update is sent no more often than the limit for the size of the view, and not at all once a newer one about the same member was sent. |
-//! | M11 packet bound | A datagram is no longer than configured, encryption, label and checksum included; a Serf message straight to one member has its own limit. |
-//! | M12 LHM bounds | The local health score stays below its maximum, and stretches the times of a probe by no more than that maximum. Only a closed port shortens them. |
-//! | M13 buddy | A ping to a member held suspect carries the suspicion, so that the member can refute it. |
+//! | M1 incarnation-monotone | The incarnation stored for a member never decreases, unless the member was forgotten or its name moved to another address. |
+//! | M2 owner-only incarnation | No node stores or sends a higher incarnation for a member than that member has issued. |
+//! | M3 precedence | Every change of a member's state follows the precedence rules, and every change that the rules require has been applied after a packet is handled. |
+//! | M4 no resurrection | A member marked dead or left becomes alive again only at a higher incarnation, unless a process at another address takes over its free name. |
+//! | M5 left stays left | A member marked as left is never suspected, and never marked as failed. |
+//! | M6 self is alive | A running member that is not leaving considers itself alive, and refutes an accusation with a higher incarnation in the same step. |
+//! | M7 suspicion window | A suspicion that times out lasts between its minimum and maximum timeout, and less only if three witnesses found the port closed. Each accuser counts once, and no accuser extends the timeout. |
+//! | M8 one probe | A member has at most one probe in progress, and never probes itself or a member it considers dead or left. |
+//! | M9 round robin | The number of probes between two probes of the same target is less than twice the number of live members, plus one per newcomer. Probes of the ring neighbor and confirmation probes do not count. |
+//! | M10 retransmit limit | An update is sent no more often than the limit for the view's size allows, and never after a newer update about the same member was sent. |
+//! | M11 packet bound | A datagram does not exceed the configured size, including encryption, label and checksum. A Serf message sent directly to one member has its own limit. |
+//! | M12 LHM bounds | The local health score stays below its maximum, and multiplies probe timeouts by at most that maximum. Only a closed port shortens the timeouts. |
+//! | M13 buddy | A ping to a suspect member carries the suspicion, so that the member can refute it. |
 //! | M14 nack timing | A helper whose indirect probe gets no ack sends one nack, at the configured time, and never after an ack. |
-//! | M15 conflict | Of several running members with one name, the vote leaves one at most, and all come to hold the name at its address. |
-//! | M16 events match state | Member events, replayed from the start, give the member list; each of them is a change. |
-//! | M17 determinism | The same seed and build give the same trace, to the last byte. |
-//! | M18 told once | On the rings a member sends an update to three live members, four more if it is the originator, and to each once; suspicions, and an owner's own registry records, may be resent. |
-//! | M19 digests | Digests go only to members on the rings, and name only updates that their sender knows. |
+//! | M15 conflict | If several running members share a name, at most one survives the vote, and all members eventually map the name to the winner's address. |
+//! | M16 events match state | Replaying member events from the start reproduces the member list, and every event is a change. |
+//! | M17 determinism | The same seed and build produce the same trace, byte for byte. |
+//! | M18 told once | On the rings, a member sends an update to three live members (four more if it is the originator), once each. Suspicions and an owner's own registry records may be resent. |
+//! | M19 digests | Digests go only to members on the rings, and list only updates that the sender has. |
 //! | M20 clusters stay apart | A node of another cluster at a former member's address is never merged by a push/pull, or by gossip once all members have declared the former member failed, unless an application joins that address. |
 //! | M21 firewall is no crash | A member that pauses behind a firewall that has long rejected its connections gets the full suspicion timeout. |
-//! | S1 Lamport | Lamport clocks never fall, show more than every time witnessed, and go on above what the disk holds after a restart. |
-//! | S2 at most once | A member delivers a user event once at most, across restarts too, and none that is older than the deduplication window. |
+//! | S1 Lamport | Lamport clocks never decrease, exceed every witnessed time, and resume above the values on disk after a restart. |
+//! | S2 at most once | A member delivers a user event at most once, even across restarts, and never delivers one older than the deduplication window. |
 //! | S3 no phantom | Every user event and query delivered was issued by a member, with that name and payload. |
-//! | S4 query | A query is delivered exactly where its filters match; the originator receives one ack and one response of each member at most, none after the deadline. |
-//! | S5 intent order | A join or leave intent counts only if its Lamport time is newer than the status held; one for an unknown member is kept for its bounded time. |
-//! | S6 size limits | An event, query or response above its size limit is refused where it is issued, and never cut. |
-//! | S7 tags | The tags held for a member are a set that it published, and move forward in the order of its incarnations. |
+//! | S4 query | A query is delivered to exactly the members that match its filters. The originator receives at most one ack and one response from each member, and none after the deadline. |
+//! | S5 intent order | A join or leave intent takes effect only if its Lamport time is newer than that of the stored status. An intent for an unknown member is kept for a bounded time. |
+//! | S6 size limits | An oversized event, query or response is rejected by the node that issues it, never truncated. |
+//! | S7 tags | The tags stored for a member are a set that it published, and change in incarnation order. |
 //! | S8 no old events | A new node without replay delivers no event from before its first push/pull, whichever side connected. |
-//! | L1 completeness | No view has a crashed member as alive after a full probe cycle, the longest suspicion and the spread bound. |
-//! | L2 convergence | After the last fault all running members come to hold the same members, tags, records and event clock. |
-//! | L3 heal | Members that hold each other dead find each other again without an operator. |
-//! | L4 refutation | A member suspected wrongly is held alive again within one stretched probe interval and the spread bound. |
-//! | L5 quiescence | When nothing changes, gossip queues run empty and only probes and anti-entropy are left on the network. |
-//! | L6 no livelock | When nothing changes, no member events are delivered, and every local health score is back at 0. |
-//! | L7 bounded memory | Queues, intents, buffers and tables hold no more than the configuration allows, whatever comes in. |
-//! | L8 spread | Without faults, an event or a change of a service reaches every running member within the spread bound. |
-//! | L9 join | A newcomer and the members that its contact knows know each other within the spread bound. |
+//! | L1 completeness | No view shows a crashed member as alive after a full probe cycle plus the maximum suspicion timeout plus the spread bound. |
+//! | L2 convergence | After the last fault, all running members converge on the same members, tags, records and event clock. |
+//! | L3 heal | Members that consider each other dead reconnect without an operator. |
+//! | L4 refutation | A falsely suspected member is considered alive again within one probe interval (scaled by local health) plus the spread bound. |
+//! | L5 quiescence | When nothing changes, gossip queues drain, and the only traffic is probes and anti-entropy. |
+//! | L6 no livelock | When nothing changes, no member events are delivered, and every local health score returns to 0. |
+//! | L7 bounded memory | Queues, intents, buffers and tables stay within their configured limits for any input. |
+//! | L8 spread | Without faults, an event or a service change reaches every running member within the spread bound. |
+//! | L9 join | Within the spread bound, a newcomer and the members known to its contact all learn of each other. |
 //! | L10 made up for | Without faults, a member has an update 2 s after a digest advertised it. |
 //! | L11 restarted seed | A process that restarted without state knows a member within 2 s of being probed. |
 //! | L12 retry pace | A seed search counts no more retries than intervals have passed, and jitter adds at most an eighth to each pause. |
-//! | R1 owner writes | A record is held only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. |
-//! | R2 version order | The version held of a record never falls, and nothing is held from before the generation that its owner declared void. |
-//! | R3 TTL not early | A check with a TTL does not expire before the owner's clock shows that time since the last refresh. |
-//! | R4 TTL not late | It has expired once that clock shows more, and without faults all members receive that within the spread bound. |
+//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. |
+//! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. |
+//! | R3 TTL not early | A TTL check does not expire until the TTL has passed since the last refresh, by the owner's clock. |
+//! | R4 TTL not late | A TTL check has expired once the owner's clock is past the TTL. Without faults, all members learn of the expiry within the spread bound. |
 //! | R5 no resurrection | A record that was deleted comes back only in a newer version. |
-//! | R6 member death | Services of a failed member stay and are shown critical; those of one that left are hidden; those of a forgotten one are removed. |
-//! | R7 reads see own writes | A write is read at once where it was made, and after a restart if it was confirmed; readers are shown what is held and nothing else. |
+//! | R6 member death | A failed member's services remain and are shown as critical. Services are hidden if their member left, and removed if it was forgotten. |
+//! | R7 reads see own writes | A write is readable immediately on the node that made it, and after a restart if it was confirmed. Readers see exactly what is stored. |
 //!
-//! Forged or corrupted packets suspend the invariants that assume genuine messages, for the members that they
-//! name (`check/tainted.rs`). The checkers parse no logs: they see inputs, outputs, the node's own trace, and
+//! A forged or corrupted packet exempts the members it names from the invariants that assume genuine messages
+//! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and
 //! immutable views, which are cheap to store.
 //!
 //! # Testing the checkers
 //!
-//! With the feature `testing`, the core has deliberate bugs, which scripts switch on by name
-//! (`bugs = ["RefutesInVain"]` under `[config]`). `tests/bugs.rs` demands that each is found by the
-//! invariants it breaks, and prints a table of both (`cargo test -p tidings-sim-tests --test simulator bugs -- --nocapture`);
-//! `tests/invariants` has hand-made histories for what no single bug breaks.
+//! With the `testing` feature, the core contains deliberate bugs that scripts enable by name
+//! (`bugs = ["RefutesInVain"]` under `[config]`). `tests/bugs.rs` asserts that each bug is caught by the invariants it
+//! breaks, and prints a table of bugs and invariants
+//! (`cargo test -p tidings-sim-tests --test simulator bugs -- --nocapture`). `tests/invariants` has purpose-built
+//! histories for violations that no single bug causes.
 
 mod accidents;
 mod audience;
@@ -105,12 +105,12 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::{Watch, World};
 
-/// All checkers of safety.
+/// All checkers that observe a run event by event.
 ///
 /// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)).
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
-    /// Activity flags of each host, apart from its larger state.
+    /// Activity flags of each host, stored separately from the much larger `PerHost` state.
     busy: Vec<routine::Busy>,
     hosts: Vec<PerHost>,
     accidents: accidents::Accidents,
@@ -124,7 +124,7 @@ pub struct Checks {
     audiences: audience::Audiences,
     exchanges: exchanges::Exchanges,
     tainted: tainted::TaintedMembers,
-    /// Violations of other invariants are ignored.
+    /// If set, violations of all other invariants are ignored.
     only: Option<&'static str>,
 }
 
@@ -135,7 +135,7 @@ struct PerHost {
     probes: probes::HostState,
     packets: packets::HostState,
     serf: serf::HostState,
-    /// Its resource usage may have grown since the last check.
+    /// The host's resource usage may have grown since the last check.
     filled: bool,
 }
 

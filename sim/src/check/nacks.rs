@@ -16,10 +16,10 @@ use crate::net::HostId;
 use crate::watch::Violation;
 
 const NAME: &str = "M14 nack timing";
-/// How late a timer may be.
+/// How late a timer may fire.
 const ALLOWANCE: Duration = Duration::from_millis(1);
 
-/// Packets are remembered for longer than this. One that is replayed later is not recognised as a request.
+/// Requests are remembered for at least this long. A packet that is replayed later is not recognized as a request.
 const KNOWN: Duration = Duration::from_secs(30);
 
 /// An indirect probe request: the reply address, and the prober's sequence number.
@@ -44,7 +44,7 @@ struct Help {
     nacks: u32,
 }
 
-/// The requests that a host has to answer, oldest first, each with the host's time at which it came.
+/// The requests that a host must answer, oldest first, each with its local arrival time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PendingNacks(VecDeque<(Time, Request)>);
 
@@ -53,7 +53,7 @@ impl PendingNacks {
         self.0.is_empty()
     }
 
-    /// Drops the requests that the host has just refused.
+    /// Drops the requests that the host has just rejected.
     pub(super) fn refused(&mut self, cx: CheckContext<'_>) {
         self.0.retain(|(since, _)| *since != cx.local);
     }
@@ -81,7 +81,7 @@ impl Nacks {
         let Nacks { decoder, requests, .. } = self;
         decoder.read(config, payload, |message| {
             let Ok(Message::IndirectPing(ping)) = message else { return };
-            // The helper reads in the packet whom to answer, and the packet may be damaged.
+            // The helper takes the reply address from the packet, which may be corrupted.
             let request = (ping.source.socket().unwrap_or(from), ping.seq);
             let Some(helpers) = requests.get_mut(&request) else { return };
             let initial = Help { since: cx.local, ..Help::default() };
@@ -123,7 +123,7 @@ impl Nacks {
             return cx.violation(NAME, "", format!("a nack after the ack of probe {seq}"));
         }
         let least = host.config().probe.nack_after();
-        // Only of a single request is it certain when it came.
+        // The arrival time is certain only if the request was received exactly once.
         let late = received == 1 && passed > least + ALLOWANCE && cx.was_on_time(host, passed);
         if passed >= least && !late {
             return None;

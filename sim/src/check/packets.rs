@@ -24,7 +24,7 @@ use crate::rider::Rider;
 use crate::util::hash::FastHasher;
 use crate::watch::Violation;
 
-/// Bytes that a direct Serf message may take beside its own limit.
+/// Bytes of overhead allowed for a direct Serf message on top of its own size limit.
 const DIRECT_OVERHEAD: usize = 256;
 
 #[derive(Clone, Debug, Default)]
@@ -39,16 +39,17 @@ pub(super) struct Packets {
 pub(super) struct HostState {
     /// The claims received in the current step.
     pub(super) received: Option<Arc<[Claim]>>,
-    /// The indirect probe requests that it must answer.
+    /// The indirect probe requests that the host must answer.
     pub(super) pending_nacks: PendingNacks,
     pub(super) updates: Updates,
-    /// Hash of the last packet sent, if it had only claims: the next target of a round usually gets the same.
+    /// Hash of the last packet sent, if it contained only claims. The next target of a gossip round usually gets the
+    /// same packet.
     last_hash: Option<u64>,
     /// The ring updates in that packet.
     round: SmallVec<[AgedUpdate; 4]>,
 }
 
-/// One message, as far as the checkers care.
+/// The part of a message that the checkers need.
 enum Statement {
     Update(Claim),
     IndirectPing(u32),
@@ -142,7 +143,7 @@ impl Packets {
         })
     }
 
-    /// The size limit of a datagram. A single direct Serf message has its own.
+    /// The size limit of a datagram. A datagram with a single direct Serf message has its own limit.
     fn most(&mut self, config: &Config, payload: &[u8]) -> usize {
         let (mut direct, mut others) = (0, 0);
         self.decoder.read(config, payload, |message| match message {
@@ -155,8 +156,8 @@ impl Packets {
         }
     }
 
-    /// A datagram is about to be handled: notes the claims that must count afterwards, and the requests that
-    /// must be answered.
+    /// Called before a host handles a datagram. Records the claims that must take effect and the requests that must be
+    /// answered.
     pub(super) fn on_arrival<R: Rider>(
         &mut self,
         scene: &mut Scene<'_, R>,
@@ -175,7 +176,7 @@ impl Packets {
             return;
         }
         let packet = self.sent.on_arrival(cx, host, payload, hash(payload));
-        // A packet that was damaged or cut off may still have a request in it.
+        // A corrupted or truncated packet may still contain a request.
         if scene.tainted.may_alter() || packet.as_ref().is_some_and(|packet| packet.content.has_request) {
             self.nacks.on_arrival(cx, host, &mut seen.pending_nacks, from, payload);
         }
@@ -204,7 +205,7 @@ fn check_buddy<R>(
     cx.violation("M13 buddy", ping.node, "a ping to a suspect lacks the suspicion".into())
 }
 
-/// Packets are long, and are hashed on sending and on arrival. So four independent lanes run in parallel.
+/// Hashes in four independent lanes for speed, since packets are long and are hashed both on sending and on arrival.
 fn hash(payload: &[u8]) -> u64 {
     let mut parts = [FastHasher::default(); 4];
     let mut chunks = payload.chunks_exact(32);
@@ -238,7 +239,7 @@ fn listen<R>(names: &mut Names, host: &Host<R>, message: &Message<'_>) -> Option
         Message::Dead(dead) => (dead.node, dead.incarnation, Update::Dead),
         Message::Suspect(suspect) => (suspect.node, suspect.incarnation, Update::Suspect),
         Message::IndirectPing(request) => return Some(Statement::IndirectPing(request.seq)),
-        // An ack of one's own carries a coordinate; one that is passed on does not.
+        // A host's own ack carries a coordinate; a forwarded ack does not.
         Message::Ack(ack) if ack.payload.is_empty() && host.config().coordinates => {
             return Some(Statement::Ack(ack.seq));
         }

@@ -16,24 +16,24 @@ use crate::watch::Violation;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
-    /// The probe under way, and when it began by the host's clock.
+    /// The probe in progress: its target, sequence number and local start time.
     running: Option<(Arc<str>, u32, Time)>,
     /// The target of the running probe has refused the connection.
     is_refused: bool,
-    /// The next probe is no step of the round robin.
+    /// The next probe is not part of the round robin.
     is_extra: bool,
-    /// Steps of the round robin.
+    /// Number of round-robin probes so far.
     count: u32,
-    /// The number of each target's last probe, and `came` as it was then. Keyed by hashes of the names,
-    /// since each probe looks here and the table is large.
+    /// For each target, the values of `count` and `came` at its last probe. Keyed by name hash, since the table is
+    /// large and every probe does a lookup.
     last: FastMap<u64, (u32, u32)>,
-    /// Members that joined or rejoined; each gets a probe that the bound of M9 does not count.
+    /// Number of joins and rejoins. Each allows one extra probe on top of the M9 bound.
     came: u32,
     /// How many live members there were at each probe.
     live: SlidingMax,
-    /// The largest view since the host's queues were empty last.
+    /// The largest view size since the host's queues were last empty.
     largest: usize,
-    /// The probe begun in the input being handled, if its target was suspect: it must carry that.
+    /// The target of the probe started by the current input, if it is suspect. The ping must carry the suspicion.
     pub(super) buddy: Option<NameId>,
 }
 
@@ -43,8 +43,8 @@ impl HostState {
         self.largest = self.largest.max(members);
     }
 
-    /// Forgets how large the view was once the host's queues are empty: the limit of the next update
-    /// follows from the members that there are then.
+    /// Resets the largest view size once the host's queues are empty, because the next update's retransmit limit
+    /// depends only on the member count from then on.
     #[inline]
     pub(super) fn rest(&mut self, node: &Node) {
         let members = node.members().all().len();
@@ -80,7 +80,7 @@ pub(super) fn on_trace<R>(
             let running = seen.running.as_ref();
             let (.., since) = running.filter(|(known, number, _)| **known == **target && number == seq)?;
             let probe = &host.config().probe;
-            // A time-out longer than the interval ends with it.
+            // A timeout longer than the probe interval is cut short when the interval ends.
             let base = probe.timeout.min(probe.interval);
             let least = if membership.has_closed_port(names.id(target)) { Duration::ZERO } else { base };
             stretched(cx, host, target, "indirect probes start", *since, least, base)
@@ -139,7 +139,7 @@ fn started<R>(
     if **target == **cx.name {
         return cx.violation(ONE, target, "it probes itself".into());
     }
-    // The usual case, in which no member has to be looked up.
+    // Fast path: if all members are alive, the target need not be looked up.
     let well = view.all().live() == view.all().len() && !membership.suspects_any();
     let held = |view: &tidings_core::View| view.get(target).map(|member| member.state());
     let after = if well { Some(State::Alive) } else { held(view) };
@@ -168,7 +168,7 @@ fn started<R>(
     cx.violation("M9 round robin", target, what)
 }
 
-/// M12: checks a duration of a probe. Local health stretches it up to a bound; only a closed port shortens it.
+/// M12: checks the duration of a probe phase. Local health lengthens it up to a bound; only a closed port shortens it.
 fn stretched<R>(
     cx: CheckContext<'_>,
     host: &Host<R>,
@@ -187,7 +187,7 @@ fn stretched<R>(
     cx.violation("M12 LHM bounds", target, what)
 }
 
-/// How often an update may be sent among `n` members.
+/// How many times an update may be sent in a cluster of `n` members.
 fn limit<R>(host: &Host<R>, n: usize) -> u32 {
     let gossip = &host.config().gossip;
     let decades = n.checked_ilog10().map_or(0, |log| log + 1);

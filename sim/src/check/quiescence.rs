@@ -12,14 +12,14 @@ use crate::watch::Violation;
 
 /// Once the cluster agrees, nothing may happen for this long.
 pub(crate) const SETTLE: Duration = Duration::from_secs(60);
-/// Maximum number of such periods to wait for one in which no record changes.
+/// Maximum number of `SETTLE` periods to wait for one in which no record changes.
 const PAUSES: u32 = 30;
 /// Interval of convergence checks in the first minute; ten times longer afterwards.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Packets allowed per probe in a quiet cluster: a ping and an ack, plus the same for briefly unreachable members.
 const QUIET_PACKETS: f64 = 3.0;
 
-/// Checks that these converged hosts become quiet and can still communicate. `tainted`: packets were forged
+/// Checks that these converged hosts become quiet and can still communicate. `tainted` means that packets were forged
 /// or corrupted.
 pub(crate) fn last<R: Rider>(
     cluster: &mut Cluster<R>,
@@ -40,7 +40,7 @@ pub(crate) fn last<R: Rider>(
     for (host, before) in living.iter().copied().zip(before) {
         at_rest(cluster, host, living, before, tainted)?;
     }
-    // The event comes first: a host that refuses it because of its clock must not have time to set that.
+    // Send the event first, so that a host whose clock makes it reject the event has no time to correct the clock.
     spread(cluster, living)?;
     agree_on_time(cluster, living)
 }
@@ -69,7 +69,7 @@ fn pause<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(Vec<u
     }
 }
 
-/// Datagrams that the nodes of these hosts have sent.
+/// Number of datagrams that these hosts' nodes have sent.
 fn sent<R: Rider>(cluster: &Cluster<R>, hosts: &[HostId]) -> u64 {
     let nodes = hosts.iter().filter_map(|host| cluster.host(*host).node());
     nodes.map(|node| node.metrics().datagrams_out).sum()
@@ -93,9 +93,9 @@ fn at_rest<R: Rider>(
     let knows = |host: &&HostId, name: &str| cluster.host(**host).member(name).is_some();
     let common = |name: &str| 2 * living.iter().filter(|host| knows(host, name)).count() > living.len();
     let of_members = |(_, event): &&(Time, Event)| match event {
-        // The few hosts that still know a departed member, perhaps one behind a permanent fault, may learn
-        // late that it left or was pruned. These steps (failed, left, forgotten) happen once and never
-        // reverse. Hosts do agree on members that most of them know.
+        // The few hosts that still know a departed member, perhaps one behind a permanent fault, may learn late that it
+        // left or was pruned. These transitions (failed, left, forgotten) happen once and never reverse. Hosts must
+        // still agree on any member that most of them know.
         Event::Members(change) if matches!(change.kind, MemberEventKind::Leave | MemberEventKind::Reap) => {
             change.members.iter().any(|member| runs(member.name()) || common(member.name()))
         }
@@ -108,7 +108,7 @@ fn at_rest<R: Rider>(
     }
     let Some(stats) = machine.node().map(Node::stats) else { return Ok(()) };
     if is_alone(&stats) {
-        // It probes no member, so its health cannot change.
+        // An isolated host probes no one, so its health score cannot change.
         return Ok(());
     }
     if stats.health_score > 0 {
@@ -152,9 +152,9 @@ fn agree_on_time<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Resul
     }
 }
 
-/// L8 and S4: an event reaches all members, and a query all that its filters match; the safety checkers find
-/// deliveries against filters. Queries spread only by gossip, so one may miss a member, but not all of
-/// several.
+/// L8 and S4: an event reaches all members, and a query reaches all members that match its filters. The safety checkers
+/// catch deliveries that violate a filter. Queries spread only by gossip, so a member may miss one query, but not all
+/// of several.
 fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), Violation> {
     let Some(sender) = living.last() else { return Ok(()) };
     let name = format!("peace at {}", cluster.now());
@@ -177,7 +177,7 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
         let events = cluster.host(host).events();
         events.iter().any(|(_, event)| matches!(event, Event::Query(query) if *query.name == *name))
     };
-    // A host with too many open queries refuses some, and reports that.
+    // A host with too many open queries rejects some, and reports the rejection.
     let full = |host: HostId| {
         let since = |at: Time| cluster.now().since(at) <= SETTLE;
         let refused = |event: &Event| matches!(event, Event::Refused(refused) if matches!(refused.reason, Refusal::Full(_)));
@@ -196,9 +196,9 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
     Ok(())
 }
 
-/// Number of test queries: gossip misses a host with one of them in one run of a hundred.
+/// Number of test queries. A single query misses some host in about one run in a hundred.
 const QUERIES: u32 = 5;
-/// The filter of the test queries: the tag that work changes is even, or not there.
+/// The filter of the test queries: the tag that the workload changes must be even or absent.
 const FILTER: (&str, &str) = ("turn", "^$|^[0-9]*[02468]-");
 
 #[cfg(test)]

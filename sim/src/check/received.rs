@@ -1,6 +1,6 @@
-//! M3 and M6: received claims take effect. Claims about a member replace each other by incarnation and state,
-//! in any order. So after a packet, no entry of its receiver is older than the packet's claim, and an accused
-//! receiver has raised its incarnation.
+//! M3 and M6: received claims take effect. Claims about a member supersede each other by incarnation and state,
+//! regardless of arrival order. So after a packet is handled, none of the receiver's entries is older than the packet's
+//! claims, and a receiver that was accused has raised its incarnation.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::decode::Decoder;
 use crate::machine::host::Host;
 use crate::watch::Violation;
 
-/// A node does not accept a higher incarnation unchanged, since its owner could not exceed it.
+/// A node does not accept an incarnation above this as is, since the member could not outbid it.
 const CREDIBLE_MAX: Incarnation = 1 << 31;
 
 /// Caches the content of recently sent packets, to avoid decoding them again on arrival. Forged and corrupted
@@ -24,18 +24,18 @@ const CREDIBLE_MAX: Incarnation = 1 << 31;
 #[derive(Clone, Debug, Default)]
 pub(super) struct SentPackets {
     decoder: Decoder,
-    /// By the packets' hashes.
+    /// Keyed by packet hash.
     packets: ExpiringMap<u64, SentPacket>,
-    /// Keys and labels that members have, and which of them each host has.
+    /// The distinct combinations of gossip keys and label in use. `of_host` has each host's index into this list.
     securities: Vec<Security>,
     of_host: Vec<usize>,
 }
 
-/// What matters of a packet when it arrives.
+/// The parts of a packet that are checked on arrival.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     pub(super) claims: Arc<[Claim]>,
-    /// It contains an indirect probe request.
+    /// The packet contains an indirect probe request.
     pub(super) has_request: bool,
     /// IDs of updates that the sender has.
     pub(super) named: Arc<[u64]>,
@@ -88,7 +88,7 @@ impl SentPackets {
     }
 }
 
-/// M3 and M6: the first of the claims handled in the last step that changed nothing and should have.
+/// M3 and M6: reports the first claim from the last step that should have changed the view but did not.
 pub(super) fn ignored<R>(
     cx: CheckContext<'_>,
     host: &Host<R>,

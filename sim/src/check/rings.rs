@@ -19,7 +19,7 @@ use crate::util::hash::FastHasher;
 use crate::watch::Violation;
 use crate::world::World;
 
-/// Live members to which an update is sent, and additional ones for its originator.
+/// Number of live members that an update is sent to, and the additional number that its originator sends it to.
 const FAN_OUT: usize = 3;
 const ORIGINATOR_EXTRA: usize = 4;
 /// Minimum time before an update counts as new again.
@@ -30,7 +30,7 @@ const REPAIR_TIME: Duration = Duration::from_secs(2);
 const PROMPT: Duration = Duration::from_secs(1);
 /// For this long after a fault, old packets may advertise expired updates.
 const CALM: Duration = Duration::from_secs(5);
-/// A process younger than this may still wait for its first state.
+/// A process younger than this may still be waiting for its first full state.
 const NEW: Duration = Duration::from_secs(10);
 
 /// The members to which a host has sent an update.
@@ -43,7 +43,7 @@ struct Copies {
 #[derive(Clone, Debug)]
 pub(super) struct Rings {
     gossiped: ExpiringMap<(HostId, u64), Copies>,
-    /// When the last fault began or ended: what had waited arrives then.
+    /// When the last fault began or ended. Delayed packets arrive at that time.
     fault: Option<Time>,
     /// When each host's process started.
     started: Vec<Time>,
@@ -72,8 +72,8 @@ impl Rings {
         self.missed.retain(|(_, at, _), _| *at != host);
     }
 
-    /// Lets a host resend its updates about a member that it has revived or forgotten. For the new owner of a
-    /// free name, an old death is a new update.
+    /// Lets a host resend its updates about a member that it has revived or forgotten. Once a free name has a new
+    /// owner, an old dead message about that name counts as a new update.
     pub(super) fn reset_counts(&mut self, now: Time, host: HostId, member: &str) {
         *self.reset_at.put((host, FastHasher::of(member.as_bytes())), now) = now;
     }
@@ -94,11 +94,11 @@ impl Rings {
     ) -> Option<Violation> {
         let Scene { world, cx, .. } = *scene;
         if scene.tainted.any() {
-            // Of two claims that both seem to be the member's own, each replaces the other.
+            // With forgeries, two claims can both appear to be the member's own and keep replacing each other.
             return None;
         }
-        // An owner resends its registry records after it was suspected. A suspicion counts again once its
-        // member has refuted an older one.
+        // An owner resends its registry records after being suspected. A suspicion counts as new again once the
+        // suspected member has refuted an older one.
         let started = self.started.get(cx.host).copied().unwrap_or_default();
         for gossiped in round
             .iter()
@@ -200,7 +200,8 @@ impl Rings {
         }
     }
 
-    /// A host exchanges no updates with a member while it sees that as dead or left.
+    /// Cancels the obligations between a host and a member that it now considers dead or left, since the two no longer
+    /// exchange updates.
     pub(super) fn on_departed<R: Rider>(&mut self, world: &World<R>, at: HostId, member: &str) {
         let is_member = |host: HostId| world.host(host).name() == member;
         self.missed.retain(|(_, host, _), from| {
@@ -226,8 +227,8 @@ impl Rings {
     }
 }
 
-/// Whether two hosts hold each other alive and on the rings: then they answer each other. Of hosts that share a name only
-/// one is known.
+/// Whether two hosts consider each other alive and on the rings, in which case they respond to each other. If several
+/// hosts share a name, only one of them is known.
 fn know_each_other<R: Rider>(world: &World<R>, one: HostId, other: HostId) -> bool {
     let knows = |at: HostId, of: HostId| {
         world
@@ -246,13 +247,13 @@ fn is_live_at(held: &Member, addr: SocketAddr) -> bool {
     is_live(held) && held.addr() == addr
 }
 
-/// Whether a living member is held at an address, and no dead one of another name.
+/// Whether the view has a live member at this address, and no dead member of another name at the same address.
 fn is_live_there(view: &View, addr: SocketAddr) -> bool {
     let mut held = view.all().iter().filter(|held| held.addr() == addr).map(is_live);
     held.next() == Some(true) && held.all(|live| live)
 }
 
-/// Whether several names are held at an address, as of a host that came back with another one.
+/// Whether the view has several names at this address, as happens when a host restarts under a new name.
 fn is_shared(view: &View, addr: SocketAddr) -> bool {
     view.all().iter().filter(|held| held.addr() == addr).count() > 1
 }

@@ -6,7 +6,7 @@ use tidings_core::{Decision, Input, Output};
 
 use crate::watch::Observation;
 
-/// No packet may be configured to be shorter.
+/// The smallest packet size that can be configured.
 const SMALL: usize = 256;
 
 /// The activity flags of a host.
@@ -14,11 +14,11 @@ const SMALL: usize = 256;
 pub(super) struct Busy {
     /// Something other than a probe has happened since the last check.
     pub(super) is_dirty: bool,
-    /// It suspects a member, and its pings to that member must carry the suspicion.
+    /// The host suspects a member, so its pings to that member must carry the suspicion.
     pub(super) suspicions: bool,
-    /// It helps with an indirect probe, and forwards acks.
+    /// The host is helping with an indirect probe, so it forwards acks.
     pub(super) helps: bool,
-    /// It has a registry, whose invariants apply at all times.
+    /// The host has a registry, whose invariants apply at all times.
     pub(super) registry: bool,
 }
 
@@ -39,7 +39,7 @@ impl Busy {
     }
 }
 
-/// Whether something is part of a probe, and changes nothing of what a host holds.
+/// Whether an observation is part of a probe and leaves the host's stored state unchanged.
 #[inline]
 pub(super) fn is_routine(observed: &Observation<'_>) -> bool {
     match observed {

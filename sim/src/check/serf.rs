@@ -15,37 +15,37 @@ use crate::watch::Violation;
 /// The events and queries issued in the cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Serf {
-    /// User events issued, by name and payload.
+    /// Hashes of the name and payload of each user event issued.
     issued: HashSet<u64>,
-    /// Queries issued, likewise.
+    /// Hashes of the name and payload of each query issued.
     queries: HashSet<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
-    /// The clocks of members, events and queries.
+    /// The Lamport clocks for members, events and queries.
     clocks: [u64; 3],
     /// The time of the last user event before the restart, from the snapshot.
     past: u64,
-    /// The events delivered before the restart, if it records them.
+    /// The events delivered before the restart, if the node records them.
     delivered_before: DeliveredEvents,
     /// User events delivered by this process. With an empty disk, none counts as delivered before.
     delivered: HashSet<u64>,
-    /// The latest time of an event delivered.
+    /// The highest Lamport time of any delivered event.
     latest: Option<u64>,
-    /// It is sending an event of its own: the next one delivered.
+    /// The host is sending a user event, which will be the next event it delivers.
     sending: bool,
-    /// Members that answered each query, and the queries that are over.
+    /// The members that acked or responded to each query, and the queries that have finished.
     acks: HashSet<(QueryId, String)>,
     responses: HashSet<(QueryId, String)>,
     over: HashSet<QueryId>,
-    /// Commands that must be refused, with what they are and their size.
+    /// Commands that must be rejected as too large, each with a description and its size.
     too_large: HashMap<Token, (&'static str, usize)>,
     /// The node filters of queries that have no ID yet.
     pending: HashMap<Token, Vec<String>>,
     /// The node filters of open queries.
     queries: HashMap<QueryId, Vec<String>>,
-    /// Until when answers to a query count, by the host's clock.
+    /// The response deadline of each query, by the host's clock.
     deadlines: HashMap<QueryId, Time>,
 }
 
@@ -69,7 +69,7 @@ impl Serf {
         if let Input::Command { token, command } = input {
             self.on_command(host, seen, *token, command);
         }
-        // Intents expire with time, which advances by time-outs.
+        // Intents expire with time, so checking at timeouts is enough.
         if matches!(input, Input::Timeout)
             && let Some(found) = old_intent(cx, host)
         {
@@ -123,7 +123,7 @@ impl Serf {
                     let what = format!("event {} of time {ltime} delivered again", event.name);
                     return cx.violation("S2 at most once", "", what);
                 }
-                // A flipped bit can make it 0, the value of an empty disk.
+                // A `past` of 0 means an empty disk. A flipped bit can also make an event's time 0.
                 if seen.past > 0 && ltime <= seen.past {
                     let what = format!(
                         "event {} of time {ltime} delivered, {} is on its disk",
@@ -214,7 +214,7 @@ pub(super) fn started<R>(cx: CheckContext<'_>, host: &Host<R>, seen: &mut HostSt
     cx.violation("S1 Lamport", "", format!("clocks {is:?} after a restart, {was:?} on its disk"))
 }
 
-/// S5: an intent for an unknown member is stored only for its time-out, plus one reap interval.
+/// S5: an intent for an unknown member is stored only for its timeout plus one reap interval.
 fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     let since = host.node()?.oldest_intent()?;
     let members = &host.config().members;
@@ -227,7 +227,7 @@ fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     cx.violation("S5 intent order", "", what)
 }
 
-/// S4: one ack and one answer of each, none after the end.
+/// S4: at most one ack and one response from each member, and none after the query ends.
 fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::Answer) -> Option<Violation> {
     const NAME: &str = "S4 query";
     let id = answer.query;

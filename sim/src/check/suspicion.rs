@@ -14,15 +14,15 @@ const NAME: &str = "M7 suspicion window";
 #[derive(Clone, Debug)]
 pub(super) struct Suspicion {
     since: Time,
-    /// Live members when it began.
+    /// Number of live members when the suspicion began.
     members: usize,
-    /// Fast detection may apply to it.
+    /// Fast detection may apply to this suspicion.
     is_fast: bool,
     deadline: Time,
     accusers: Vec<NameId>,
-    /// When each accuser was counted that found the port closed.
+    /// The times at which accusers that found the port closed were counted.
     witnesses: Vec<Time>,
-    /// The witnesses no longer count.
+    /// The member is behind a firewall, so the witnesses no longer count.
     is_firewalled: bool,
 }
 
@@ -40,7 +40,7 @@ impl Suspicion {
         }
     }
 
-    /// An accuser counts once, and the time-out never grows by it.
+    /// Checks that an accuser counts only once and never extends the timeout.
     pub(super) fn on_confirmed(
         &mut self,
         cx: CheckContext<'_>,
@@ -73,7 +73,7 @@ impl Suspicion {
         !self.witnesses.is_empty()
     }
 
-    /// The deadline that the witnesses had set is void.
+    /// Discards the deadline that the witnesses set.
     pub(super) fn on_firewalled(&mut self) {
         self.is_firewalled = true;
         if self.has_closed_port() {
@@ -85,7 +85,8 @@ impl Suspicion {
         (self.is_fast, self.deadline) = (false, deadline);
     }
 
-    /// A death by the host's own timer comes neither too soon nor, timers being on time, too late.
+    /// Checks that the host's own timer did not declare the member dead too early or, if its timers were on time, too
+    /// late.
     pub(super) fn on_timeout<R>(
         &self,
         cx: CheckContext<'_>,
@@ -93,7 +94,8 @@ impl Suspicion {
         member: &str,
     ) -> Option<Violation> {
         let (config, took) = (host.config(), cx.local.since(self.since));
-        // It began where it was raised, up to a quarter before it was received, and goes by the members that are left.
+        // The suspicion may have started at the accuser up to a quarter of the timeout before this host received it.
+        // The timeout scales with the number of remaining members.
         let members = if self.is_fast { 1 } else { self.members.min(host.node()?.members().all().live()) };
         let mut least = shortest(config, members) * 3 / 4;
         if let Some(timeout) = config.suspicion.closed_port
@@ -114,7 +116,7 @@ impl Suspicion {
     }
 }
 
-/// The shortest time-out in a cluster of `n`.
+/// The minimum suspicion timeout in a cluster of `n` members.
 fn shortest(config: &Config, n: usize) -> Duration {
     config.suspicion.fixed.unwrap_or_else(|| {
         let scale = libm::log10(n.max(1) as f64).max(1.0);

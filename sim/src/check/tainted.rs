@@ -1,9 +1,9 @@
 //! Tracks the members affected by forged or corrupted packets. Invariants that assume genuine messages are
 //! checked only for the others.
 //!
-//! A corrupted packet may contain a claim that no node made, and its receiver gossips it. So the members that
-//! it names are exempt from then on, as is whatever a corrupted Serf message can change. A hostile host
-//! taints all members. A truncated packet contains less, but nothing false.
+//! A corrupted packet may contain a claim that no node made, which its receiver then gossips. So the members that the
+//! packet names are exempt from then on, as is anything that a corrupted Serf message can change. A hostile host taints
+//! all members. A truncated packet loses messages, but contains nothing false.
 
 use tidings_core::Config;
 use tidings_core::wire::message::Message;
@@ -16,7 +16,7 @@ use crate::faults::FaultKind;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// What was forged or damaged so far.
+/// What has been forged or corrupted so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TaintedMembers {
     /// A `hostile` fault has begun.
@@ -26,15 +26,15 @@ pub(super) struct TaintedMembers {
     /// A `truncate` fault has begun.
     cut: bool,
     decoder: Decoder,
-    /// Hashes of the packets sent since then; any other packet that arrives is corrupted.
+    /// Hashes of the packets sent since the first `corrupt` fault began. Any other packet that arrives is corrupted.
     sent: ExpiringMap<u64>,
     named: ByName<()>,
-    /// One of them brought a message of the Serf layer.
+    /// A corrupted packet contained a Serf-layer message.
     serf: bool,
 }
 
 impl TaintedMembers {
-    /// A fault begins or ends.
+    /// Called when a fault begins or ends.
     pub(super) fn on_fault<R: Rider>(&mut self, world: &World<R>) {
         for fault_kind in world.faults_under_way() {
             self.forged |= matches!(fault_kind, FaultKind::Hostile { .. });
@@ -52,7 +52,7 @@ impl TaintedMembers {
         self.damaged
     }
 
-    /// Whether packets may arrive otherwise than they were sent.
+    /// Whether packets may be corrupted or truncated in transit.
     pub(super) const fn may_alter(&self) -> bool {
         self.damaged || self.cut
     }
@@ -61,7 +61,7 @@ impl TaintedMembers {
         self.sent.put(hash, cx.world_time);
     }
 
-    /// A packet is about to be handled.
+    /// Called before a host handles a packet. If the packet is corrupted, taints the members it names.
     pub(super) fn on_arrival(&mut self, names: &mut Names, config: &Config, payload: &[u8], hash: u64) {
         if self.sent.contains(&hash) {
             return;
@@ -89,7 +89,7 @@ impl TaintedMembers {
         self.forged || self.serf
     }
 
-    /// Whether queries may have changed on their way. No host forges any.
+    /// Whether queries may have been corrupted in transit. Hostile hosts do not forge queries.
     pub(super) const fn concern_queries(&self) -> bool {
         self.serf
     }

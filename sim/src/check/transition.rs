@@ -11,7 +11,7 @@ use crate::machine::host::Host;
 use crate::watch::Violation;
 use crate::world::describe_tags;
 
-/// A host's traced decisions since its view was last checked: one step may pass through states that no view shows.
+/// A host's traced decisions since its view was last checked. One step may pass through states that no view shows.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Transitions {
     forgotten: Vec<Arc<str>>,
@@ -19,20 +19,21 @@ pub(super) struct Transitions {
     erased: Vec<Arc<str>>,
     /// Departed members that came back.
     returned: Vec<Return>,
-    /// Since when members are dead, where their names are free some time after.
+    /// When each member was declared dead. Tracked only if `dead_reclaim` frees dead members' names after a delay.
     dead: ByName<Time>,
     /// When a name last moved to another address without a higher incarnation.
     taken_over: ByName<Time>,
-    /// Members that did not answer when their names were claimed elsewhere: where they were, and when.
+    /// Members that did not respond when their name was claimed from another address, with their old address and the
+    /// time.
     silent: ByName<(SocketAddr, Time)>,
 }
 
 #[derive(Clone, Debug)]
 struct Return {
     member: Arc<str>,
-    /// When, by the host's clock.
+    /// When the member came back, by the host's clock.
     at: Time,
-    /// Its name was free for any address.
+    /// The member's name was free for any address to claim.
     free: bool,
 }
 
@@ -87,7 +88,7 @@ impl Transitions {
         self.has_forgotten(name) || self.returned.iter().any(|back| back.free && *back.member == *name)
     }
 
-    /// One member, before and after.
+    /// Checks one member's entry before and after a step.
     pub(super) fn step<R>(
         &mut self,
         cx: CheckContext<'_>,
@@ -107,10 +108,10 @@ impl Transitions {
         found.or_else(|| self.stays_left(cx, old, new)).or_else(|| self.status(cx, old, new))
     }
 
-    /// M3 and M1: a name moves to another address only when it is free
-    /// (`core/docs/gossip.md#changed-addresses`): its member left, or has been dead for the configured time.
-    /// Then the incarnation need not be higher, once in the time that SWIM remembers departed members.
-    /// Otherwise the member must have been pinged, and the incarnation be higher.
+    /// M3 and M1: checks a name that moves to another address (`core/docs/gossip.md#changed-addresses`). The name is
+    /// free if its member left or has been dead for the configured time. A free name may move without a higher
+    /// incarnation, but only once in the time that SWIM remembers departed members. If the name is not free, the member
+    /// must have been pinged, and the incarnation must be higher.
     fn elsewhere<R>(
         &mut self,
         cx: CheckContext<'_>,
@@ -162,10 +163,10 @@ impl Transitions {
         self.returned.iter().any(|back| *back.member == *name)
     }
 
-    /// S5: intents count if they are newer than the status, and nothing makes it older.
+    /// S5: an intent takes effect only if it is newer than the status, and the status's Lamport time never decreases.
     fn status(&self, cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
         let name = new.name();
-        // Of a member that was pruned, the Serf layer has forgotten everything.
+        // The Serf layer keeps nothing about a pruned member.
         if new.status() == Status::None || self.erased.iter().any(|known| **known == *name) {
             return None;
         }
@@ -188,8 +189,8 @@ pub(super) const fn is_live(state: State) -> bool {
     matches!(state, State::Alive | State::Suspect)
 }
 
-/// M1, M3, M4: where a member stays, only a higher incarnation clears it, changes its description or
-/// brings it back.
+/// M1, M3 and M4: while a member keeps its address, only a higher incarnation clears a suspicion, changes its tags or
+/// revives it.
 fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
     let (name, before, after) = (new.name(), old.incarnation(), new.incarnation());
     if after < before {

@@ -9,16 +9,16 @@ use super::{FaultKind, LinkPick, Pick, RestartMode};
 use crate::net::{HostId, Net};
 use crate::rng::{Purpose, SeededRng};
 
-/// The stream that the core is drawn from: no fault has this number.
+/// The RNG stream that selects the core. No fault uses this number.
 const STREAM: u64 = u64::MAX;
-/// Of the others, the share that dies when fates are mixed.
+/// The share of hosts outside the core that die under `Fate::Mixed`.
 const DEAD_SHARE: f64 = 0.3;
 
-/// The hosts that are healed when the faults' time is over, and what becomes of the others.
+/// The hosts that are healed when the fault phase ends, and what happens to the others.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Core {
-    /// The hosts between which everything works from then on.
+    /// The hosts that can communicate without faults from then on.
     pub members: Pick,
     /// What happens to the other hosts.
     #[serde(default)]
@@ -29,7 +29,7 @@ pub struct Core {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// They have no power.
+    /// They lose power.
     Dead,
     /// Nothing passes between them and the core.
     CutOff,
@@ -37,7 +37,7 @@ pub enum Fate {
     Deaf,
     /// They receive from the core, but cannot send to it.
     Mute,
-    /// Some die; the rest, together, are cut off, deaf or mute.
+    /// Some die. The rest are all cut off, all deaf or all mute.
     #[default]
     Mixed,
 }

@@ -1,11 +1,11 @@
-//! Processes that end, or freeze, at the worst moment.
+//! Crash points: processes that crash or freeze at the worst possible moment.
 
 use serde::{Deserialize, Serialize};
 use tidings_core::{Decision, Event, Output, Status, StreamAction};
 
 use crate::net::HostId;
 
-/// What a process is doing when it ends, or freezes.
+/// What a process is doing when it crashes or freezes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CrashPoint {
@@ -13,9 +13,9 @@ pub enum CrashPoint {
     State,
     /// It has just refuted an accusation.
     Refutation,
-    /// It has sent its leave intent, but not yet that it has left.
+    /// It has sent its leave intent, but not yet the message that it has left.
     Leave,
-    /// It receives a user event: a poison message.
+    /// It is receiving a user event, which acts as a poison message.
     Event,
 }
 

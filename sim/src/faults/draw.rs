@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::{CrashPoint, FaultKind, LinkPick, Pick, RestartMode, Shape};
 use crate::rng::SeededRng;
 
-/// Faults of a kind.
+/// A category of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Group {
-    /// Loss, bursts, duplication, replay, reordering, loss of one type or of one packet.
+    /// Loss, burst loss, duplication, replay, reordering, and loss of one message type or one packet.
     Packets,
-    /// Slow and narrow links.
+    /// High-latency, low-bandwidth and small-MTU links.
     Delay,
     /// Links that are clogged or carry only streams or only datagrams; streams that are slow or reset.
     Links,
@@ -21,7 +21,7 @@ pub enum Group {
     Partitions,
     /// Crashes and restarts.
     Process,
-    /// Processes that stand still, cannot reach the network, or are slow.
+    /// Processes that freeze, cannot reach the network, or are slow.
     Slowness,
     /// Clocks that are wrong, and timers that are late.
     Clocks,
@@ -48,7 +48,7 @@ impl Group {
         Self::Hostile,
     ];
 
-    /// Its name in scripts.
+    /// The group's name in scripts.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -65,13 +65,13 @@ impl Group {
         }
     }
 
-    /// Whether its packets may contain claims that no node made.
+    /// Whether this group's faults can produce packets with claims that no node made.
     #[must_use]
     pub const fn lies(self) -> bool {
         matches!(self, Self::Damage | Self::Hostile)
     }
 
-    /// A fault of this group.
+    /// Draws a random fault from this group.
     pub(crate) fn draw_fault(self, rng: &mut SeededRng, n: usize) -> FaultKind {
         match self {
             Self::Packets => packets(rng),
@@ -89,7 +89,7 @@ impl Group {
 }
 
 impl FaultKind {
-    /// The group it belongs to.
+    /// The group that this fault belongs to.
     #[must_use]
     pub const fn group(&self) -> Group {
         match self {
@@ -136,7 +136,7 @@ const fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// Some members: mostly one or two.
+/// Draws a random selection of members: one or two, a quarter, or half.
 pub(crate) fn members(rng: &mut SeededRng) -> Pick {
     match rng.below(4) {
         0 => Pick::Share(0.5),

@@ -24,9 +24,9 @@ pub enum ForgedMessage {
     Ack,
     /// A full state with false entries.
     State,
-    /// A state that claims to have more members, or bytes, than there can be.
+    /// A full state whose header claims an impossible number of members or bytes.
     Counts,
-    /// A member is dead, under an unknown key or label.
+    /// A member is dead. The packet uses an unknown gossip key or label.
     Foreign,
     /// Random bytes.
     Garbage,

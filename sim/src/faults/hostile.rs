@@ -28,9 +28,9 @@ const GARBAGE_MAX: usize = 300;
 /// Maximum entries in a forged state. Each claim and its refutation reach all members, so forging every entry
 /// would cost time quadratic in the cluster size.
 const STATE_MAX: usize = 100;
-/// Edges of the accepted range, and of the type.
+/// Boundary values of the accepted range and of the integer type.
 const ENDS: [u64; 4] = [1 << 63, 3 << 62, u64::MAX - 1, u64::MAX];
-/// The number of a forged stream, which no node reaches by counting its own.
+/// The ID of a forged stream, too high for a node's own stream counter to reach.
 const FORGED_STREAM: u64 = u64::MAX >> 1;
 
 /// The subject of a forgery, as the forger knows it.
@@ -181,7 +181,7 @@ impl<R> Injector<'_, R> {
         out.freeze()
     }
 
-    /// Sends a datagram under a number that no honest packet has.
+    /// Sends a datagram with a packet number that no genuine packet has.
     fn forge(&mut self, from: HostId, to: HostId, payload: Bytes, number: u64) {
         if self.net.held_by(from, to).is_some() {
             return;
@@ -262,7 +262,7 @@ fn nonce(rng: &mut SeededRng) -> [u8; 12] {
     nonce
 }
 
-/// Random bytes, half of them behind the type byte of a message.
+/// Random bytes. Half the time, the first byte is a message type.
 fn garbage(rng: &mut SeededRng) -> Bytes {
     let length = rng.index(GARBAGE_MAX);
     let mut bytes: Vec<u8> = (0..length).map(|_| rng.u64() as u8).collect();

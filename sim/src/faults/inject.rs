@@ -1,7 +1,7 @@
 //! Fault injection: starts, steps and ends faults.
 //!
-//! An [`Injector`] changes machines and the network itself. Whatever reaches a node or the schedule it
-//! leaves to the world, as [`Effect`]s in their order.
+//! An [`Injector`] modifies machines and the network directly. Anything that involves a node or the schedule is
+//! returned as an ordered list of [`Effect`]s for the world to perform.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -27,17 +27,17 @@ const TIMERS: u64 = 1 << 34;
 /// An action that the world performs for a fault.
 #[derive(Debug)]
 pub(crate) enum Effect {
-    /// A process ends. `powered`: its machine goes on, and resets its streams.
+    /// A process ends. If `powered`, its machine keeps running and resets the process's streams.
     Stop { host: HostId, powered: bool },
     /// A process receives an input.
     Input(HostId, HostInput),
-    /// What a process sent while it was blocked goes out.
+    /// The output that a process produced while it was blocked is sent.
     Flush(HostId),
     /// A process handles its queued inputs.
     Resume(HostId),
     /// A host's wake-ups are rescheduled.
     Rearm(HostId),
-    /// A host that does not run starts again, and joins through `contacts`.
+    /// A stopped host restarts and joins through `contacts`.
     Restart { host: HostId, contacts: Vec<HostId> },
     /// Another process starts on a host.
     Replace(HostId, Replacement),
@@ -49,9 +49,9 @@ pub(crate) enum Effect {
     Release(ConditionId, Rc<BTreeSet<HostId>>),
     /// A forged datagram arrives after this time.
     Datagram { from: HostId, to: HostId, after: Duration, payload: Bytes },
-    /// A forged stream brings these parts, each at its time.
+    /// A forged stream delivers these parts, each at the given time.
     Stream { from: HostId, to: HostId, id: StreamId, parts: [(Time, Part); 3] },
-    /// The fault does its next step after this time.
+    /// The fault's next step runs after this time.
     Step(Duration, u32),
 }
 
@@ -71,7 +71,7 @@ impl<R> Injector<'_, R> {
         &mut self.faults.planned[self.number]
     }
 
-    /// The stream of the fault.
+    /// The fault's RNG stream.
     pub(super) fn draw(&self) -> SeededRng {
         self.faults.draw(self.number)
     }
@@ -203,7 +203,7 @@ impl<R> Injector<'_, R> {
         }
     }
 
-    /// The links and the change of a fault that is about packets and links.
+    /// For a packet or link fault, the affected links and the change to apply to them.
     fn change(&self, fault_kind: &FaultKind) -> Option<(Links, Change)> {
         let (links, change): (&LinkPick, Change) = match fault_kind {
             FaultKind::Loss { rate, links } => (links, Change::Loss(*rate)),
@@ -253,7 +253,7 @@ impl<R> Injector<'_, R> {
         }
     }
 
-    /// Undoes the fault for these hosts; for the others its current effect stays.
+    /// Undoes the fault for the hosts in `core`. Its current effect remains for the other hosts.
     pub(crate) fn undo_within(&mut self, core: &Rc<BTreeSet<HostId>>) {
         self.planned().over = true;
         for undo in std::mem::take(&mut self.planned().undo) {
@@ -345,7 +345,7 @@ impl<R> Injector<'_, R> {
         }
     }
 
-    /// A fault of a host's clock is over; others may not be.
+    /// Called when one of a host's clock faults ends. Others may still be active.
     fn clock_eased(&mut self, host: HostId) {
         let wrong = self.faults.still(|undo| match undo {
             Undo::Drift(of, _) | Undo::Grain(of, _) | Undo::Lateness(of, _) | Undo::SetBack(of) => {

@@ -1,4 +1,4 @@
-//! Faults: what goes wrong, where, from when to when.
+//! Faults: what goes wrong, on which hosts or links, and for how long.
 //!
 //! Each fault has its own RNG stream, so removing one does not change the random choices of the others.
 
@@ -43,13 +43,13 @@ use crate::util::defaults::{is_default, yes};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
-    /// When it begins, from the start of the run.
+    /// When the fault begins, measured from the start of the run.
     #[serde(with = "crate::span")]
     pub at: Duration,
-    /// How long it lasts; absent: until the faults' time is over.
+    /// How long the fault lasts. Default: until the fault phase ends.
     #[serde(default, rename = "for", with = "crate::span::option", skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Duration>,
-    /// Number of its random stream; absent: one that follows from its kind and `at`.
+    /// The number of the fault's RNG stream. Default: derived from its kind and `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
     /// The kind of fault, with its parameters.
@@ -74,13 +74,13 @@ pub enum RestartMode {
     WithState,
     /// With an empty disk.
     Afresh,
-    /// With the snapshot as it was half of the fault's time before.
+    /// With stale state: the first half of the snapshot and logs that it had when it crashed.
     OldState,
     /// Without state, at another address.
     NewAddress,
     /// Without state, at the same address under another name.
     NewName,
-    /// Never.
+    /// The process does not restart.
     Never,
 }
 
@@ -106,7 +106,8 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Packets are lost in bursts: chances to enter and to leave one, and the share lost within.
+    /// Packets are lost in bursts. `enter` and `leave` are the probabilities of starting and ending a burst, and `rate`
+    /// is the share lost during one.
     Burst {
         enter: f64,
         leave: f64,
@@ -115,7 +116,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams arrives twice, the second later by at most `later`.
+    /// A share of the datagrams arrives twice. The copy arrives up to `later` after the original.
     Duplicate {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -123,7 +124,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams is late by at most `later`, and overtaken.
+    /// A share of the datagrams is delayed by up to `later`, so that other datagrams overtake them.
     Reorder {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -131,7 +132,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams comes again, between `after` and `until` later.
+    /// A share of the datagrams is delivered again, between `after` and `until` later.
     Replay {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -153,21 +154,20 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Datagrams that carry a message of a type are lost: `ping`, `indirect-ping`, `ack`, `nack`,
-    /// `suspect`, `alive`, `dead`, `compound`, `user`, `compress`; or packets of `gossip`, which
-    /// belong to no probe.
+    /// Datagrams that carry a message of one type are lost: `ping`, `indirect-ping`, `ack`, `nack`, `suspect`, `alive`,
+    /// `dead`, `compound`, `user`, `compress` or `digest`. `gossip` selects packets that are not part of a probe.
     DropType {
         message: String,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// The `nth` datagram, from 1, is lost.
+    /// The `nth` datagram, counting from 1, is lost.
     DropNth {
         nth: u64,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Everything takes longer, by an exponential time with this mean and floor.
+    /// All traffic is delayed by an exponentially distributed time with this mean and minimum.
     Delay {
         #[serde(with = "crate::span")]
         min: Duration,
@@ -176,7 +176,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Links carry this many bytes a second, and queue this many.
+    /// Links carry at most `bytes_per_second`, and queue at most `queue_bytes`.
     Rate {
         bytes_per_second: u64,
         queue_bytes: u64,
@@ -189,7 +189,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Nothing passes; or only streams, or only datagrams, do.
+    /// Links block datagrams, streams or both.
     Block {
         #[serde(default = "yes")]
         datagrams: bool,
@@ -204,7 +204,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// What is sent waits, then arrives in order.
+    /// Traffic is held back, then delivered in order.
     Clog {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
@@ -216,8 +216,8 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         over: Duration,
     },
-    /// The streams of these members are reset: those that are open at once, and of later ones each
-    /// part ends its stream with a chance of `rate`.
+    /// The streams of these members are reset. Open streams are reset immediately. On later streams, each part sent
+    /// causes a reset with probability `rate`.
     ResetStreams {
         members: Pick,
         #[serde(default = "a_tenth")]
@@ -225,17 +225,17 @@ pub enum FaultKind {
     },
     /// The network is partitioned.
     Partition { shape: Shape },
-    /// As a partition, but it comes and goes every `every`.
+    /// A partition that alternately appears and heals at the interval `every`.
     Flap {
         shape: Shape,
         #[serde(with = "crate::span")]
         every: Duration,
     },
-    /// A partition that heals in `stages`, evenly spaced over the fault's time. Each stage reconnects the
-    /// same number of members.
+    /// A partition that heals in `stages`, evenly spaced over the fault's duration. Each stage reconnects the same
+    /// number of members.
     Mend { shape: Shape, stages: u32 },
-    /// Processes end; they come back when the fault ends. `rolling`: one after the other, spread
-    /// over the fault's time.
+    /// Processes crash, and restart when the fault ends. With `rolling`, they crash one at a time, spread over the
+    /// fault's duration.
     Crash {
         members: Pick,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
@@ -256,12 +256,11 @@ pub enum FaultKind {
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
         comes_back: RestartMode,
     },
-    /// Processes stand still: nothing runs, timers are late; received datagrams wait in the
-    /// socket's buffer.
+    /// Processes freeze: nothing runs, timers fire late, and received datagrams wait in the socket buffer.
     Freeze { members: Pick },
     /// Processes cannot send or receive, while their timers run (the Lifeguard paper's anomaly).
     BlockIo { members: Pick },
-    /// Processes freeze for `on`, run for `off`, and again.
+    /// Processes repeatedly freeze for `on`, then run for `off`.
     Pauses {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -269,7 +268,7 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         off: Duration,
     },
-    /// As pauses, but independent for each process, with random durations that have these means.
+    /// Like `Pauses`, but independent for each process, with random durations that have these means.
     Naps {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -279,7 +278,7 @@ pub enum FaultKind {
     },
     /// Each of these processes freezes at the crash point, until the fault ends.
     FreezeAt { members: Pick, moment: CrashPoint },
-    /// Each input takes this much time. Received data beyond `queue_bytes` of backlog is dropped.
+    /// Each input takes `service` to handle. Received data beyond `queue_bytes` of backlog is dropped.
     SlowCpu {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -293,14 +292,14 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         by: Duration,
     },
-    /// Clocks are set back: the time of day goes back at once, while the time that processes measure
-    /// stands still until it has caught up, or the fault ends.
+    /// Clocks are set back. Wall-clock time jumps back immediately, while the monotonic time that processes measure
+    /// stops until the clock has caught up or the fault ends.
     ClockBack {
         members: Pick,
         #[serde(with = "crate::span")]
         by: Duration,
     },
-    /// Clocks run fast, or slow if negative, by parts in a million.
+    /// Clocks run fast by `ppm` parts per million, or slow if it is negative.
     ClockDrift { members: Pick, ppm: i64 },
     /// Timers fire only at multiples of `grain`.
     CoarseTimers {
@@ -314,7 +313,7 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         by: Duration,
     },
-    /// Processes stand still together with their clocks, as a virtual machine that is suspended.
+    /// Processes freeze together with their clocks, like a suspended virtual machine.
     Suspend { members: Pick },
     /// Disks are full.
     FullDisk { members: Pick },
@@ -333,15 +332,15 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Processes end. When the fault ends they restart without state and join no member, as a seed host does. With
-    /// `retry`, they look for a seed that does not exist at this interval.
+    /// Processes crash. When the fault ends, they restart without state and join no member, as a seed host does. With
+    /// `retry`, they try to join a nonexistent seed at that interval.
     RestartAlone {
         members: Pick,
         #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
         retry: Option<Duration>,
     },
-    /// Processes end, and `after` this time a node of another cluster starts at each one's address. When the fault ends,
-    /// the members come back without state.
+    /// Processes crash, and `after` this time a node of another cluster starts at each one's address. When the fault
+    /// ends, the members restart without state.
     ReuseAddress {
         members: Pick,
         #[serde(with = "crate::span")]

@@ -22,9 +22,9 @@ pub enum Pick {
     These(Vec<HostId>),
     /// This many hosts, at random.
     Random(usize),
-    /// This share of all (at least one), drawn by the fault.
+    /// This share of all hosts (at least one), at random.
     Share(f64),
-    /// Those of a zone.
+    /// The hosts in one zone.
     Zone(u32),
 }
 

@@ -33,7 +33,7 @@ pub(super) enum Undo {
 }
 
 impl Undo {
-    /// The host it concerns; `None`: it is about the network.
+    /// The affected host, or `None` if the action applies to the network.
     pub(super) const fn host(&self) -> Option<HostId> {
         match self {
             Self::Lift(_) => None,
@@ -53,20 +53,20 @@ impl Undo {
     }
 }
 
-/// A fault of a run and what became of it.
+/// A scheduled fault and its progress.
 #[derive(Clone, Debug)]
 pub(super) struct Planned {
     pub(super) fault: Fault,
-    /// The random stream it draws from.
+    /// The fault's RNG stream.
     stream: u64,
     pub(super) undo: Vec<Undo>,
     /// The fault with its targets resolved when it began.
     struck: FaultKind,
     begun: bool,
-    /// When a script must begin it and end it to repeat the run; `None`: as planned.
+    /// The start and end times that a script must use to reproduce the run. `None` means as planned.
     script_times: (Option<Time>, Option<Time>),
     pub(super) over: bool,
-    /// Hosts it steps through, in order.
+    /// The hosts that the fault steps through, in order.
     pub(super) hosts: Vec<HostId>,
 }
 
@@ -119,7 +119,7 @@ impl Faults {
         self.active == 0
     }
 
-    /// All of them, with the times and streams by which a script repeats them.
+    /// All faults, with the times and RNG streams that a script needs to reproduce them.
     pub(crate) fn for_script(&self) -> impl Iterator<Item = Fault> {
         self.planned.iter().map(|Planned { fault, stream, script_times: (begins, ends), .. }| {
             let planned = Time::ZERO + fault.at;
@@ -170,7 +170,7 @@ impl Faults {
         Some((planned.struck.clone(), planned.fault.lasts))
     }
 
-    /// Ends or cancels a fault, unless it has ended. Returns what it did.
+    /// Ends or cancels a fault, unless it has already ended. Returns it with resolved targets.
     pub(crate) fn end(&mut self, number: usize, now: Time, clock: &mut ScriptClock) -> Option<FaultKind> {
         let planned = &mut self.planned[number];
         if planned.over {
@@ -181,7 +181,7 @@ impl Faults {
             let begun = Time::ZERO + planned.fault.at;
             if planned.fault.lasts.is_none() {
                 planned.fault.lasts = Some(now.since(begun));
-                // A frozen host has taken no step that its thaw could follow.
+                // A frozen host has taken no steps, so its thaw need not be ordered after the hosts' steps.
                 let thaws = matches!(planned.fault.what, FaultKind::Freeze { .. });
                 planned.script_times.1 =
                     Some(if thaws { clock.time(now) } else { clock.time_after_hosts(now) });

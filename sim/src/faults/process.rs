@@ -11,11 +11,12 @@ use crate::rng::SeededRng;
 
 /// Number of members through which a restarted host joins.
 const CONTACTS: usize = 3;
-/// RNG substream that selects them.
+/// RNG substream that selects those members.
 const CONTACT_PICKS: u64 = 1 << 32;
 
 impl<R> Injector<'_, R> {
-    /// A process ends (or its machine loses power), to come back when the fault ends.
+    /// Ends a host's process, or cuts its power if `powered` is false, and schedules a restart for the end of the
+    /// fault.
     pub(super) fn crash(&mut self, host: HostId, comes_back: RestartMode, powered: bool) {
         if self.hosts[host].node.is_none() || self.stops(host) {
             return;

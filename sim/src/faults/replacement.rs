@@ -14,7 +14,7 @@ pub(crate) const MISSING_SEED: &str = "seed.invalid";
 /// The process that starts on a host, with an empty disk.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Replacement {
-    /// The same member. It joins no member; with an interval, it retries [`MISSING_SEED`].
+    /// The same member, which joins no one. If `retry` is set, it tries [`MISSING_SEED`] at that interval.
     Alone { retry: Option<Duration> },
     /// A node of another cluster.
     Stranger,

@@ -18,21 +18,21 @@ pub enum Shape {
     Thirds,
     /// One random member alone.
     IsolateOne,
-    /// Two sides, the size of one uniform between 1 and all but one.
+    /// Two sides. The size of one side is uniformly distributed between 1 and `n - 1`.
     UniformSize,
-    /// Two sides, each member on either by a coin.
+    /// Two sides, with each member assigned by a coin flip.
     UniformAssignment,
-    /// These members against the rest.
+    /// These members are separated from the rest.
     Apart(Pick),
-    /// The first side receives nothing from the second, which receives everything.
+    /// These members receive nothing from the rest, but can still send to them.
     OneWay(Pick),
-    /// Two random halves, and one member that sees both.
+    /// Two random halves, and one member that can reach both.
     Bridge,
-    /// Each member sees the nearest majority on a ring.
+    /// Members are arranged in a ring, and each can reach only the nearest majority.
     Ring,
-    /// Everything goes through one member: the others see it alone.
+    /// One member can reach all others, and the others can reach only that member.
     Star,
-    /// Zones do not see each other.
+    /// Zones cannot reach each other.
     Zones,
 }
 
@@ -80,8 +80,8 @@ impl Shape {
     }
 }
 
-/// Members within a quarter of the ring to either side see each other: each sees a majority, no
-/// two the same. The groups are the pairs that do.
+/// Connects members that are within a quarter of the ring of each other, so each member reaches a different majority.
+/// Each connected pair forms one group.
 fn ring(all: &[HostId]) -> Links {
     let n = all.len();
     let reach = n.div_ceil(4);
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
     use crate::rng::Purpose;
 
-    /// Pairs that cannot talk, counted one way.
+    /// Number of ordered pairs of hosts whose link is cut.
     fn cut(shape: &Shape, n: usize) -> usize {
         let mut net = Net::new(1);
         net.zone_of = (0..n as u32).map(|host| host % 2).collect();
@@ -122,7 +122,7 @@ mod tests {
             (Shape::Bridge, 2 * 5 * 6),
             (Shape::Star, 11 * 10),
             (Shape::Zones, 2 * 6 * 6),
-            // Each sees 6 of the 11 others.
+            // Each host reaches 6 of the 11 others.
             (Shape::Ring, 12 * 5),
         ] {
             assert_eq!(cut(&shape, 12), pairs, "{shape:?}");

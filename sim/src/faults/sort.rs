@@ -1,10 +1,10 @@
-//! Sorts of datagrams by the names that scripts use.
+//! Maps the datagram type names used in scripts to `Sort` values.
 
 use tidings_core::wire::message::MessageType;
 
 use crate::net::Sort;
 
-/// The sorts of datagrams that scripts can name: packets of gossip, message types, and digests.
+/// The datagram types that scripts can name: gossip packets, message types, and digests.
 pub(crate) const SORTS: [(&str, Sort); 12] = [
     ("gossip", Sort::News),
     ("ping", Sort::With(MessageType::Ping)),
@@ -20,7 +20,7 @@ pub(crate) const SORTS: [(&str, Sort); 12] = [
     ("digest", Sort::Digest),
 ];
 
-/// A sort of datagrams by the name that scripts use.
+/// Looks up a datagram type by its name in scripts.
 #[must_use]
 pub(crate) fn sort(name: &str) -> Option<Sort> {
     SORTS.into_iter().find_map(|(known, sort)| (known == name).then_some(sort))

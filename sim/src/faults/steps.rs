@@ -17,7 +17,7 @@ const MENDED: u64 = 1 << 36;
 const USUAL: Duration = Duration::from_secs(30);
 
 impl<R> Injector<'_, R> {
-    /// A fault that acts over time does its next step.
+    /// Runs one step of a fault that acts over time.
     pub(crate) fn step(&mut self, step: u32) {
         let planned = &self.faults.planned[self.number];
         if planned.over {
@@ -71,7 +71,7 @@ impl<R> Injector<'_, R> {
                 }
             }
             FaultKind::Crash { comes_back, .. } => {
-                // One after the other: the last is down when the next goes.
+                // Rolling crash: restart the previous host, then crash the next.
                 self.undo_all();
                 if let Some(host) = hosts.get(step as usize) {
                     self.crash(*host, comes_back, true);
@@ -82,7 +82,7 @@ impl<R> Injector<'_, R> {
         }
     }
 
-    /// Stops one more member's links, or, when all are stopped, releases one.
+    /// Clogs one more member's links or, once all are clogged, releases one member's links.
     fn swizzle(&mut self, hosts: &[HostId], over: Duration, step: u32) {
         let count = hosts.len() as u32;
         if let Some(host) = hosts.get(step as usize) {
@@ -110,7 +110,7 @@ impl<R> Injector<'_, R> {
         self.impose(links, Change::Block { datagrams: true, streams: true });
     }
 
-    /// Each member starts awake, with a step of its own.
+    /// Starts every member awake, each with its own sequence of steps.
     pub(super) fn start_naps(&mut self, members: &Pick) {
         let hosts = self.pick(members);
         let count = hosts.len() as u32;

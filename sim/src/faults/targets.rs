@@ -69,7 +69,7 @@ impl FaultKind {
         let mut of = self.clone();
         let named = of.picks().into_iter().map(|pick| match pick {
             Pick::These(hosts) => Some(std::mem::take(hosts)),
-            // To all, or from all: all are concerned.
+            // Links to or from all hosts affect every member.
             _ => None,
         });
         named.collect::<Option<Vec<_>>>().unwrap_or_default().concat()
@@ -80,7 +80,7 @@ impl FaultKind {
         let mut fault_kind = self.clone();
         if let Some(shape) = fault_kind.shape_mut() {
             match shape.links(n, net, picks) {
-                // One side is enough to describe two.
+                // A two-sided partition is fully described by one side.
                 Links::Across(side) if !side.is_empty() && side.values().all(|group| *group == 1) => {
                     *shape = Shape::Apart(Pick::These(side.into_keys().collect()));
                 }

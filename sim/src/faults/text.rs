@@ -44,7 +44,7 @@ fn plain(value: &Value) -> String {
     }
 }
 
-/// Ranges of members that are listed; further members are only counted.
+/// Maximum number of member ranges listed. Further members are only counted.
 const RUNS_MAX: usize = 20;
 
 /// Members by number; three or more in a row become a range.

@@ -11,11 +11,11 @@ use super::Script;
 use super::refused::Refused;
 use crate::faults::Pick;
 
-/// Shortest interval of repetition; below it a run would not finish.
+/// Minimum repeat interval. With a shorter one, a run would not finish.
 const OFTEN: Duration = Duration::from_millis(1);
-/// No run takes longer than a year, nor waits so long for anything.
+/// Maximum duration of a run, and of any wait within it: one year.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
-/// The keys of members that are picked, wherever they stand in a fault or a task.
+/// The keys whose values select members, at any depth in a fault or task.
 const PICKS: [&str; 7] = ["members", "from", "to", "via", "about", "apart", "one-way"];
 
 pub(super) type Checked = Result<(), Refused>;
@@ -30,7 +30,7 @@ pub(super) fn share(path: impl Display, share: f64) -> Checked {
     demand((0.0..=1.0).contains(&share), path, "allowed are 0.0 to 1.0")
 }
 
-/// Validates an interval of repetition.
+/// Validates a repeat interval.
 pub(super) fn often(path: impl Display, every: Duration) -> Checked {
     demand(every >= OFTEN, path, format!("allowed is {} and more", crate::span::format(OFTEN)))
 }
@@ -44,7 +44,7 @@ pub(super) fn awaited(path: impl Display, time: Duration) -> Checked {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pickable {
     members: usize,
-    /// Members of the smallest cluster that a seed may draw.
+    /// Size of the smallest cluster that a seed may draw.
     fewest: usize,
     pub(super) zones: u32,
 }
@@ -56,7 +56,7 @@ impl Pickable {
         Pickable { members: script.members, fewest: fewest.unwrap_or(script.members), zones }
     }
 
-    /// All members that are picked somewhere in a part of the script.
+    /// Validates every member selection in a part of the script.
     pub(super) fn all_in(self, path: &str, part: &impl Serialize) -> Checked {
         serde_json::to_value(part).map_or(Ok(()), |value| self.all_within(path, &value))
     }
@@ -69,13 +69,13 @@ impl Pickable {
         })
     }
 
-    /// Whether these are all members, at least with some seeds.
+    /// Whether the pick selects all members, at least for some seeds.
     pub(super) fn are_all(self, pick: &Pick) -> bool {
         match pick {
             Pick::All => true,
             Pick::These(hosts) => hosts.iter().collect::<BTreeSet<_>>().len() >= self.fewest,
             Pick::Share(share) => *share >= 1.0,
-            // What is drawn for a few members may be all of them.
+            // In a cluster of one or two, a randomly generated pick may cover all members, so it is allowed.
             Pick::Random(count) => *count >= self.members && self.members > 2,
             Pick::Zone(_) => self.zones == 1,
         }

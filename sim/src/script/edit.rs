@@ -1,4 +1,4 @@
-//! Edits of a script: fewer members, less time, fewer settings.
+//! Script edits that reduce the members, the duration or the settings.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::{Script, Settings};
 use crate::faults::Pick;
 
 impl Script {
-    /// All picks: of faults, tasks, variants, the core and the registry.
+    /// All picks in faults, tasks, variants, the core and the registry.
     fn picks(&mut self) -> impl Iterator<Item = &mut Pick> {
         let faults = self.fault.iter_mut().flat_map(|fault| fault.what.picks());
         let work = self.work.iter_mut().flat_map(|work| work.what.picks());
@@ -26,14 +26,14 @@ impl Script {
         }
     }
 
-    /// Ends the faults' time at this moment. What would have begun later never happens.
+    /// Ends the fault phase at `time`, and removes the faults and work that would begin later.
     pub(crate) fn end_at(&mut self, time: Duration) {
         self.time = time;
         self.fault.retain(|fault| fault.at <= time);
         self.work.retain(|work| work.at <= time);
     }
 
-    /// The highest number by which a member is named.
+    /// The highest member number that the script names explicitly.
     pub(crate) fn most_named(&self) -> Option<usize> {
         let highest = |pick: &mut Pick| match pick {
             Pick::These(hosts) => hosts.iter().max().copied(),
@@ -51,7 +51,7 @@ impl Settings {
             .unwrap_or_default()
     }
 
-    /// The same without one of them.
+    /// A copy of the settings with `key` unset.
     pub(crate) fn without(&self, key: &str) -> Settings {
         let less = toml::Table::try_from(self).ok().and_then(|mut table| {
             table.remove(key);

@@ -73,7 +73,7 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
     }
 }
 
-/// Stages in which a network can heal: with more, most of them would change nothing.
+/// Maximum number of stages in which a partition heals. With more, most stages would change nothing.
 const STAGES_MAX: u32 = 1000;
 
 fn parted(path: &str, shape: &Shape, pickable: Pickable) -> Checked {

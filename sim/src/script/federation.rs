@@ -1,4 +1,4 @@
-//! Scripts of several datacenters (`sim/docs/datacenters.md`).
+//! Scripts with several datacenters (`sim/docs/datacenters.md`).
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub struct FederationScript {
     _name: String,
     #[serde(with = "crate::span")]
     pub(crate) time: Duration,
-    /// Each pair of clusters draws its own.
+    /// The range from which each pair of clusters draws its round-trip time.
     #[serde(default)]
     pub(crate) round_trip: RoundTrips,
     #[serde(default = "a_second", with = "crate::span")]
@@ -54,7 +54,7 @@ impl Default for RoundTrips {
     }
 }
 
-/// One cluster. Two may have one name.
+/// One cluster. Two clusters may have the same name.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Datacenter {
@@ -62,9 +62,9 @@ pub(crate) struct Datacenter {
     pub(crate) agents: usize,
     /// How many of the agents are gateways.
     pub(crate) gateways: usize,
-    /// The number of its WAN key.
+    /// The number of the cluster's WAN key.
     pub(crate) key: u8,
-    /// How far its clocks are ahead.
+    /// How far ahead the cluster's clocks are.
     #[serde(with = "crate::span")]
     pub(crate) clock: Duration,
 }
@@ -82,20 +82,20 @@ pub(crate) struct WanFault {
     pub(crate) at: Duration,
     #[serde(default, rename = "for", with = "crate::span::option")]
     pub(crate) lasts: Option<Duration>,
-    /// The cluster that it strikes, by its position in the script.
+    /// The affected cluster, by its position in the script.
     pub(crate) datacenter: usize,
     #[serde(rename = "do")]
     pub(crate) what: WanFaultKind,
 }
 
-/// Faults of a cluster's links, to all others or `to` one, and of some of its gateways.
+/// Faults that affect a cluster's WAN links (to all other clusters, or only to `to`) or some of its gateways.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum WanFaultKind {
     Cut {
         to: Option<usize>,
     },
-    /// Cut and healed for random times, of which `every` is the mean.
+    /// Links are alternately cut and healed, for random durations with mean `every`.
     Flap {
         #[serde(with = "crate::span")]
         every: Duration,
@@ -122,19 +122,19 @@ pub(crate) enum WanFaultKind {
 pub(crate) enum Control {
     /// Gateways reach their own cluster over the WAN link.
     SharedLink,
-    /// The border's deadlines are ignored.
+    /// Agents ignore the timers of their `Border`, so remote requests are never hedged.
     NoHedging,
-    /// Questions that are repeated cross again.
+    /// Repeated requests cross the WAN again instead of using a cached response.
     NoCopies,
-    /// Gateways look for changes once a second.
+    /// Gateways poll for changes once a second.
     Polling,
     /// Gateways join once, and do not reconnect.
     NoReconnect,
-    /// The pool is not encrypted.
+    /// The WAN pool is not encrypted.
     NoKeys,
-    /// All agents dial the pool's seed addresses.
+    /// All agents dial the WAN pool's seed addresses.
     AllDial,
-    /// Gateways list all members of the pool that have their datacenter's name.
+    /// Gateways list every member of the WAN pool that has their datacenter's name.
     NamesAlone,
 }
 
@@ -147,10 +147,10 @@ const fn five_seconds() -> Duration {
 }
 
 impl FederationScript {
-    /// Reads a script.
+    /// Parses and validates a script.
     ///
     /// # Errors
-    /// The line, the key, and what is allowed.
+    /// Returns a message with the line, the key and the allowed values.
     pub fn parse(text: &str) -> Result<FederationScript, String> {
         let text = &normalized(text);
         let script: FederationScript = toml::from_str(text).map_err(|error| unread(text, &error))?;

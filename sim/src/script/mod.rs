@@ -55,18 +55,18 @@ use crate::workload::{Task, Work};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Script {
-    /// What the run is about, for people.
+    /// A human-readable description of the run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub name: String,
-    /// Hosts, named `n0`, `n1`, and so on.
+    /// Number of hosts, named `n0`, `n1`, and so on.
     pub members: usize,
-    /// Time in which faults happen and work is done.
+    /// Duration of the fault phase, in which faults occur and the workload runs.
     #[serde(with = "crate::span")]
     pub time: Duration,
-    /// Time after the last fault in which the cluster has to agree.
+    /// Time allowed for the cluster to converge after the last fault.
     #[serde(default = "ten_minutes", with = "crate::span", skip_serializing_if = "is_ten_minutes")]
     pub quiet: Duration,
-    /// Whether the hosts know each other from the first moment, rather than join through `n0`.
+    /// Whether the hosts know each other from the start, instead of joining through `n0`.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub converged: bool,
     /// The random share of the others that each host initially knows, so that they disagree on the cluster
@@ -77,13 +77,13 @@ pub struct Script {
     /// each other until the faults end.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub seeds: usize,
-    /// Events of the same time come in a random order.
+    /// Whether simultaneous events are handled in random order.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shuffle_ties: bool,
-    /// Faults and work drawn from the seed, beside those written here.
+    /// Faults and work drawn from the seed, in addition to those listed in the script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub random: Option<Random>,
-    /// The members that are healed when the time is over; absent: all.
+    /// The members that are healed when the fault phase ends. Default: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub core: Option<Core>,
     /// The nodes' configuration.
@@ -92,7 +92,7 @@ pub struct Script {
     /// The members with a service registry; default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry: Option<RegistrySettings>,
-    /// Members that are configured otherwise.
+    /// Members with a different configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variant: Vec<Variant>,
     /// The network.
@@ -106,37 +106,37 @@ pub struct Script {
     pub work: Vec<Work>,
 }
 
-/// How much is drawn from the seed.
+/// The parts of a script that are drawn from the seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Random {
     /// Minimum cluster size; the size is log-uniform from here to the script's `members`. Default: always `members`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members_min: Option<usize>,
-    /// Faults at most; a seed has at least one of them, unless this is 0.
+    /// Maximum number of faults. Every seed gets at least one, unless this is 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub faults: usize,
-    /// The groups that faults are drawn from; absent: all. Each seed leaves some of them out, since
-    /// faults can hide each other.
+    /// The groups that faults are drawn from. Default: all. Each seed omits some groups, since faults can mask each
+    /// other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<Group>>,
-    /// How many pieces of work.
+    /// Number of random jobs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub work: usize,
-    /// Pieces of work about services.
+    /// Number of random service registry jobs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub registry: usize,
-    /// The chance, 0.0 to 1.0, that in the end only a part of the cluster is healed.
+    /// The chance, 0.0 to 1.0, that only part of the cluster is healed at the end.
     #[serde(default, skip_serializing_if = "is_default")]
     pub core: f64,
     /// The chance, 0.0 to 1.0, that members have different but compatible settings.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settings: f64,
-    /// The chance, 0.0 to 1.0, that the hosts are dealt to zones with delays between them.
+    /// The chance, 0.0 to 1.0, that the hosts are divided into zones with delays between them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: f64,
-    /// The chance, 0.0 to 1.0, of one accident on top of the other faults: a firewall that rejects connections, a seed that
-    /// restarts without state, or an address that another cluster takes over.
+    /// The chance, 0.0 to 1.0, of one accident on top of the other faults: a firewall that rejects connections, a seed
+    /// that restarts without state, or an address that another cluster takes over.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accidents: f64,
 }
@@ -149,7 +149,7 @@ pub struct Variant {
     pub members: Pick,
     /// Their overrides of the common settings.
     pub config: Settings,
-    /// Number of the random stream that picks them; absent: its index in the script.
+    /// The number of the RNG stream that picks the members. Default: the variant's index in the script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
 }
@@ -167,16 +167,16 @@ pub struct NetSettings {
     /// One-way delays between different zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub between_zones: Option<Latency>,
-    /// Those between two zones in particular.
+    /// One-way delays for specific pairs of zones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
 }
 
-/// The way between two zones, or within one.
+/// The latency between two zones, or within one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Route {
-    /// The two zones; twice the same for the way within one.
+    /// The two zones. Give the same zone twice for the latency within it.
     pub zones: [u32; 2],
     /// One-way delays, the same in both directions.
     pub latency: Latency,
@@ -205,7 +205,7 @@ impl Script {
         self.streams().into_iter().for_each(streams::make_explicit);
     }
 
-    /// The streams of faults, of work and of variants. The members of a variant are drawn by its index.
+    /// The RNG streams of faults, work and variants. A variant's default stream is its index.
     pub(crate) fn streams(&mut self) -> [streams::Parts<'_>; 3] {
         let faults = self.fault.iter_mut();
         let works = self.work.iter_mut();
@@ -224,7 +224,7 @@ impl Script {
     }
 }
 
-/// A script for trying everything: `members` hosts and a mixture drawn from the seed.
+/// A general-purpose script: `members` hosts, with a mix of faults and work drawn from the seed.
 #[must_use]
 pub fn mixed(members: usize) -> Script {
     Script {

@@ -8,11 +8,11 @@ use crate::net::Latency;
 use crate::rng::{Purpose, SeededRng};
 use crate::workload::{Task, Work};
 
-/// Streams of drawn faults and work are numbered from here, apart from those written by hand.
+/// RNG streams of random faults and work are numbered from here, to separate them from those written in the script.
 const STREAMS_FROM: u64 = 1000;
-/// Streams of drawn work about services are numbered from here.
+/// RNG streams of random registry work are numbered from here.
 const SERVICES_FROM: u64 = 1 << 20;
-/// What is drawn once for the whole script is drawn apart from all of them.
+/// Choices made once for the whole script each have a separate RNG stream.
 const CORE_STREAM: u64 = u64::MAX;
 const SIZE_STREAM: u64 = u64::MAX - 1;
 const GROUP_STREAM: u64 = u64::MAX - 2;
@@ -20,20 +20,20 @@ const SETTINGS_STREAM: u64 = u64::MAX - 3;
 const ZONE_STREAM: u64 = u64::MAX - 4;
 const RINGS_STREAM: u64 = u64::MAX - 5;
 const ACCIDENT_STREAM: u64 = u64::MAX - 6;
-/// The chance that a group of faults takes part in a seed: seeds are sparse, middling or dense.
+/// The chance that a fault group is enabled. Each seed picks one: sparse, medium or dense.
 const DENSITIES: [f64; 3] = [0.25, 0.5, 0.9];
 /// Weight of faults that corrupt or forge packets. It is low because they suspend some invariants.
 const FORGERY_WEIGHT: f64 = 0.4;
 
 impl Random {
-    /// The groups that take part in a seed.
+    /// The fault groups enabled for a seed.
     fn groups(&self, mut rng: SeededRng) -> Vec<Group> {
         let all = self.groups.as_deref().unwrap_or(&Group::ALL);
         let density = DENSITIES[rng.index(DENSITIES.len())];
         let mut some: Vec<Group> = Vec::new();
         for group in all {
             let share = if group.lies() { density * FORGERY_WEIGHT } else { density };
-            // One number each, so that a group less leaves the others as they are.
+            // Each group has its own substream, so removing one group does not affect the others.
             if rng.part(*group as u64).chance(share) {
                 some.push(*group);
             }
@@ -102,14 +102,14 @@ impl Script {
         if script.net.zones.is_none_or(|zones| zones < 2) {
             without_zones(&mut script);
         }
-        // What was drawn, or written for more members, may pick more than there are.
+        // A pick that was drawn at random, or written for a larger cluster, may select more members than exist.
         script.resize(script.members);
         script.number_streams();
         script
     }
 }
 
-/// Partitions between zones, where there are none, are halves.
+/// Replaces partitions between zones with partitions into halves, for scripts that have no zones.
 fn without_zones(script: &mut Script) {
     for fault in &mut script.fault {
         if let Some(shape @ Shape::Zones) = fault.what.shape_mut() {
@@ -118,7 +118,7 @@ fn without_zones(script: &mut Script) {
     }
 }
 
-/// Log-uniform between two sizes.
+/// Maps `share`, 0.0 to 1.0, to a log-uniform size between `min` and `max`.
 fn size(min: usize, max: usize, share: f64) -> usize {
     let (low, high) = (min as f64, max as f64 + 1.0);
     let size = low * libm::pow(high / low, share);
@@ -141,7 +141,8 @@ fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
     }
 }
 
-/// Adds an accident. Each needs a certain timing or a pair of faults, which independent draws would almost never produce.
+/// Adds an accident. Each needs specific timing or a pair of faults, which independent draws would almost never
+/// produce.
 fn add_accident(script: &mut Script, rng: &mut SeededRng) {
     let ms = Duration::from_millis;
     let host = rng.index(script.members);
@@ -158,7 +159,7 @@ fn add_accident(script: &mut Script, rng: &mut SeededRng) {
             let links = LinkPick { from: draw_members(rng), to: draw_members(rng), both: rng.chance(0.5) };
             add(at, None, FaultKind::Reject { links });
         }
-        // So short that the cluster still considers the member alive.
+        // The outage is so short that the cluster still considers the member alive.
         2 => add(at, Some(rng.between(ms(50), ms(1000))), FaultKind::RestartAlone { members, retry: None }),
         3 => {
             let retry = Some(rng.between(ms(5000), ms(30_000)));
@@ -167,7 +168,7 @@ fn add_accident(script: &mut Script, rng: &mut SeededRng) {
         _ => {
             let after = rng.between(ms(100), ms(10_000));
             add(at, None, FaultKind::ReuseAddress { members, after });
-            // Another member returns afterwards, which gives the cluster something to gossip about.
+            // Another member returns afterward, which gives the cluster something to gossip about.
             let members = Pick::These(vec![(host + 1) % script.members]);
             let restart = FaultKind::Crash { members, comes_back: RestartMode::default(), rolling: false };
             add(at, Some(after + rng.between(ms(100), ms(5000))), restart);
@@ -178,7 +179,7 @@ fn add_accident(script: &mut Script, rng: &mut SeededRng) {
 /// Adds one or two sets of members with different but compatible settings.
 fn add_settings(script: &mut Script, rng: &mut SeededRng) {
     if rng.chance(0.3) {
-        // A rotation half done: all know both keys, and seal with different ones.
+        // A half-finished key rotation: all members have both gossip keys, but encrypt with different ones.
         script.config.keys = Some(vec![1, 2]);
         let config = Settings { keys: Some(vec![2, 1]), ..Settings::default() };
         script.variant.push(Variant { members: Pick::Share(0.5), config, stream: Some(STREAMS_FROM) });
@@ -236,7 +237,7 @@ fn add_zones(script: &mut Script, rng: &mut SeededRng) {
         _ => Latency::HeavyTail { min: ms(1 + rng.below(20)), shape: 2.0 },
     });
     if rng.chance(0.5) {
-        // One zone is far from all others, but no farther than the shortest probe reaches and returns.
+        // One zone is far from all others, but its round trip still fits within the shortest probe timeout.
         let latency = Latency::Constant(ms(20 + rng.below(90)));
         let routes = (1..script.net.zones.unwrap_or(1))
             .map(|zone| Route { zones: [0, zone], latency: latency.clone() });
@@ -253,7 +254,7 @@ fn task(rng: &mut SeededRng) -> Task {
         3 => Task::Leave { members: Pick::Random(1) },
         4 => Task::Start { members: some, via: Pick::Random(2) },
         5 => Task::ForceLeave { members: some, prune: rng.chance(0.2) },
-        // Or all members at once: each sends its full state to the same one.
+        // Half the time all members join at once, each sending its full state to the same host.
         _ => Task::Join { members: if rng.chance(0.5) { Pick::All } else { some }, via: Pick::Random(1) },
     }
 }

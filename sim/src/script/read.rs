@@ -9,10 +9,10 @@ use super::Script;
 use super::refused::Refused;
 
 impl Script {
-    /// Reads a script.
+    /// Parses and validates a script.
     ///
     /// # Errors
-    /// The line, the key, and what is allowed.
+    /// Returns a message with the line, the key and the allowed values.
     pub fn parse(text: &str) -> Result<Script, String> {
         let text = &normalized(text);
         let mut script: Script = toml::from_str(text).map_err(|error| unread(text, &error))?;
@@ -22,12 +22,12 @@ impl Script {
     }
 }
 
-/// A text without a byte-order mark, and with one kind of line ends.
+/// Strips the byte-order mark and converts all line endings to `\n`.
 pub(super) fn normalized(text: &str) -> String {
     text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n")
 }
 
-/// The text of a file in UTF-8 or UTF-16.
+/// Decodes a UTF-8 or UTF-16 file.
 pub(crate) fn text_of(bytes: &[u8]) -> Result<String, String> {
     let utf_16 = |join: fn([u8; 2]) -> u16| {
         let units: Option<Vec<u16>> = bytes.chunks(2).map(|pair| pair.try_into().ok().map(join)).collect();
@@ -45,7 +45,7 @@ pub(crate) fn text_of(bytes: &[u8]) -> Result<String, String> {
     }
 }
 
-/// Names what copying from a page or a chat has left in the line of a syntax error.
+/// Describes any artifact of pasting from a web page or chat, such as a curly quote, on the line with the syntax error.
 fn pasted(text: &str) -> Option<&'static str> {
     let at = DeTable::parse(text).err()?.span()?.start;
     let line = text.lines().nth(text.get(..at)?.matches('\n').count())?;
@@ -82,7 +82,7 @@ const SLIPS: [(&str, &str); 4] = [
     ("expected struct variant", "expected settings in braces: `NAME = { KEY = VALUE }`"),
 ];
 
-/// What follows the name of a type that means nothing to users.
+/// Skips a leading Rust type name, which would mean nothing to users.
 fn end_of(rest: &str) -> &str {
     rest.trim_start_matches(|c: char| c.is_alphanumeric() || c == ':' || c == ' ')
 }
@@ -111,7 +111,7 @@ fn out_of_range(text: &str, error: &toml::de::Error) -> Option<Refused> {
     let (_, least, most) = *NUMBERS.iter().find(|(name, ..)| *name == sort)?;
     let number: i128 = text.get(location.clone())?.parse().ok()?;
     let path = path_to(&DeValue::Table(DeTable::parse(text).ok()?.into_inner()), &location)?;
-    // The key may allow less than its type: validating the nearest representable number shows that.
+    // The key may allow a narrower range than its type. Validating the nearest representable number reveals that range.
     let nearest =
         format!("{}{}{}", &text[..location.start], number.clamp(least, most), &text[location.end..]);
     let script: Option<Script> = toml::from_str(&nearest).ok();

@@ -7,7 +7,7 @@ use toml::de::{DeTable, DeValue};
 /// An invalid value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refused {
-    /// Its path of keys and list indices: `fault.0.do.loss.rate`.
+    /// The value's path of keys and list indices, such as `fault.0.do.loss.rate`.
     pub(super) path: String,
     why: String,
 }

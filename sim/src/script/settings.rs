@@ -1,11 +1,11 @@
-//! What scripts may set of the nodes' configuration.
+//! The node settings that scripts can override.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidings_core::Config;
 
-/// What may be set of each node's configuration; absent: as in the LAN profile.
+/// Overrides of a node's configuration. Unset fields keep the values of the LAN profile.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(missing_docs, reason = "the names are those of the core's configuration")]
@@ -48,10 +48,10 @@ pub struct Settings {
     pub packet_size: Option<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_depth_max: Option<usize>,
-    /// Keys by number; the first is the primary key. Default: no encryption.
+    /// Gossip keys by number; the first is the primary key. Default: no encryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<u8>>,
-    /// The Serf protocol spoken.
+    /// The Serf protocol version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u8>,
     /// The label that prefixes all packets; members with different labels cannot communicate.
@@ -66,7 +66,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Sets in a node's configuration what is set here.
+    /// Applies the fields that are set to a node's configuration.
     pub(crate) fn apply(&self, config: &mut Config) {
         fn set<T: Clone>(field: &mut T, value: &Option<T>) {
             if let Some(value) = value {

@@ -1,4 +1,4 @@
-//! From a script to a cluster that runs it.
+//! Builds the cluster that runs a script.
 
 use tidings_core::Time;
 
@@ -28,7 +28,7 @@ impl Script {
         all
     }
 
-    /// The network as far as members can be picked by it.
+    /// A network with only the zone assignments, which is enough to resolve picks.
     fn net_of(&self, seed: u64) -> Net {
         let mut net = Net::new(seed);
         net.zone_of = (0..self.members).map(|host| self.zone(host)).collect();
@@ -39,15 +39,15 @@ impl Script {
         self.net.zones.filter(|zones| *zones > 0).map_or(0, |zones| host as u32 % zones)
     }
 
-    /// Makes the cluster, with every fault and all work planned and all checkers watching. A
-    /// script with [`Script::random`] must be expanded first.
+    /// Creates the cluster, with all faults and work scheduled and all checkers attached. A script with
+    /// [`Script::random`] must be expanded first.
     #[must_use]
     pub fn start(&self, seed: u64) -> Cluster {
         self.start_planned(seed, |plan| plan)
     }
 
-    /// As [`start`](Self::start), with actors or riders: `prepare` gets the script's plan, and adds them, their
-    /// configuration and their invariants. [`Script::random`] is expanded for the seed.
+    /// Like [`start`](Self::start), but with actors or riders. `prepare` receives the script's plan and adds them, with
+    /// their configuration and invariants. [`Script::random`] is expanded for the seed.
     ///
     /// ```
     /// use tidings_sim::Script;

@@ -15,17 +15,17 @@ use crate::registry::RegistryTask;
 use crate::streams::kind;
 use crate::workload::{Task, Work};
 
-/// Hosts a script may have; more do not fit a machine.
+/// Maximum number of hosts in a script. More would not fit on one machine.
 const MEMBERS_MAX: usize = 1_000_000;
 /// Maximum cluster size with `known`, where views share no memory.
 const KNOWN_MAX: usize = 10_000;
-/// Bytes that work may send at once: far more than any node takes.
+/// Maximum payload size of a job, far more than any node accepts.
 const BYTES_MAX: usize = 1 << 20;
 /// Maximum number of random faults, and of random jobs.
 const DRAWN_MAX: usize = 1000;
 
 impl Script {
-    /// Whether [`Script::parse`] would take it.
+    /// Whether [`Script::parse`] would accept this script.
     pub(crate) fn is_valid(&self) -> bool {
         self.validate().is_ok()
     }
@@ -167,7 +167,7 @@ fn latency(path: &str, latency: &Latency) -> Checked {
     }
 }
 
-/// The settings of some nodes, over those in `config`.
+/// Applies `settings` on top of `config` and validates the result.
 fn settings(path: &str, settings: &Settings, config: &mut Config) -> Checked {
     let times = [
         ("probe_interval", settings.probe_interval),
@@ -183,7 +183,8 @@ fn settings(path: &str, settings: &Settings, config: &mut Config) -> Checked {
     settings.apply(config);
     config.validate().map_err(|wrong| match wrong {
         ConfigError::Field { field, problem } => {
-            // `probe.interval` is `probe_interval` here, and `probe.indirect_checks` without its group.
+            // In scripts, `probe.interval` is called `probe_interval`, but `probe.indirect_checks` is just
+            // `indirect_checks`.
             let (long, short) = (field.replace('.', "_"), field.split('.').next_back().unwrap_or(field));
             let key = if settings.keys().contains(&long) { &long } else { short };
             Refused::new(format!("{path}.{key}"), problem)
@@ -199,7 +200,7 @@ fn settings(path: &str, settings: &Settings, config: &mut Config) -> Checked {
 mod tests {
     use super::*;
 
-    /// What a script of five members is refused with.
+    /// The error for a five-member script with `more` appended.
     fn refused(more: &str) -> String {
         let script = format!("members = 5\ntime = '5s'\n{more}");
         Script::parse(&script).map(|script| script.to_text()).expect_err(more)
@@ -347,7 +348,7 @@ mod tests {
         };
         let error = script("[3]").unwrap_err();
         assert!(error.contains("0 to 2, since `random.members_min`"), "{error}");
-        // As many as there are, where there are fewer.
+        // In a cluster smaller than 20, the pick is capped at the cluster size.
         for seed in 0..50 {
             let drawn = script("'random 20'").unwrap().expand(seed);
             assert_eq!(drawn.validate(), Ok(()), "{}", drawn.to_text());

@@ -1,4 +1,4 @@
-//! Writes scripts as people do: without defaults, and with three lines per fault.
+//! Writes scripts the way a person would: without defaults, and with three lines per fault.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use super::Script;
 use crate::streams;
 
-/// The order in which keys and sections stand; others follow by their names.
+/// The output order of keys and sections. Others follow in alphabetical order.
 const ORDER: [&str; 21] = [
     "name",
     "members",
@@ -33,7 +33,7 @@ const ORDER: [&str; 21] = [
 ];
 
 impl Script {
-    /// Writes it so that [`Script::parse`] reads the same again.
+    /// Serializes the script so that [`Script::parse`] returns an equal one.
     #[must_use]
     pub fn to_text(&self) -> String {
         write(self).unwrap_or_else(|error| format!("# not writable: {error}\n"))
@@ -62,7 +62,7 @@ fn write(script: &Script) -> Result<String, toml::ser::Error> {
     Ok(text)
 }
 
-/// Whether a part of the script has a heading of its own.
+/// Whether a part of the script is written under its own TOML header.
 fn is_section(key: &str, value: &Value) -> bool {
     match value {
         Value::Table(_) => key != "core",
@@ -75,7 +75,7 @@ fn in_order<'k>((key, _): &(&'k String, &Value)) -> (usize, &'k String) {
     (ORDER.iter().position(|known| known == key).unwrap_or(ORDER.len()), key)
 }
 
-/// A line for each key.
+/// Formats one line per key.
 fn lines(mut keys: Vec<(&String, &Value)>) -> String {
     keys.sort_by_key(in_order);
     let mut text = String::new();

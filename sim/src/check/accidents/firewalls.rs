@@ -12,14 +12,14 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-/// Probe intervals that a port test may take beyond its push/pull interval.
+/// Number of probe intervals that a port test may take in addition to one push/pull interval.
 const TEST_PROBES: u32 = 5;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Firewalls {
     /// When a fault last began or ended, a process started or stopped, or a member's state changed.
     disturbed: Time,
-    /// A paused host whose firewall the cluster has had time to find, and when the pause began.
+    /// A paused host whose firewall the cluster has had time to detect, and when the pause began.
     paused: Option<(HostId, Time)>,
 }
 
@@ -61,10 +61,11 @@ impl Firewalls {
         None
     }
 
-    /// Whether all links to a host have been rejected, in an otherwise healthy cluster, for as long as a port test takes.
+    /// Whether the firewall has rejected connections from every host to `victim`, in an otherwise healthy cluster, for
+    /// long enough that a port test must have completed.
     fn must_know_firewall<R: Rider>(&self, world: &World<R>, victim: HostId) -> bool {
         let (living, calm) = (world.living(), world.now().since(self.disturbed));
-        // The pause itself is under way already.
+        // The pause itself is already active, so exactly one fault other than `Reject` is expected.
         let others = world.faults_under_way().filter(|fault| !matches!(fault, FaultKind::Reject { .. }));
         let has_tested = |host: &HostId| {
             let (machine, config) = (world.host(*host), world.host(*host).config());
@@ -80,7 +81,7 @@ impl Firewalls {
     }
 }
 
-/// The shortest suspicion of any host when no closed port counts. An accusation's age may take off a quarter.
+/// The shortest suspicion timeout of any host, ignoring closed ports. An accusation's age may reduce it by a quarter.
 fn shortest_suspicion<R: Rider>(world: &World<R>) -> Duration {
     let configs = world.hosts().iter().map(|host| host.config());
     let flat = configs.map(|it| it.suspicion.fixed.unwrap_or(it.probe.interval.mul_f64(it.suspicion.mult)));

@@ -37,7 +37,7 @@ impl Accidents {
             .or(self.strangers.see(world, cx, observed))
     }
 
-    /// Handles a decision about a probe, which [`see`](Self::see) does not get.
+    /// Handles a probe decision. These are not passed to [`see`](Self::see).
     #[inline]
     pub(super) fn on_probe<R: Rider>(&mut self, world: &World<R>, prober: HostId, decision: &Decision) {
         if let Decision::ProbeStarted { target, .. } = decision {

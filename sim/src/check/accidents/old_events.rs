@@ -13,9 +13,9 @@ use crate::world::World;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct OldEvents {
-    /// Processes without state or replay that have not merged a peer's state yet.
+    /// Processes that started without state or replay and have not merged a peer's state yet.
     new: BTreeMap<HostId, NewNode>,
-    /// For the processes that have, the event clock of that peer. Earlier events are old.
+    /// For each new process that has merged a peer's state, that peer's event clock. Earlier events count as old.
     floors: BTreeMap<HostId, u64>,
 }
 
@@ -23,11 +23,11 @@ pub(super) struct OldEvents {
 struct NewNode {
     started: Time,
     streams: BTreeMap<StreamId, Peer>,
-    /// The peer whose stream brought the last input.
+    /// The peer whose stream delivered the last input.
     last: Option<Peer>,
 }
 
-/// The other end of a stream when it was opened. The state that it sends has at least this event clock.
+/// The peer on a stream, as of when the stream opened. The state it sends has at least this event clock.
 #[derive(Clone, Copy, Debug)]
 struct Peer {
     host: HostId,
@@ -72,7 +72,7 @@ impl OldEvents {
             return;
         };
         if metrics.push_pulls > 0 {
-            // A slow process learns of a stream only after the peer has sent its state.
+            // A slow process may not see the stream until after the peer has sent its state.
             let is_reliable = |peer: &Peer| {
                 world.host(peer.host).life() == peer.life && !machine.was_hampered_since(new.started)
             };

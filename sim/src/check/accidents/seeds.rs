@@ -1,4 +1,4 @@
-//! L11 and L12: a restarted seed rejoins quickly, and a seed search keeps its pace.
+//! L11 and L12: a restarted seed rejoins quickly, and a seed search retries at the configured interval.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,17 +12,17 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-/// Time from the first probe of a restarted process until it must know a member.
+/// A restarted process must know a member within this time of first being probed.
 const REJOIN_TIME: Duration = Duration::from_secs(2);
-/// Rounding of timers.
+/// Allowance for timer rounding.
 const SLACK: Duration = Duration::from_millis(1);
 
-/// L11.
+/// Checks L11.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RestartedSeeds {
-    /// Processes that have been alone since their start, with no fault since, by name.
+    /// Restarted processes that have been alone since they started, with no fault since, keyed by name.
     alone: BTreeMap<String, HostId>,
-    /// When each of them that was probed must know a member.
+    /// For each process in `alone` that has been probed, the deadline for knowing a member.
     due: BTreeMap<HostId, Time>,
 }
 
@@ -82,16 +82,16 @@ impl RestartedSeeds {
     }
 }
 
-/// L12.
+/// Checks L12.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Searches(BTreeMap<HostId, Search>);
 
-/// Times are those of the host's clock.
+/// One host's seed search. Times are measured on the host's clock.
 #[derive(Clone, Debug)]
 struct Search {
     seeds: Seeds,
     began: Time,
-    /// When the last round ended, and the pause that it announced.
+    /// When the last round ended, and the pause announced before the next round.
     pause: Option<(Time, Duration)>,
 }
 
@@ -119,7 +119,7 @@ impl Searches {
                 is_early
                     .then(|| format!("it counts {} retries of {interval:?} after {took:?}", round.retries))
             }
-            // A lookup shows when a round begins.
+            // A lookup of the first seed address marks the start of a round.
             Observation::Output(Output::Resolve { host, .. }) => {
                 let search =
                     self.0.get_mut(&cx.host).filter(|it| it.seeds.addresses.first() == Some(host))?;

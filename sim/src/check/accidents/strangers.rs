@@ -14,18 +14,18 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-/// How long after its command a join may still reach an address.
+/// How long after the command a join may still reach an address.
 const JOIN_TIME: Duration = Duration::from_secs(60);
-/// How long gossip that was sent to a live member may be under way on a healthy network.
+/// How long gossip sent to a live member may be in flight on a healthy network.
 const GOSSIP_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Strangers {
-    /// The hosts of strangers that nobody has asked to join the cluster, by name.
+    /// Hosts running a stranger (a node of another cluster) that nobody has asked to join this cluster, keyed by name.
     apart: BTreeMap<String, HostId>,
-    /// Until when an application may be joining each address.
+    /// For each address, the time until which an application may be joining it.
     joined_until: BTreeMap<SocketAddr, Time>,
-    /// When a host last declared a member dead or stopped, or a fault ended. Gossip from before may still arrive.
+    /// When a host last declared a member dead, a host stopped, or a fault ended. Earlier gossip may still arrive.
     disturbed: Time,
 }
 
@@ -82,8 +82,8 @@ impl Strangers {
         None
     }
 
-    /// Whether gossip may still reach a stranger: a host considers the former member alive, or did so a moment ago, or is not
-    /// on the rings.
+    /// Whether gossip may still reach a stranger: some host considers the former member alive, did so a moment ago, or
+    /// is not on the rings.
     fn may_gossip_to<R: Rider>(&self, world: &World<R>, stranger: HostId) -> bool {
         let addr = world.host(stranger).addr();
         let mut others = world.hosts().iter().filter(|host| host.addr() != addr);
@@ -99,7 +99,7 @@ impl Strangers {
     }
 }
 
-/// Whether a fault leaves the speed of the network and of the running hosts alone.
+/// Whether a fault only stops processes, without slowing the network or the running hosts.
 const fn only_ends_processes(fault: &FaultKind) -> bool {
     matches!(fault, FaultKind::ReuseAddress { .. } | FaultKind::Crash { .. })
 }

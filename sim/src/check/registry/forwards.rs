@@ -18,7 +18,7 @@ use crate::watch::Violation;
 pub(super) struct Forwards(BTreeMap<(HostId, Token), (Key, Service)>);
 
 impl Forwards {
-    /// Records a request that `owner` decides.
+    /// Records a request that is forwarded to `owner`.
     pub(super) fn on_request(
         &mut self,
         at: HostId,
@@ -32,7 +32,7 @@ impl Forwards {
         self.0.insert((at, token), (key, service.clone()));
     }
 
-    /// Handles a reply. Returns what the owner wrote, if it confirms a forwarded write.
+    /// Handles a reply. If it confirms a forwarded write, returns the key and stamp that the owner wrote.
     pub(super) fn answered(
         &mut self,
         cx: CheckContext<'_>,

@@ -11,7 +11,7 @@ use crate::util::hash::FastMap;
 pub(super) struct Issued {
     /// The digest of each version of a key; `None` for a tombstone.
     pub(super) versions: FastMap<Key, BTreeMap<Stamp, Option<u64>>>,
-    /// The highest floor of each owner.
+    /// The highest floor of each owner: the generation below which its records are void.
     floors: FastMap<Arc<str>, u64>,
 }
 
@@ -42,7 +42,7 @@ impl Issued {
         of.and_then(|of| of.get(&record.stamp())) == Some(&Some(record.digest()))
     }
 
-    /// Whether it was deleted at this stamp or later.
+    /// Whether the key was deleted at this stamp or later.
     pub(super) fn deleted_since(&self, key: &Key, stamp: Stamp) -> bool {
         self.versions.get(key).is_some_and(|of| of.range(stamp..).any(|(_, digest)| digest.is_none()))
     }

@@ -1,7 +1,7 @@
 //! R1 to R7: the hosts' records and catalogs.
 //!
-//! Each agent is the only writer of its records, and tracks the TTLs of its checks itself. Others receive
-//! only the result.
+//! Each agent is the only writer of its records, and tracks the TTLs of its checks itself. Other agents receive only
+//! the result.
 
 mod forwards;
 mod issued;
@@ -33,7 +33,7 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-/// The checkers of the registry.
+/// The registry checkers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Registries {
     issued: Issued,
@@ -44,7 +44,7 @@ pub(super) struct Registries {
 
 #[derive(Clone, Debug, Default)]
 struct HostState {
-    /// It has been seen to start.
+    /// The checker has seen this host start.
     known: bool,
     view: RegistryView,
     held: RecordHistory,
@@ -96,7 +96,7 @@ impl Registries {
         }
     }
 
-    /// A forwarded write that its owner confirmed must be durable there.
+    /// A forwarded write that its owner confirmed must be durable at the owner.
     fn answered<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -110,7 +110,7 @@ impl Registries {
         };
         let about = world.hosts().iter().position(|host| *host.name() == *key.owner)?;
         let record = world.host(about).node().and_then(|node| node.registry().get(&key).cloned())?;
-        // It may have restarted without its disk.
+        // The owner may have restarted without its disk.
         if record.stamp() == stamp {
             self.hosts[about].writes.confirmed_elsewhere(key, stamp);
         }
@@ -125,7 +125,7 @@ impl Registries {
         let view = node.registry();
         let own = view.records().iter().filter(|record| *record.key().owner == *cx.name);
         for record in own {
-            // Either an earlier run wrote it, or it is this run's initial record.
+            // Either an earlier run wrote the record, or it is this run's initial record.
             let this_run = record.stamp().generation >= node.config().registry.generation;
             if before.known && !this_run && !issued.has(record) {
                 let what = format!("it goes on with {}, which it never wrote", of(record));

@@ -1,7 +1,7 @@
-//! R4 at other members, and L8 for records: without faults, a change reaches all within the spread bound.
+//! R4 at other members, and L8 for records: without faults, a change reaches all members within the spread bound.
 //!
-//! Each change creates an obligation towards the members that know its owner then. It is checked once, at its
-//! deadline. A fault that begins or ends cancels all obligations.
+//! Each change creates an obligation to reach the members that know its owner at that time. The obligation is checked
+//! once, at its deadline. A fault that begins or ends cancels all obligations.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ const OPEN_MAX: usize = 4096;
 pub(super) struct Obligations {
     due: BTreeMap<(Time, u64), Obligation>,
     made: u64,
-    /// When each host's process started; `None`: it does not run.
+    /// When each host's process started, or `None` if it is not running.
     started: Vec<Option<Time>>,
 }
 
@@ -33,7 +33,7 @@ struct Obligation {
     owner: HostId,
     key: Key,
     stamp: Stamp,
-    /// The hosts that must receive it.
+    /// The hosts that must receive the change.
     to: Vec<HostId>,
 }
 
@@ -106,7 +106,7 @@ impl Obligations {
     }
 }
 
-/// Whether two hosts run, keep a registry, understand each other, and hold each other alive.
+/// Whether two hosts are running, have a registry, share gossip keys and label, and consider each other alive.
 fn know_each_other<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
     let (a, b) = (world.host(a), world.host(b));
     let holds = |a: &crate::machine::host::Host<R>, b: &crate::machine::host::Host<R>| {

@@ -24,7 +24,7 @@ impl Default for Readers {
 }
 
 impl Readers {
-    /// Initialises the catalog.
+    /// Initializes the catalog.
     pub(super) fn follow(&mut self, node: &Node, view: &RegistryView) {
         self.0.update(node.members(), view.records());
     }
@@ -74,7 +74,7 @@ impl Readers {
     }
 }
 
-/// R7: a write is readable at once.
+/// R7: a write is readable immediately.
 pub(super) fn own_write(
     cx: CheckContext<'_>,
     view: &RegistryView,
@@ -92,7 +92,8 @@ pub(super) fn own_write(
         RegistryCommand::DeregisterCheck(id) => own(Kind::Check, id).is_none(),
         RegistryCommand::Report { check, status, .. } => {
             let now = own(Kind::Check, check).and_then(Record::check);
-            // A slow host may get the report after the instance was due for deregistration, and removes it then.
+            // A slow host may get the report after the instance is due for deregistration, and then removes the
+            // instance.
             now.map_or(*status == Health::Critical, |it| it.status == *status)
         }
         RegistryCommand::Maintain { service, reason } => {

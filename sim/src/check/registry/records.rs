@@ -14,7 +14,7 @@ use crate::watch::Violation;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecordHistory {
-    /// How many of each owner.
+    /// Number of records stored for each owner.
     owners: FastMap<Arc<str>, usize>,
     /// The last stamps of deleted records, by owner.
     deleted: FastMap<Arc<str>, FastMap<Key, Stamp>>,
@@ -25,9 +25,9 @@ pub(super) struct RecordScene<'a> {
     pub(super) cx: CheckContext<'a>,
     pub(super) node: &'a Node,
     pub(super) issued: &'a Issued,
-    /// What the host holds now.
+    /// The host's current records.
     pub(super) view: &'a RegistryView,
-    /// Members that it has forgotten just now.
+    /// Members that the host has just forgotten.
     pub(super) forgotten: &'a BTreeSet<Arc<str>>,
     pub(super) tainted: bool,
 }
@@ -45,7 +45,7 @@ impl RecordScene<'_> {
 }
 
 impl RecordHistory {
-    /// A host starts with these.
+    /// Counts the records that a host starts with.
     pub(super) fn begin(&mut self, view: &RegistryView) {
         for record in view.records() {
             *self.owners.entry(record.key().owner.clone()).or_default() += 1;

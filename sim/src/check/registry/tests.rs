@@ -1,5 +1,5 @@
-//! Each part of the checkers that no deliberate bug breaks fires on a history that breaks it, and is
-//! quiet on the nearest one that does not.
+//! Tests the checks that no deliberate bug triggers. Each must fire on a history that violates it, and stay quiet on
+//! the closest history that does not.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ fn cx(name: &'static str, host: usize) -> CheckContext<'static> {
     CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host }
 }
 
-/// The records of n0, fed in change by change.
+/// The records of n0, fed to the checker one change at a time.
 struct History {
     cluster: Cluster,
     issued: Issued,
@@ -83,7 +83,7 @@ impl History {
         self.issued.raise(record);
     }
 
-    /// The invariant that n0 breaks when a record changes so.
+    /// The invariant that n0 violates, if any, when a record changes from `old` to `new`.
     fn change(&mut self, old: Option<&Record>, new: Option<&Record>) -> Option<String> {
         self.view.retain(|record| old.is_none_or(|old| old.key() != record.key()));
         self.view.extend(new.cloned());
@@ -141,7 +141,7 @@ fn records_come_and_go_with_those_who_speak() {
     let orphan = it.service("n9", (1, 1));
     it.issue(&orphan);
     assert_eq!(it.change(None, Some(&orphan)).as_deref(), Some("R6 member death"));
-    // It has been forgotten, and its record stays.
+    // The owner has been forgotten, but its record remains.
     let mut it = History::new();
     it.issue(&orphan);
     it.forgotten.insert("n9".into());
@@ -195,7 +195,7 @@ fn a_ttl_ends_neither_early_nor_late() {
     let found = ttls.changed(cx("n0", 0), at(14), None, &expired).unwrap();
     assert_eq!(found.invariant, "R3 TTL not early");
     assert_eq!(ttls.changed(cx("n0", 0), at(15), None, &expired), None);
-    // It is passing, whatever the time.
+    // The node's check stays passing, whatever time is given to the checker.
     assert_eq!(ttls.overdue(cx("n0", 0), at(14), node), None);
     let found = ttls.overdue(cx("n0", 0), at(15), node).unwrap();
     assert_eq!(found.invariant, "R4 TTL not late");

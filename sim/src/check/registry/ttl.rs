@@ -15,20 +15,20 @@ use crate::watch::Violation;
 /// The output of an expired TTL check.
 const EXPIRED: &str = "TTL expired";
 
-/// The checks of one host that have a TTL.
+/// One host's TTL checks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ttls {
     checks: BTreeMap<Arc<str>, Ttl>,
-    /// When each of them that has not expired does.
+    /// The expiry time of each check that has not expired yet.
     due: BTreeSet<(Time, Arc<str>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Ttl {
     time: Duration,
-    /// When it was refreshed last, by the host's clock.
+    /// When the check was last refreshed, by the host's clock.
     refreshed: Time,
-    /// The refresh was the start of the host; part or all of the TTL may have passed before.
+    /// `refreshed` is the host's start time, so part or all of the TTL may have passed already.
     restored: bool,
 }
 
@@ -39,7 +39,7 @@ impl Ttl {
 }
 
 impl Ttls {
-    /// At a host's start, restored checks have at most their full TTL.
+    /// Records the checks restored when a host starts. Each has at most its full TTL left.
     pub(super) fn begin(&mut self, node: &Node, now: Time) {
         for check in node.checks() {
             self.register(check.spec, now);
@@ -67,7 +67,7 @@ impl Ttls {
         }
     }
 
-    /// A request was carried out at this time.
+    /// Records a request that was executed at `at`.
     pub(super) fn on_request(&mut self, at: Time, command: &RegistryCommand, node: &Node) {
         match command {
             RegistryCommand::Register { checks, .. } => {
@@ -86,7 +86,7 @@ impl Ttls {
         deleted.iter().for_each(|id| self.forget(id));
     }
 
-    /// R3: a record of the host's own has changed, at the latest input, which came at `last`.
+    /// R3: checks a change to one of the host's own records, made by the input that arrived at `last`.
     pub(super) fn changed(
         &self,
         cx: CheckContext<'_>,

@@ -1,4 +1,4 @@
-//! R7 over restarts: what was confirmed is on the disk.
+//! R7 across restarts: confirmed writes are on disk.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ use crate::watch::Violation;
 /// The writes that a host has confirmed as durable.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Writes {
-    /// Requests that were carried out and have no answer yet: what each wrote, and as of when.
+    /// Requests that were executed but not yet answered, each with the key and stamp that it wrote.
     open: BTreeMap<Token, (Key, Stamp)>,
-    /// What was confirmed of each key.
+    /// The latest confirmed stamp of each key.
     confirmed: BTreeMap<Key, Stamp>,
 }
 
 impl Writes {
-    /// A request about an instance has been carried out.
+    /// Records that a service registration or deregistration was executed.
     pub(super) fn carried_out(
         &mut self,
         cx: CheckContext<'_>,
@@ -44,7 +44,7 @@ impl Writes {
         self.confirmed_elsewhere(key, stamp);
     }
 
-    /// Records that a write of this host was confirmed at another.
+    /// Records that one of this host's writes was confirmed, possibly at another host.
     pub(super) fn confirmed_elsewhere(&mut self, key: Key, stamp: Stamp) {
         let confirmed = self.confirmed.entry(key).or_default();
         *confirmed = stamp.max(*confirmed);

@@ -7,12 +7,12 @@ use tidings_core::Time;
 
 use crate::util::hash::FastMap;
 
-/// Longer than any packet is in flight, or any probe with its helpers lasts.
+/// Longer than any packet stays in flight, and than any probe lasts, including its indirect probes.
 const RETENTION: Duration = Duration::from_secs(60);
 /// Smaller maps are not swept.
 const FEW: usize = 4096;
 
-/// Values by key, each with the time at which it was put last.
+/// A map that stores the time of the last `put` with each value.
 #[derive(Clone, Debug)]
 pub(crate) struct ExpiringMap<K, V = ()> {
     entries: FastMap<K, (Time, V)>,
@@ -34,7 +34,7 @@ impl<K, V> ExpiringMap<K, V> {
 }
 
 impl<K: Hash + Eq, V: Default> ExpiringMap<K, V> {
-    /// Inserts or renews an entry, and returns its value. Sweeping costs about as much per entry as inserting.
+    /// Inserts or renews an entry, and returns its value. The amortized cost of sweeping is about that of inserting.
     pub(crate) fn put(&mut self, key: K, now: Time) -> &mut V {
         if self.entries.len() >= self.most {
             self.entries.retain(|_, (at, _)| now.since(*at) < self.retention);

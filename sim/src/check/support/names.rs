@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use crate::util::hash::FastMap;
 
-/// Number of a name. Two members that claim one name have one number.
+/// The ID of an interned name. Two members that claim the same name have the same ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct NameId(u32);
 
 pub(crate) type ByName<T> = FastMap<NameId, T>;
 
-/// Every name that was met, numbered from 0 in that order.
+/// Every name seen so far, numbered from 0 in order of first use.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     ids: FastMap<Arc<str>, NameId>,
@@ -36,7 +36,7 @@ impl Names {
 }
 
 impl NameId {
-    /// Its index in a table of all names.
+    /// The ID as an index into a table of all names.
     pub(crate) const fn index(self) -> usize {
         self.0 as usize
     }

@@ -1,11 +1,11 @@
 //! The maximum of a sequence of sizes, from any position to its end.
 
-/// Sizes in order of time, without those that a later one equals or exceeds.
+/// Sizes in time order. A size is dropped once a later one equals or exceeds it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SlidingMax(Vec<(u32, usize)>);
 
 impl SlidingMax {
-    /// The size at a moment that is later than all before.
+    /// Records a size. `moment` must be later than all previous moments.
     pub(crate) fn put(&mut self, moment: u32, size: usize) {
         while self.0.last().is_some_and(|(_, known)| *known <= size) {
             self.0.pop();
@@ -13,7 +13,7 @@ impl SlidingMax {
         self.0.push((moment, size));
     }
 
-    /// The largest from a moment on; 0: there is none.
+    /// The largest size at or after `moment`, or 0 if there is none.
     pub(crate) fn since(&self, moment: u32) -> usize {
         let first = self.0.partition_point(|(known, _)| *known < moment);
         self.0.get(first).map_or(0, |(_, size)| *size)
