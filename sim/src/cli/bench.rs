@@ -1,4 +1,4 @@
-//! `tidings-sim bench`: how fast the simulator is.
+//! `tidings-sim bench`: measures the simulator's speed.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ impl Bench {
         for scenario in scenarios {
             let mut scenario = scenario.clone();
             if let Some(members) = self.members {
-                // The same share of them crashes.
+                // Keep the fraction of members that crash the same.
                 scenario.crash = (scenario.crash * members as usize).div_ceil(scenario.members);
                 scenario.members = members as usize;
             }

@@ -1,4 +1,4 @@
-//! `tidings-sim check`: many seeds, several at a time.
+//! `tidings-sim check`: runs a script with many seeds, in parallel.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,7 +47,7 @@ pub(super) struct Check {
     stats: Option<PathBuf>,
 }
 
-/// Reads a range of seeds.
+/// Parses a seed range of the form `A..B`.
 pub(super) fn seeds(text: &str) -> Result<(u64, u64), String> {
     let wrong = || format!("`{text}` is no range of seeds: `A..B`, as in `0..1000`");
     let (from, to) = text.split_once("..").ok_or_else(wrong)?;
@@ -95,7 +95,7 @@ impl Check {
         if violations == 0 { Ok(()) } else { Err(Failure::Found) }
     }
 
-    /// Threads take seed after seed; what each does depends on its seed alone.
+    /// Runs the seeds in parallel. A run depends only on its seed, not on the thread that picks it up.
     fn run_all(&self, script: &AnyScript, wall: Instant, printer: Printer) -> (Vec<Outcome>, Statistics) {
         let (from, to) = self.seeds;
         let stop = AtomicBool::new(false);

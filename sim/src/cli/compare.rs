@@ -1,4 +1,4 @@
-//! `tidings-sim compare`: two scripts with the same seeds.
+//! `tidings-sim compare`: runs two scripts with the same seeds and compares the results.
 
 use std::path::PathBuf;
 

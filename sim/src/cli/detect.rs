@@ -1,4 +1,4 @@
-//! `tidings-sim detect`: failure detection with and without its fast rules, in the same seeds.
+//! `tidings-sim detect`: measures failure detection with and without fast detection, using the same seeds.
 
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ impl Detect {
     }
 
     fn times(&self, members: usize, is_fast: bool) -> String {
-        // A cluster loses no more than 2 % of its members, or one.
+        // Each cluster loses at most 2% of its members, but at least one.
         let (failures, is_power_loss) = (usize::from(self.failures), self.fault == Scenario::PowerLoss);
         let each = (members / 50).clamp(1, failures);
         let setups = (0..).map(|run| Setup { members, is_fast, seed: self.seed.wrapping_add(run) });

@@ -1,4 +1,4 @@
-//! `run` and `check` for scripts of several datacenters.
+//! `run` and `check` for multi-datacenter scripts.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use crate::run::Outcome;
 use crate::script::{Script, text_of};
 use crate::util::files::unreadable;
 
-/// A script of either kind.
+/// A single-cluster or multi-datacenter script.
 pub(super) enum AnyScript {
     Cluster(Box<Script>),
     Federation(FederationScript),
@@ -29,7 +29,7 @@ impl AnyScript {
     }
 }
 
-/// The error for a command or an option that takes only scripts of one cluster.
+/// The error message for a command or option that supports only single-cluster scripts.
 pub(super) fn unsupported(path: &Path) -> String {
     format!(
         "{}: a script of several datacenters is for `run` and `check`, without --stop-at, --report, --csv and --stats",

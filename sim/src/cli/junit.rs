@@ -1,4 +1,4 @@
-//! JUnit's XML: one test case for each seed.
+//! JUnit XML output, with one test case per seed.
 
 use std::fmt::Write as _;
 

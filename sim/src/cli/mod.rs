@@ -100,11 +100,11 @@ enum Action {
     },
 }
 
-/// A failure, by exit status.
+/// Why a command failed. Each variant has its own exit status.
 enum Failure {
-    /// An invariant does not hold, or a figure lies outside its band without a stated reason: 1.
+    /// Exit status 1: an invariant was violated, or a result is outside its band without a stated reason.
     Found,
-    /// The command line, a file or a script is wrong: 2.
+    /// Exit status 2: the command line, a file or a script is invalid.
     Wrong(String),
 }
 
@@ -114,8 +114,8 @@ impl From<String> for Failure {
     }
 }
 
-/// Runs the command line of this process. Exit status 0: nothing wrong; 1: an invariant does not
-/// hold; 2: the request is wrong.
+/// Runs the command given by this process's arguments. The exit status is 0 on success, 1 if an invariant was violated,
+/// and 2 if the input is invalid.
 #[must_use]
 pub fn main() -> ExitCode {
     let line = match CommandLine::try_parse() {
@@ -171,12 +171,13 @@ fn read(path: &Path) -> Result<Script, String> {
     }
 }
 
-/// Prints lines. The reader may close the pipe early, as `head` does.
+/// Prints a line to standard output. Ignores errors, because the reader may close the pipe early, as `head` does.
 fn print_line(text: impl std::fmt::Display) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 
-/// Prints status messages: on standard output, unless a machine-readable document goes there.
+/// Prints status messages to standard output, or to standard error if a machine-readable document goes
+/// to standard output.
 #[derive(Clone, Copy, Debug)]
 struct Printer {
     aside: bool,
@@ -199,7 +200,7 @@ impl Printer {
         }
     }
 
-    /// Like [`Printer::beside`], and creates the files empty, so that an unwritable one fails before the runs.
+    /// Like [`Printer::beside`], but also creates empty files, so that an unwritable path fails before the runs start.
     fn creating<'f>(files: impl Iterator<Item = &'f PathBuf> + Clone) -> Result<Printer, String> {
         let printer = Printer::beside(files.clone())?;
         files.filter(|path| !is_printed(path)).try_for_each(|path| write(path, ""))?;
@@ -215,12 +216,12 @@ impl Printer {
     }
 }
 
-/// Whether a file is to be printed.
+/// Whether the path is `-`, which stands for standard output.
 fn is_printed(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Writes a file, or prints it.
+/// Writes `text` to a file, or to standard output if the path is `-`.
 fn write(path: &Path, text: &str) -> Result<(), String> {
     if is_printed(path) {
         print_line(text);
@@ -254,10 +255,10 @@ fn describe(script: &Path, outcome: &Outcome) -> Option<String> {
     Some(text)
 }
 
-/// The invariant that two runs of a seed are the same.
+/// Name of the invariant that two runs with the same seed are identical.
 const DIFFERENT: &str = "M17 determinism";
 
-/// Runs a seed once more; a difference is a violation.
+/// Runs the seed again, and records a violation if the digests differ.
 fn run_again(script: &Script, outcome: &mut Outcome) {
     let again = run(script, outcome.seed);
     compare_digests(outcome, &again);
@@ -296,7 +297,7 @@ impl Files {
         }
         if let Some(directory) = &self.csv {
             fs::create_dir_all(directory).map_err(unwritable(directory))?;
-            // A directory that is there need not be writable.
+            // An existing directory may not be writable, so try writing a file.
             let probe = directory.join("faults.csv");
             fs::write(&probe, "").map_err(unwritable(&probe))?;
         }

@@ -1,7 +1,7 @@
-//! Huge pages for the heap. Walking the memory of thousands of nodes also waits for page tables; huge pages
-//! make those small.
+//! Enables huge pages for the heap. With thousands of nodes, memory accesses also stall on page table lookups, and huge
+//! pages make the page tables small.
 
-/// Smallest cluster that benefits.
+/// Smallest cluster size that benefits from huge pages.
 const MEMBERS_MIN: usize = 500;
 
 /// Enables huge pages if the cluster is large enough. May re-execute the process, so call it first.
@@ -14,7 +14,7 @@ pub(super) fn enlarge(members: usize) {
     let _ = members >= MEMBERS_MIN;
 }
 
-/// The allocator of glibc reads its settings when a process starts, and only then.
+/// glibc's allocator reads its settings only at process startup, so changing them requires a re-exec.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod glibc {
     use std::env::{self, VarError};
@@ -23,7 +23,8 @@ mod glibc {
 
     const SETTINGS: &str = "GLIBC_TUNABLES";
     const PAGES: &str = "glibc.malloc.hugetlb";
-    /// Marks a re-executed process. The tunables alone cannot: the system strips them from privileged programs.
+    /// Environment variable that marks a re-executed process. `GLIBC_TUNABLES` cannot serve as the marker, because the
+    /// system strips it from privileged programs.
     const REEXECUTED: &str = "TIDINGS_SIM_STARTED_ANEW";
 
     /// Re-executes this process with huge pages. Returns if that fails, was already done, or the user has set
@@ -43,7 +44,7 @@ mod glibc {
         let _error = again.args(args).env(SETTINGS, settings).env(REEXECUTED, "1").exec();
     }
 
-    /// The settings with larger pages added; `None`: they are not to be touched.
+    /// Adds the huge page tunable to `settings`. Returns `None` if they already set it or are not valid Unicode.
     fn with_larger_pages(settings: Result<String, VarError>) -> Option<String> {
         match settings {
             Ok(settings) if settings.contains(PAGES) => None,

@@ -1,4 +1,4 @@
-//! `tidings-sim paper`: the published experiments, run again.
+//! `tidings-sim paper`: reproduces published experiments.
 
 use std::path::PathBuf;
 

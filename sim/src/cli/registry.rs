@@ -1,4 +1,4 @@
-//! `tidings-sim registry`: services at scale.
+//! `tidings-sim registry`: measures the service registry at scale.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `tidings-sim replay --stop-at`: the cluster as it is at a moment of a run.
+//! `tidings-sim replay --stop-at`: prints the cluster's state at a given time in a run.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::{Failure, print_line, read};
 use crate::harness::cluster::Cluster;
 use crate::run::stop_at;
 
-/// Differences are listed up to this number, and only counted beyond.
+/// Maximum number of differences listed. The rest are only counted.
 const LISTED_MAX: usize = 40;
 
 /// Prints the cluster's state at a given time. Fails if a violation occurred by then.

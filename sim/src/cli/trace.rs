@@ -81,7 +81,7 @@ impl TraceArgs {
         Ok(())
     }
 
-    /// A member that comes back under another name is `n3~1`.
+    /// Checks that each `--member` exists. Accepts names such as `n3~1`, for a member that restarted under a new name.
     fn check_members(&self, members: usize) -> Result<(), String> {
         let number = |name: &str| name.strip_prefix('n')?.split('~').next()?.parse::<usize>().ok();
         match self.member.iter().find(|name| number(name).is_none_or(|number| number >= members)) {
@@ -132,7 +132,7 @@ fn to_json(line: &Line) -> String {
     serde_json::to_string(line).expect("a line is text and numbers")
 }
 
-/// A script to be run, or a trace that was written: its lines are JSON.
+/// Treats the file as a saved trace if its first line starts a JSON object, and as a script to run otherwise.
 fn source(path: &Path, seed: u64) -> Result<Source, String> {
     let mut first = String::new();
     let file = std::fs::File::open(path).map_err(unreadable(path))?;

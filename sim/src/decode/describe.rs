@@ -10,10 +10,10 @@ use tidings_core::{Refusal, State, Tags};
 
 use super::Decoded;
 
-/// Updates of a digest that are listed.
+/// Maximum number of update IDs listed for a digest.
 const IDS_MAX: usize = 8;
 
-/// A message of a datagram.
+/// Describes one message of a datagram.
 pub(crate) fn in_full(message: Result<Message<'_>, Refusal>) -> String {
     match message {
         Ok(Message::Alive(alive)) => {
@@ -26,7 +26,7 @@ pub(crate) fn in_full(message: Result<Message<'_>, Refusal>) -> String {
     }
 }
 
-/// Describes a stream message; of a full state, only the entries of `members`.
+/// Describes a stream message. For a push/pull, lists only the entries about `members`.
 pub(crate) fn frame_in_full(frame: &Frame, members: &[String]) -> String {
     match frame.message() {
         Ok(StreamMessage::Ping(ping)) => format!("ping {} to {}", ping.seq, ping.node),
@@ -66,7 +66,7 @@ fn full_state(state: &PushPull<'_>, members: &[String]) -> String {
     text
 }
 
-/// A message of the Serf layer, its own type byte first.
+/// Describes a Serf-layer message. `bytes` starts with the Serf type byte.
 fn user(bytes: &[u8]) -> String {
     let Some((&first, body)) = bytes.split_first() else { return "nothing".into() };
     if first == digest::TYPE {
@@ -131,7 +131,7 @@ fn request(query: &serf::Query<'_>) -> String {
     format!("query {name} {id} of time {ltime} from {source_node}{only}")
 }
 
-/// Tags, if there are any.
+/// Formats the tags as a suffix, which is empty if there are none.
 fn tags(meta: &[u8]) -> String {
     let tags = Tags::decode(meta);
     let words: Vec<String> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();

@@ -1,4 +1,4 @@
-//! Decodes packets for observers, as their receivers do.
+//! Decodes packets for observers, the same way the receiving node does.
 
 mod describe;
 mod rings;
@@ -16,7 +16,7 @@ use tidings_core::{Config, Incarnation, Refusal};
 pub(crate) use self::describe::{frame_in_full, in_full};
 pub(crate) use self::rings::{AgedUpdate, RingContent};
 
-/// Reads datagrams, reusing its memory from one to the next.
+/// Decodes datagrams, reusing its buffers between calls.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Decoder(Opener);
 
@@ -38,7 +38,7 @@ impl Decoder {
         self.0.open(payload, config, &keyring, |message| message.into_iter().for_each(&mut each));
     }
 
-    /// All messages of a datagram, but for the ages of updates.
+    /// Decodes all messages in a datagram, except those that only carry update ages.
     pub(crate) fn decode(&mut self, config: &Config, payload: &[u8]) -> Vec<Decoded> {
         let mut all = Vec::new();
         self.read(config, payload, |message| match message {
@@ -66,7 +66,7 @@ impl StreamDecoder {
     }
 }
 
-/// Messages of the Serf layer, by number.
+/// Names of the Serf-layer messages, indexed by type byte.
 const SERF: [&str; 10] = [
     "leave-intent",
     "join-intent",
@@ -83,10 +83,10 @@ const SERF: [&str; 10] = [
 const DIGESTS: [&str; 3] = ["have", "want", "given"];
 /// The kind of all registry messages.
 const REGISTRY: &str = "registry";
-/// Kinds of messages below the Serf layer, and of what cannot be read.
+/// Names of the messages below the Serf layer, plus one for undecodable input.
 const SWIM: [&str; 8] = ["ping", "indirect-ping", "ack", "nack", "suspect", "alive", "dead", "unreadable"];
 
-/// A message of a datagram, as far as traces care.
+/// A message from a datagram, reduced to the fields that traces need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decoded {
     Ping {
@@ -130,7 +130,7 @@ pub(crate) fn digest_in<'a>(message: &Message<'a>) -> Option<Digest<'a>> {
     }
 }
 
-/// Whether a message only carries the ages of the others.
+/// Whether a message only carries the ages of the updates in the same datagram.
 pub(crate) fn is_ages(message: &Message<'_>) -> bool {
     matches!(digest_in(message), Some(Digest::Ages(_)))
 }
@@ -154,7 +154,7 @@ impl Decoded {
         }
     }
 
-    /// The member it is about.
+    /// The member that the message is about, if any.
     pub(crate) fn about(&self) -> Option<&str> {
         match self {
             Self::Ping { target, .. } | Self::IndirectPing { target, .. } => Some(target),

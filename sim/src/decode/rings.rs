@@ -10,16 +10,16 @@ use tidings_core::wire::serf_message::SerfType;
 use super::digest_in;
 use crate::util::hash::FastHasher;
 
-/// An update that is preceded by its age.
+/// An update whose age was sent earlier in the same datagram.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AgedUpdate {
-    /// The hash of its bytes.
+    /// Hash of the encoded update.
     pub(crate) id: u64,
-    /// The hash of the member's name that SWIM makes a claim about.
+    /// For an alive, suspect or dead message, the hash of the name of the member it is about.
     pub(crate) about: Option<u64>,
-    /// Members that have forwarded it.
+    /// Number of members that have forwarded the update.
     pub(crate) hops: u8,
-    /// It is a change of the registry.
+    /// Whether the update is a registry change.
     pub(crate) is_change: bool,
     pub(crate) is_suspicion: bool,
 }
@@ -28,11 +28,11 @@ pub(crate) struct AgedUpdate {
 pub(crate) struct RingContent {
     ages: VecDeque<u8>,
     pub(crate) aged: SmallVec<[AgedUpdate; 4]>,
-    /// The updates are resent on request.
+    /// Whether the updates are being resent on request.
     pub(crate) given: bool,
     /// IDs of updates that the sender has.
     pub(crate) named: Vec<u64>,
-    /// Something in it is only for members on the rings.
+    /// Whether the datagram contains any digest message. Those are only for members that use ring gossip.
     pub(crate) any: bool,
 }
 
@@ -65,7 +65,7 @@ impl RingContent {
     }
 }
 
-/// The member that SWIM makes a claim about.
+/// The member that an alive, suspect or dead message is about.
 const fn subject<'a>(message: &Message<'a>) -> Option<&'a str> {
     match message {
         Message::Alive(alive) => Some(alive.node),
@@ -75,8 +75,8 @@ const fn subject<'a>(message: &Message<'a>) -> Option<&'a str> {
     }
 }
 
-/// Whether the message is about its sender. The sender is then the originator, although a refutation inherits
-/// the age of the accusation.
+/// Whether the message is the sender's own announcement about itself. If so, the sender is the originator, even though
+/// a refutation inherits the age of the accusation it answers.
 fn is_own(message: &Message<'_>, sender: &str) -> bool {
     match message {
         Message::Alive(alive) => alive.node == sender,

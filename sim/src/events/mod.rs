@@ -1,4 +1,4 @@
-//! The pending events of a world, in the order of virtual time.
+//! The pending events of a world, ordered by virtual time.
 
 pub(crate) mod queue;
 pub(crate) mod schedule;

@@ -6,9 +6,9 @@ use std::collections::BinaryHeap;
 /// Buckets per level. One bucket covers a full rotation of the level below.
 const BUCKETS: usize = 1 << BUCKET_BITS;
 const BUCKET_BITS: u32 = 10;
-/// Width of a bucket of the lowest level, in nanoseconds and as a shift: 65.5 µs.
+/// Log2 of the bucket width at the lowest level, in nanoseconds: 2^16 ns is 65.5 µs.
 const FINE_BITS: u32 = 16;
-/// Their rotations take 67 ms, 69 s and 20 h.
+/// Number of wheel levels. One rotation takes 67 ms, 69 s and 20 h respectively.
 const LEVELS: usize = 3;
 
 /// Maximum number of empty buckets cached for reuse, and their maximum capacity.
@@ -18,7 +18,7 @@ const SPARE_ENTRIES_MAX: usize = 256;
 #[derive(Clone, Debug)]
 struct Entry<T> {
     at: u64,
-    /// Decides among entries of the same time.
+    /// Breaks ties between entries with the same time.
     order: u64,
     what: T,
 }
@@ -49,7 +49,7 @@ impl<T> Ord for Entry<T> {
     }
 }
 
-/// One level of the wheel: unsorted buckets, and a bit for each that is not empty.
+/// One level of the wheel: unsorted buckets, and a bitmap of the non-empty ones.
 #[derive(Clone, Debug)]
 struct Level<T> {
     buckets: Vec<Vec<Entry<T>>>,
@@ -89,9 +89,10 @@ impl<T> Level<T> {
 
 /// Events ordered by time, then by the order in which they were pushed.
 ///
-/// Push and pop take a constant number of moves, however many events are pending. An event lies unsorted in a
-/// bucket of the level that matches its distance from now, moves down as its time nears, and is sorted with
-/// the few in its finest bucket. Nothing may be pushed before the last popped event.
+/// Push and pop take a constant number of moves, however many events are pending. An event starts in an
+/// unsorted bucket at the level that matches how far in the future it is. It moves down as its time
+/// approaches, and is only sorted against the few events in its lowest-level bucket. An event must not
+/// be scheduled earlier than the last popped event.
 ///
 /// ```
 /// let mut queue = tidings_sim::Queue::new();
@@ -105,15 +106,15 @@ impl<T> Level<T> {
 #[derive(Clone, Debug)]
 pub struct Queue<T> {
     levels: [Level<T>; LEVELS],
-    /// Later than all levels reach.
+    /// Events too far in the future for any level.
     far: BinaryHeap<Reverse<Entry<T>>>,
-    /// The finest bucket that is being popped: latest first.
+    /// The lowest-level bucket that is being popped, sorted latest first.
     front: Vec<Entry<T>>,
-    /// Memory of buckets that were emptied, for those that fill next.
+    /// Allocations of emptied buckets, kept for reuse.
     spare: Vec<Vec<Entry<T>>>,
-    /// What was pushed into that bucket since it was sorted.
+    /// Events pushed into the `front` bucket after it was sorted.
     newly_pushed: BinaryHeap<Reverse<Entry<T>>>,
-    /// The finest bucket that is being popped, counted from time 0.
+    /// Number of the `front` bucket, counted from time 0.
     tick: u64,
     pushed: u64,
     len: usize,
@@ -160,7 +161,7 @@ impl<T> Queue<T> {
         self.push_ordered(at, order, what);
     }
 
-    /// As [`push`](Self::push), but among events of the same time those of a lower `order` come first.
+    /// Like [`push`](Self::push), but among events with the same time, a lower `order` comes first.
     pub fn push_ordered(&mut self, at: u64, order: u64, what: T) {
         self.len += 1;
         self.enqueue(Entry { at, order, what });
@@ -171,7 +172,7 @@ impl<T> Queue<T> {
         if tick <= self.tick {
             return self.newly_pushed.push(Reverse(entry));
         }
-        // The highest differing bit gives the level whose rotation they share.
+        // The highest bit in which the ticks differ selects the lowest level where both are in the same rotation.
         let level = (63 - (tick ^ self.tick).leading_zeros()) / BUCKET_BITS;
         match self.levels.get_mut(level as usize) {
             Some(wheel) => wheel.push(bucket(tick, level), entry, &mut self.spare),
@@ -179,7 +180,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Takes out the next event if it is due by `until`.
+    /// Removes and returns the next event if it is due by `until`.
     pub fn pop(&mut self, until: u64) -> Option<(u64, T)> {
         while self.front.is_empty() && self.newly_pushed.is_empty() {
             if !self.advance(until) {
@@ -201,7 +202,7 @@ impl<T> Queue<T> {
         Some((entry.at, entry.what))
     }
 
-    /// Moves on to the next bucket that is not empty and begins by `until`.
+    /// Advances to the next non-empty bucket. Returns `false` if none starts by `until`.
     fn advance(&mut self, until: u64) -> bool {
         let until = until >> FINE_BITS;
         for level in 0..LEVELS as u32 {
@@ -260,7 +261,7 @@ mod tests {
 
     use super::*;
 
-    /// Steps: push after a delay whose size spans all levels, or pop up to some time.
+    /// Each step either pushes an event or pops up to some time. The delays are scaled to cover all levels.
     #[quickcheck]
     fn it_agrees_with_a_binary_heap(steps: Vec<(u8, u32, bool)>) -> bool {
         let mut queue = Queue::new();

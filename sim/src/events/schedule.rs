@@ -9,7 +9,7 @@ use crate::machine::host::HostInput;
 use crate::net::HostId;
 use crate::net::stream::Part;
 
-/// An event of the simulator. Hosts, faults and jobs are 32-bit numbers, since there are millions of events.
+/// A simulator event. Hosts, faults and jobs are 32-bit indices to save memory, since there are millions of events.
 #[derive(Clone, Debug)]
 pub(crate) enum SimEvent {
     /// A datagram arrives at a machine, for its node or its rider.
@@ -27,16 +27,16 @@ pub(crate) enum SimEvent {
     WakeRider {
         host: u32,
     },
-    /// A slow processor has time again.
+    /// A host with a slow CPU is ready for its next input.
     Resume {
         host: u32,
     },
-    /// One side of a connection tries again to send what waits there.
+    /// One side of a connection retries sending its buffered data.
     Pump {
         connection: u64,
         side: u8,
     },
-    /// Part of a stream arrives at a side.
+    /// Part of a stream arrives at one side of a connection.
     Segment {
         connection: u64,
         side: u8,
@@ -54,7 +54,7 @@ pub(crate) enum SimEvent {
     },
     FaultStarts(u32),
     FaultEnds(u32),
-    /// A fault that acts over time does its next step.
+    /// A multi-step fault performs its next step.
     FaultStep(u32, u32),
     /// A host restarts and joins through `contacts`, unless it has restarted meanwhile.
     Restart {
@@ -62,11 +62,11 @@ pub(crate) enum SimEvent {
         life: u32,
         contacts: Box<[HostId]>,
     },
-    /// A piece of work is done once more.
+    /// A workload job runs its next repetition.
     Work(u32),
 }
 
-/// Virtual time, and the events to come.
+/// The virtual clock and the pending events.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Schedule {
     now: Time,
@@ -80,12 +80,12 @@ impl Schedule {
         self.now
     }
 
-    /// From now on the order of events of the same time is drawn.
+    /// Randomizes the order of simultaneous events from now on.
     pub(crate) fn shuffle(&mut self, ties: Ties) {
         self.ties = Some(ties);
     }
 
-    /// Plans an event; one whose time has passed happens now.
+    /// Schedules an event. If `at` is in the past, the event is due now.
     pub(crate) fn push(&mut self, at: Time, cause: Cause, event: SimEvent) {
         let at = at.max(self.now).as_nanos();
         match &mut self.ties {
@@ -94,14 +94,14 @@ impl Schedule {
         }
     }
 
-    /// Takes the next event if it is due by `until`, and moves time to it.
+    /// Pops the next event if it is due by `until`, and advances the clock to it.
     pub(crate) fn pop(&mut self, until: Time) -> Option<SimEvent> {
         let (at, event) = self.queue.pop(until.as_nanos())?;
         self.now = self.now.max(Time::from_nanos(at));
         Some(event)
     }
 
-    /// Moves time to a moment before which nothing is due.
+    /// Advances the clock to `until`. No event may be due before then.
     pub(crate) fn pass(&mut self, until: Time) {
         self.now = self.now.max(until);
     }

@@ -4,27 +4,27 @@ use crate::net::HostId;
 use crate::rng::SeededRng;
 use crate::util::hash::FastMap;
 
-/// What makes an event happen.
+/// The source of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Cause {
     Host(u32),
-    /// A fault, by its stream.
+    /// A fault, identified by its RNG stream.
     Fault(u64),
-    /// A piece of work, by its stream.
+    /// A workload job, identified by its RNG stream.
     Work(u64),
     /// A host's rider, or one of its requests.
     Application(u32),
 }
 
 impl Cause {
-    /// A host's application, or else its protocol.
+    /// The host's application if `is_application` is set, and its protocol node otherwise.
     pub(crate) const fn of(host: HostId, is_application: bool) -> Self {
         if is_application { Self::Application(host as u32) } else { Self::Host(host as u32) }
     }
 }
 
-/// Draws each event's rank among simultaneous ones from its cause and that cause's event count. So ranks do
-/// not change when another cause has more events, or a fault without effect is removed.
+/// Derives each event's random rank among simultaneous events from its cause and that cause's event count. Ranks
+/// therefore stay the same when another cause produces more events, or when a fault that had no effect is removed.
 #[derive(Clone, Debug)]
 pub(crate) struct Ties {
     draw: SeededRng,

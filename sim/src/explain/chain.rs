@@ -54,14 +54,14 @@ fn what(history: &MemberHistory, change: &Change) -> String {
     }
 }
 
-/// The number of confirmations, if the member was declared failed because a suspicion timed out here.
+/// If the change is a failure declared because the host's own suspicion timed out, returns the number of confirmations.
 fn ran_out(history: &MemberHistory, change: &Change) -> Option<u32> {
     let ChangeKind::State { after: State::Dead, .. } = change.what else { return None };
     let over = history.overs.iter().find(|(at, host, _)| *at == change.at && *host == change.host);
     over.map(|(_, _, confirmations)| *confirmations)
 }
 
-/// The last matching change at a host before an index.
+/// The last change at `host` that precedes `index`, is no later than `not_after`, and satisfies `fits`.
 fn before(
     history: &MemberHistory,
     index: usize,
@@ -74,7 +74,7 @@ fn before(
         .rposition(|change| change.host == host && change.at <= not_after && fits(&change.what))
 }
 
-/// The change at the sender that matches what it sent: the source of the update.
+/// Finds the source of a received update: the sender's own change that matches what it sent.
 fn at_sender(history: &MemberHistory, index: usize, sender: HostId, sent: Time) -> Option<usize> {
     let described = &history.changes[index].what;
     let find = |fits: &dyn Fn(&ChangeKind) -> bool| before(history, index, sender, sent, fits);
@@ -137,7 +137,7 @@ fn by_stream(history: &MemberHistory, index: usize, peer: Option<HostId>, step: 
         return None;
     };
     let next = at_sender(history, index, peer, change.at).or_else(|| {
-        // A member that is failed in the peer's state only becomes suspect at the receiver.
+        // A member that the peer considers failed only becomes suspect at the receiver, so accept any state change.
         before(history, index, peer, change.at, |what| matches!(what, ChangeKind::State { .. }))
     });
     let held = next.map(|next| &history.changes[next]);

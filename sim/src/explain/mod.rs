@@ -39,7 +39,7 @@ use record::{Change, ChangeKind, MemberHistory};
 pub struct Explanation {
     /// The state, in a sentence.
     pub headline: String,
-    /// From effect to cause.
+    /// The causal chain, ordered from effect to cause.
     pub steps: Vec<Step>,
 }
 
@@ -52,7 +52,7 @@ pub struct Step {
     pub member: String,
     /// What the member decided or received, in a sentence.
     pub what: String,
-    /// The packets behind it, and what became of them.
+    /// Supporting details, such as the packets involved and what happened to them.
     pub details: Vec<String>,
 }
 
@@ -72,7 +72,7 @@ impl fmt::Display for Explanation {
 /// Explains the state of `about` in the view of `member` at a time, capped at the end of the run.
 ///
 /// # Errors
-/// There is no such member, or its process does not run then.
+/// Fails if either member does not exist, or if `member` is not running at that time.
 pub fn explain(
     script: &Script,
     seed: u64,
@@ -83,11 +83,11 @@ pub fn explain(
     explain_with(script, seed, at, member, about, |plan| plan)
 }
 
-/// As [`explain`], with actors or riders: `prepare` adds them, as for [`Script::start_with`]. A violation of one of
-/// their invariants ends the run.
+/// Like [`explain`], but with actors or riders, which `prepare` adds as in [`Script::start_with`]. A violation of one
+/// of their invariants ends the run.
 ///
 /// # Errors
-/// There is no such member, or its process does not run then.
+/// Fails if either member does not exist, or if `member` is not running at that time.
 pub fn explain_with<R: Rider>(
     script: &Script,
     seed: u64,
@@ -102,7 +102,7 @@ pub fn explain_with<R: Rider>(
     let history = Rc::new(RefCell::new(MemberHistory::new(about)));
     let watching = history.clone();
     let mut end = Time::ZERO;
-    // How the run ends does not matter here: a violation later than the moment is not reached.
+    // The outcome is ignored: the run stops after `at`, so it never reaches a later violation.
     let _ = run_prepared(
         script,
         seed,
@@ -149,7 +149,7 @@ const fn word(state: State) -> &'static str {
 }
 
 impl Change {
-    /// Whether it changes its host's view.
+    /// Whether this change affects the view of the host where it happened.
     const fn is_own_view(&self) -> bool {
         matches!(self.what, ChangeKind::Started { .. } | ChangeKind::Stopped | ChangeKind::State { .. })
     }

@@ -1,4 +1,4 @@
-//! The packets of a probe, and what became of them.
+//! Reconstructs the packets of a probe and what happened to each.
 
 use tidings_core::Time;
 
@@ -7,7 +7,7 @@ use crate::decode::Decoded;
 use crate::net::HostId;
 use crate::trace::probe_result;
 
-/// A probe, packet by packet, in the order of time.
+/// Describes a probe packet by packet, in chronological order.
 pub(super) fn timeline(history: &MemberHistory, probe: &Probe) -> Vec<String> {
     let mut lines: Vec<(Time, String)> = Vec::new();
     let ended = probe.ended.map_or(Time::MAX, |(at, _)| at);
@@ -63,7 +63,7 @@ fn helpers(history: &MemberHistory, probe: &Probe) -> Vec<Helper> {
     };
     let helper = |packet: &Packet| {
         let host = packet.to?;
-        // It pings as soon as the request arrives.
+        // A helper sends its ping as soon as the request arrives, so the two times are equal.
         let pings = |ping: &&Packet| ping.from == host && packet.fate == PacketFate::Read(ping.at);
         let seq = history.packets.iter().filter(pings).find_map(|ping| number(history, ping));
         Some(Helper { host, seq })
@@ -71,7 +71,7 @@ fn helpers(history: &MemberHistory, probe: &Probe) -> Vec<Helper> {
     history.packets.iter().filter(requests).filter_map(helper).collect()
 }
 
-/// The number of the ping to the member in a packet.
+/// The sequence number of the packet's ping to the member being explained, if it has one.
 fn number(history: &MemberHistory, packet: &Packet) -> Option<u32> {
     packet.messages.iter().find_map(|message| match message {
         Decoded::Ping { seq, target } if *target == history.about => Some(*seq),
@@ -99,7 +99,7 @@ fn role(history: &MemberHistory, probe: &Probe, helpers: &[Helper], packet: &Pac
     })
 }
 
-/// What became of a packet by the time the probe ended.
+/// Describes what had happened to a packet by the time the probe ended.
 fn fate(packet: &Packet, ended: Time) -> String {
     match packet.fate {
         PacketFate::Lost(why) => format!("lost to {why}"),

@@ -15,7 +15,7 @@ use crate::util::hash::FastHasher;
 use crate::watch::Observation;
 use crate::world::World;
 
-/// Everything about one member, at all hosts.
+/// Everything that any host did or learned about one member.
 #[derive(Debug, Default)]
 pub(super) struct MemberHistory {
     pub(super) about: String,
@@ -25,16 +25,16 @@ pub(super) struct MemberHistory {
     pub(super) tries: Vec<StreamTry>,
     /// Suspicions that timed out: time, host and confirmations.
     pub(super) overs: Vec<(Time, HostId, u32)>,
-    /// The host that had each name last.
+    /// The most recent host to use each name.
     names: BTreeMap<String, HostId>,
     decoder: Decoder,
-    /// Packets that have not arrived, by sender, receiver and contents.
+    /// Indices of the packets in flight, keyed by sender, receiver and payload hash.
     underway: HashMap<(HostId, Option<HostId>, u64), VecDeque<usize>>,
     /// The recorded packet that a host is handling.
     in_hand: Option<usize>,
 }
 
-/// Something changed, or was confirmed, about the member.
+/// A change in a host's knowledge of the member, or a confirmation of a suspicion.
 #[derive(Debug)]
 pub(super) struct Change {
     pub(super) at: Time,
@@ -71,10 +71,10 @@ pub(super) enum ChangeKind {
 /// What led to a change.
 #[derive(Debug)]
 pub(super) enum Origin {
-    /// The host itself: a timer, or its start.
+    /// The host's own timer or startup.
     Own,
     Command,
-    /// A packet from a host, by its index in [`MemberHistory::packets`] if it was seen when it was sent.
+    /// A packet: the sending host, and the index in [`MemberHistory::packets`] if the packet was recorded when sent.
     Packet(Option<HostId>, Option<usize>),
     Stream(Option<HostId>),
 }
@@ -87,12 +87,12 @@ pub(super) struct Probe {
     pub(super) started: Time,
     pub(super) late: Option<Time>,
     pub(super) ended: Option<(Time, ProbeResult)>,
-    /// What was wrong with the member, and with the host that probed it, when the probe ended.
+    /// What was wrong with the target and with the prober, if anything, when the probe ended.
     pub(super) target_was: Option<&'static str>,
     pub(super) prober_was: Option<&'static str>,
 }
 
-/// A datagram that has to do with the member.
+/// A datagram that concerns the member.
 #[derive(Debug)]
 pub(super) struct Packet {
     pub(super) at: Time,
@@ -109,7 +109,7 @@ pub(super) enum PacketFate {
     Lost(LostTo),
 }
 
-/// A stream to the member.
+/// An attempt to open a stream to the member.
 #[derive(Debug)]
 pub(super) struct StreamTry {
     pub(super) host: HostId,
@@ -118,7 +118,7 @@ pub(super) struct StreamTry {
     pub(super) outcome: Option<(Time, String)>,
 }
 
-/// What is wrong with a host; `None`: nothing.
+/// Describes what is wrong with a host, or returns `None` if it is healthy.
 fn condition<R: Rider>(world: &World<R>, host: HostId) -> Option<&'static str> {
     let machine = &world.hosts()[host];
     if machine.node().is_none() {
@@ -139,7 +139,7 @@ impl MemberHistory {
         MemberHistory { about: about.to_owned(), ..MemberHistory::default() }
     }
 
-    /// The host that had a name last.
+    /// The most recent host to use `name`.
     pub(super) fn host(&self, name: &str) -> Result<HostId, String> {
         self.names.get(name).copied().ok_or_else(|| {
             let known: Vec<_> = self.names.keys().map(String::as_str).take(10).collect();
@@ -212,7 +212,7 @@ impl MemberHistory {
         }
     }
 
-    /// Whether a host probes the member with this sequence number.
+    /// Whether `host` recently probed the member with this sequence number.
     fn is_probe(&self, host: Option<HostId>, seq: u32) -> bool {
         let recent = self.probes.iter().rev().take(4 * self.names.len());
         recent.into_iter().any(|probe| Some(probe.host) == host && probe.seq == seq)

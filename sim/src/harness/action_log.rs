@@ -9,15 +9,16 @@ use crate::faults::{Fault, FaultKind, Pick, RestartMode};
 use crate::net::HostId;
 use crate::workload::{Task, Work};
 
-/// The times at which a script repeats the actions of a test.
+/// Maps the time of a test's action to the time at which an exported script repeats it.
 ///
-/// A test acts after all that happens at a moment, and the faults of a script come before it. So a fault that
-/// followed a step of a host at the same moment is written down a nanosecond later, and so is what follows it.
+/// A test acts after all events at a given instant, whereas a script's faults run before them. To preserve the order, a
+/// fault that followed a host's step at the same instant is recorded one nanosecond later, as are the remaining actions
+/// at that instant.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScriptClock {
     /// When a node or a rider last handled an input.
     acted_at: Time,
-    /// The last moment whose actions are written down later.
+    /// The most recent instant whose actions are recorded one nanosecond later.
     late_at: Option<Time>,
 }
 
@@ -26,14 +27,14 @@ impl ScriptClock {
         self.acted_at = now;
     }
 
-    /// The time in a script of what the test does now.
+    /// The script time for an action that the test takes now.
     pub(crate) fn time(&self, now: Time) -> Time {
         now + Duration::from_nanos(u64::from(self.late_at == Some(now)))
     }
 
-    /// As [`time`](Self::time), for what must follow the steps that hosts have taken at this moment.
+    /// Like [`time`](Self::time), for an action that must come after the steps that hosts took at this instant.
     pub(crate) fn time_after_hosts(&mut self, now: Time) -> Time {
-        // Processes start before the first faults of a script too.
+        // Time zero needs no shift, because a script also starts its processes before its first faults.
         if self.acted_at == now && now > Time::ZERO {
             self.late_at = Some(now);
         }
@@ -44,15 +45,15 @@ impl ScriptClock {
 /// The setup and actions of a test.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ActionLog {
-    /// The hosts started alone, and whether they joined through the first at once.
+    /// Whether the hosts started alone, and whether they then immediately joined through host 0.
     pub(crate) alone: bool,
     pub(crate) joined: bool,
     pub(crate) shuffle_ties: bool,
     pub(crate) crashes: Vec<Fault>,
-    /// The index of the crash of each host that has not restarted since.
+    /// For each host that crashed and has not restarted, the index of its entry in `crashes`.
     crashed: BTreeMap<HostId, usize>,
     pub(crate) work: Vec<Work>,
-    /// What scripts cannot express.
+    /// Descriptions of what the test did that a script cannot express.
     pub(crate) beyond: BTreeSet<&'static str>,
 }
 
@@ -65,7 +66,9 @@ impl ActionLog {
         self.crashes.push(Fault { at, lasts: None, stream: None, what });
     }
 
-    /// A script's `start` joins through the same hosts but reads no snapshot; the end of a crash does the opposite.
+    /// Logs a restart. A script has two ways to express one, and neither is exact for a host with a snapshot: `start`
+    /// joins through the same hosts but ignores the snapshot, while ending the crash restores the snapshot but does not
+    /// join through those hosts.
     pub(crate) fn restarts(&mut self, now: Time, host: HostId, via: &[HostId], only_snapshot: bool) {
         if only_snapshot {
             self.beyond.insert("how a host with a snapshot restarts: through which members it joins");
@@ -83,7 +86,7 @@ impl ActionLog {
 
     pub(crate) fn joins(&mut self, now: Time, via: HostId) {
         if now == Time::ZERO && via == 0 && self.alone {
-            // A script does this by itself.
+            // A script whose hosts start alone performs this join implicitly.
             self.joined = true;
         } else {
             self.does(now, Task::Join { members: Pick::All, via: Pick::These(vec![via]) });

@@ -15,7 +15,7 @@ use crate::world::World;
 /// A datagram as sent. The network may drop, corrupt or duplicate it afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
-    /// When it was sent, in the world's time.
+    /// The virtual time at which it was sent.
     pub at: Time,
     /// The sender.
     pub from: HostId,

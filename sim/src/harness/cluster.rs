@@ -45,9 +45,9 @@ pub struct Cluster<R: Rider = ()> {
     holds: BTreeMap<HostId, Vec<usize>>,
     /// The test's actions, for export as a script.
     pub(crate) action_log: ActionLog,
-    /// Runs never go past this time.
+    /// The cluster never runs past this time.
     pub(crate) end: Option<Time>,
-    /// The test's calls to actors so far.
+    /// Number of calls that the test has made to actors.
     pub(crate) calls: u64,
 }
 
@@ -120,7 +120,7 @@ impl<R: Rider> Cluster<R> {
     /// after each input of a node or a rider.
     ///
     /// # Errors
-    /// The violation.
+    /// Returns the first violation.
     pub fn try_run(&mut self, time: Duration) -> Result<(), Violation> {
         let requested = self.now() + time;
         let until = self.end.map_or(requested, |end| end.min(requested));
@@ -242,19 +242,19 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Plans a fault, its times counted from the start of the run.
+    /// Schedules a fault. Its times are relative to the start of the run.
     pub fn fault(&mut self, fault: Fault) -> &mut Self {
         self.world.plan(fault);
         self
     }
 
-    /// Plans work, its times counted from the start of the run.
+    /// Schedules a workload job. Its times are relative to the start of the run.
     pub fn work(&mut self, work: Work) -> &mut Self {
         self.world.plan_work(work);
         self
     }
 
-    /// Starts a fault now, for the given time.
+    /// Starts a fault now, for the given duration.
     pub fn trouble(&mut self, lasts: Duration, what: FaultKind) -> &mut Self {
         let at = self.now().since(Time::ZERO);
         self.fault(Fault::new(at, lasts, what))
@@ -262,7 +262,7 @@ impl<R: Rider> Cluster<R> {
 
     // Network faults.
 
-    /// Splits the network: these hosts against the rest.
+    /// Partitions the hosts in `side` from all others.
     pub fn partition(&mut self, side: &[HostId]) -> &mut Self {
         let cut = self.world.begin(FaultKind::Partition { shape: Shape::Apart(Pick::These(side.to_vec())) });
         self.cuts.push(cut);
@@ -277,21 +277,21 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// From now on partitions and cuts refuse new connections, as a firewall that rejects does, instead of dropping them.
+    /// From now on, partitions and cuts refuse new connections instead of dropping them, like a firewall's reject rule.
     pub fn reject_connections(&mut self) -> &mut Self {
         self.action_log.beyond.insert("that cut links refuse connections");
         self.world.net_mut().rejects = true;
         self
     }
 
-    /// This share of the packets is lost from now on.
+    /// Drops this fraction of all packets from now on.
     pub fn loss(&mut self, rate: f64) -> &mut Self {
         let cut = self.world.begin(FaultKind::Loss { rate, links: LinkPick::default() });
         self.cuts.push(cut);
         self
     }
 
-    /// Ends every partition, cut and loss that the test made.
+    /// Ends every partition, cut and packet loss that the test started.
     pub fn heal(&mut self) -> &mut Self {
         for fault in std::mem::take(&mut self.cuts) {
             self.world.end_fault(fault);
@@ -301,7 +301,7 @@ impl<R: Rider> Cluster<R> {
 
     // Application actions.
 
-    /// All others join through one host.
+    /// Makes all other hosts join through the given host.
     pub fn join_all(&mut self, through: HostId) -> &mut Self {
         self.action_log.joins(self.script_time(), through);
         for host in 0..self.hosts().len() {
@@ -312,13 +312,13 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// A host leaves.
+    /// Makes a host leave the cluster.
     pub fn leave(&mut self, host: HostId) -> Token {
         self.action_log.does(self.script_time(), Task::Leave { members: Pick::These(vec![host]) });
         self.world.command(host, Command::Leave)
     }
 
-    /// A host sends a user event.
+    /// Sends a user event from a host.
     pub fn event(&mut self, host: HostId, name: &str, payload: &[u8]) -> Token {
         let (members, bytes) = (Pick::These(vec![host]), payload.len());
         self.action_log.does(self.script_time(), Task::Event { members, name: name.into(), bytes });
@@ -326,14 +326,14 @@ impl<R: Rider> Cluster<R> {
         self.world.command(host, Command::UserEvent { name: name.into(), payload, coalesce: false })
     }
 
-    /// A host sends a query.
+    /// Sends a query from a host.
     pub fn query(&mut self, host: HostId, params: QueryParams) -> Token {
         let (members, name, relay) = (Pick::These(vec![host]), params.name.clone(), params.relay_factor);
         self.action_log.does(self.script_time(), Task::Query { members, name, relay, to: None });
         self.world.command(host, Command::Query(Box::new(params)))
     }
 
-    /// A host changes its tags.
+    /// Sets tags on a host.
     pub fn set_tags(&mut self, host: HostId, tags: &[(&str, &str)]) -> Token {
         for (key, _) in tags {
             let members = Pick::These(vec![host]);

@@ -1,6 +1,6 @@
 //! The packets behind a violation: the last ones that its members exchanged, or sent or received about each other.
 //!
-//! A normal run does not pay for this. After a violation, the same seed is run again with a recorder.
+//! Normal runs do not record packets. After a violation, the same seed is run again with a recorder.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
@@ -19,15 +19,15 @@ use crate::watch::Observation;
 use crate::world::World;
 
 const PACKETS_MAX: usize = 24;
-/// Messages of one packet that are shown.
+/// Maximum number of messages shown per packet.
 const MESSAGES_MAX: usize = 12;
 
 /// A packet that concerns the members of a violation.
 #[derive(Debug)]
 struct Packet {
-    /// When it was sent; streams are read where they arrive.
+    /// The send time. `None` if the packet was recorded on arrival, as stream data always is.
     sent: Option<Time>,
-    /// When it, and further copies of it, arrived.
+    /// The arrival times of the packet and of any duplicates.
     arrived: Vec<Time>,
     from: String,
     to: String,
@@ -48,7 +48,7 @@ impl fmt::Display for Packet {
     }
 }
 
-/// A stream of which more may arrive.
+/// An open stream on which more data may arrive.
 #[derive(Debug)]
 struct Stream {
     peer: String,
@@ -83,7 +83,7 @@ impl Log {
         Log(log)
     }
 
-    /// The packets, a line each, in the order in which they were sent.
+    /// One line per packet, in the order in which they were sent.
     pub(crate) fn lines(&self) -> Vec<String> {
         self.0.borrow().packets.iter().map(Packet::to_string).collect()
     }
@@ -136,7 +136,7 @@ impl Recorder {
         if let Some(packet) = self.packets.iter_mut().rev().find(same) {
             return packet.arrived.push(world.now());
         }
-        // Damaged on its way, or sent long ago.
+        // No sent packet matches: it was corrupted in transit, or sent too long ago to still be in the log.
         let words = self.read(payload, world.hosts()[host].config());
         let packet = Packet {
             sent: None,
@@ -173,7 +173,7 @@ impl Recorder {
         self.store(packet, &[words]);
     }
 
-    /// The messages of a datagram.
+    /// Describes each message in a datagram.
     fn read(&mut self, payload: &[u8], config: &Config) -> Vec<String> {
         let mut all = Vec::new();
         self.decoder.read(config, payload, |message| {
@@ -184,7 +184,7 @@ impl Recorder {
         all
     }
 
-    /// Of many messages, those that name a member.
+    /// Joins the message descriptions. If there are too many, shows only those that mention one of the members.
     fn in_short(&self, words: &[String]) -> String {
         let short = words.len() <= MESSAGES_MAX;
         let named = |words: &&String| short || self.members.iter().any(|member| mentions(words, member));
@@ -218,7 +218,7 @@ impl Recorder {
     }
 }
 
-/// Whether a text names a member: `n1`, not `n10`.
+/// Whether `text` contains the member's name as a whole word, so that `n1` does not match `n10`.
 fn mentions(text: &str, member: &str) -> bool {
     text.split(|c: char| !(c.is_alphanumeric() || "-.~_".contains(c))).any(|word| word == member)
 }

@@ -41,7 +41,7 @@ impl<R: Rider> Cluster<R> {
         text
     }
 
-    /// As [`failure`](Self::failure), at the current time and with the members that disagree.
+    /// Like [`failure`](Self::failure), using the current time and the members that disagree.
     pub(crate) fn failure_now(&self, what: &str) -> String {
         match self.agreement() {
             Ok(()) => self.failure(&format!("{what}; all hosts agree"), self.now(), &[]),

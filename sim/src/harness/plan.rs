@@ -1,4 +1,4 @@
-//! The builder of clusters.
+//! The cluster builder.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub struct Plan<R: Rider = ()> {
     invariants: Vec<Invariant<R>>,
 }
 
-/// The RNG stream that selects each host's initial members; distinct from those of variants.
+/// The RNG stream that selects each host's initial members. It differs from the streams that variants use.
 const KNOWN_STREAM: u64 = u64::MAX - 1;
 
 impl Cluster<()> {
@@ -43,7 +43,7 @@ impl Cluster<()> {
         Plan::new((0..n).map(|host| Config::lan(format!("n{host}"), address(host))).collect())
     }
 
-    /// As [`Cluster::lan`], with the WAN profile and 20 to 80 ms between hosts.
+    /// Like [`Cluster::lan`], but with the WAN profile and a latency of 20 to 80 ms between hosts.
     pub fn wan(n: usize) -> Plan {
         let plan = Plan::new((0..n).map(|host| Config::wan(format!("n{host}"), address(host))).collect());
         let (min, max) = (Duration::from_millis(20), Duration::from_millis(80));
@@ -106,7 +106,7 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Edits the configuration of each host, given its number. The hash seed is the cluster's.
+    /// Edits the configuration of each host, given its number. The hash seed is overwritten with a cluster-wide one.
     pub fn configure(mut self, mut edit: impl FnMut(HostId, &mut Config)) -> Self {
         for (host, config) in self.configs.iter_mut().enumerate() {
             edit(host, config);
@@ -114,7 +114,7 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// One-way delays of the network.
+    /// Sets the network's one-way latency.
     pub fn latency(mut self, latency: Latency) -> Self {
         self.latency = Some(latency);
         self
@@ -126,7 +126,7 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// One-way delays between two zones (or, both the same, within one).
+    /// Sets the one-way latency between two zones, or within one zone if `a == b`.
     pub fn between_zones(mut self, a: u32, b: u32, latency: Latency) -> Self {
         self.zones.push((a, b, latency));
         self
@@ -138,7 +138,7 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Whether to store every host's events for inspection; by default up to 2,000 hosts.
+    /// Sets whether to store every host's events for inspection. The default is on for up to 2,000 hosts.
     pub fn keep_events(mut self, keep: bool) -> Self {
         self.keep_events = Some(keep);
         self
@@ -154,14 +154,14 @@ impl<R: Rider> Plan<R> {
         self.configure(|_, config| RegistrySettings::default().apply(config))
     }
 
-    /// Events that carry the same time come in an order drawn from the seed.
+    /// Runs simultaneous events in a random order derived from the seed.
     pub fn shuffle_ties(mut self) -> Self {
         self.shuffle_ties = true;
         self
     }
 
-    /// Adds an [invariant](Cluster::invariant) from the start. With it, the closure that
-    /// [`run_with`](crate::run::run_with) takes says both what runs and what must hold.
+    /// Adds an [invariant](Cluster::invariant) that is checked from the start. This lets the closure passed to
+    /// [`run_with`](crate::run::run_with) define both what runs and what must hold.
     pub fn invariant(
         mut self,
         name: impl Into<String>,
@@ -171,8 +171,8 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Each host initially knows only this random share of the others, and always the next one, so that all
-    /// are reachable.
+    /// Starts each host knowing only a random fraction of the others. Each host always knows the next one, so that all
+    /// hosts are reachable.
     pub(crate) fn knowing(mut self, share: f64) -> Self {
         self.known = Some(share);
         self

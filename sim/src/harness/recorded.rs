@@ -16,12 +16,12 @@ use crate::world::World;
 impl<R: Rider> Cluster<R> {
     /// The test so far as a script for the command line, and a list of what the script omits.
     ///
-    /// It contains the cluster, every fault, and the application actions made through [`Cluster`], each with
-    /// its time. What followed a step of a host at the same moment is a nanosecond later, which preserves the order.
-    /// Direct calls to the [`World`] are not recorded.
+    /// The script contains the cluster, every fault, and the application actions made through [`Cluster`], each with
+    /// its time. An action that followed a host's step at the same instant is moved one nanosecond later to preserve
+    /// the order. Direct calls to the [`World`] are not recorded.
     ///
-    /// Scripts have no riders or actors; [`Script::start_with`] adds them again. The members do the same without them,
-    /// unless the list names their commands or their load.
+    /// Scripts have no riders or actors; [`Script::start_with`] adds them back. The members behave the same without
+    /// them, unless the list of omissions mentions the riders' commands or load.
     ///
     /// ```
     /// use std::time::Duration;
@@ -53,7 +53,7 @@ impl<R: Rider> Cluster<R> {
             }
         }
         for lasts in fault.iter_mut().filter_map(|fault| fault.lasts.as_mut()) {
-            // A fault that was undone at once still happened.
+            // A fault that was undone immediately still happened, so give it a nonzero duration.
             *lasts = (*lasts).max(Duration::from_nanos(1));
         }
         let mut work: Vec<Work> = self.works().cloned().collect();
@@ -85,12 +85,12 @@ impl<R: Rider> Cluster<R> {
         (script, beyond.into_iter().collect())
     }
 
-    /// The time in a script of what the test does now.
+    /// The script time for an action that the test takes now.
     pub(crate) fn script_time(&self) -> Time {
         self.script_clock.time(self.now())
     }
 
-    /// Whether nodes share something scarce with riders, so that the work of riders can delay or reorder theirs.
+    /// Whether nodes share a limited resource with riders, so that the riders' work can delay or reorder the nodes'.
     fn feels_load(&self, faults: &[Fault]) -> bool {
         let is_scarce = |fault: &Fault| {
             matches!(
@@ -147,16 +147,16 @@ impl<R: Rider> Cluster<R> {
         }
     }
 
-    /// Whether these settings give all hosts their configuration.
+    /// Whether these settings reproduce every host's configuration.
     fn is_configured_by(&self, settings: &Settings) -> bool {
-        // A host that came back may have another name and address.
+        // Skip restarted hosts, which may have a different name and address.
         let first_lives = self.hosts().iter().enumerate().filter(|(_, machine)| machine.life() == 0);
         let mut made = first_lives.map(|(host, machine)| {
             let (ours, mut config) = (machine.config(), Config::lan(format!("n{host}"), address(host)));
             config.trace = ours.trace;
             config.hash_seed = ours.hash_seed;
             config.registry = ours.registry.clone();
-            // Only riders send requests.
+            // Only riders send requests, so these settings do not affect a script.
             config.requests = ours.requests.clone();
             settings.apply(&mut config);
             config == *ours

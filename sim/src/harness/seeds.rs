@@ -1,4 +1,4 @@
-//! Runs a test with many seeds, as the environment selects them.
+//! Runs a test with many seeds, which environment variables can override.
 
 use std::cell::RefCell;
 use std::fmt::Write as _;
@@ -21,13 +21,13 @@ const BUDGET: &str = "TIDINGS_SIM_BUDGET";
 const JOBS_MAX: usize = 1024;
 
 thread_local! {
-    /// The seed that this thread runs, and the command that runs it again.
+    /// The seed that this thread is running, and the command that reruns it.
     static PRESENT: RefCell<Option<(u64, String)>> = const { RefCell::new(None) };
 }
 
 /// Runs a test once per seed, and stops at the first failure.
 ///
-/// A failure names its seed and how to rerun that seed alone. The environment overrides the test:
+/// A failure reports its seed and how to rerun only that seed. Environment variables override the test's settings:
 ///
 /// | variable | meaning |
 /// |---|---|
@@ -53,9 +53,9 @@ pub fn each_seed(seeds: Range<u64>, test: impl FnMut(u64)) {
     Campaign::of_environment(seeds).run(test);
 }
 
-/// As [`each_seed`], on one thread for each core, or on `TIDINGS_SIM_JOBS` threads.
+/// Like [`each_seed`], but with one thread per core, or `TIDINGS_SIM_JOBS` threads.
 ///
-/// It goes on after a failure. At the end it reports all that failed, the smallest seed first.
+/// Continues after a failure, and reports all failing seeds at the end in ascending order.
 ///
 /// ```
 /// use std::time::Duration;
@@ -94,7 +94,7 @@ impl Campaign {
         }
     }
 
-    /// What the variables set; without them, the test's own seeds.
+    /// Reads the environment variables. Falls back to the test's own `seeds` if they select none.
     fn read(seeds: Range<u64>, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let one = parse(&variable, SEED, "a whole number", |text| {
             let seed: u64 = text.parse().ok()?;
@@ -120,7 +120,8 @@ impl Campaign {
         Ok(Campaign { seeds, budget, jobs })
     }
 
-    /// Says before each seed whether it may start. A test that runs none would pass for no reason.
+    /// Returns a predicate that says whether the next seed may start. The first seed always may, because a test that
+    /// runs no seeds would pass vacuously.
     fn gate(&self) -> impl Fn() -> bool + Sync {
         let (began, is_first) = (Instant::now(), AtomicBool::new(true));
         move || {
@@ -128,7 +129,7 @@ impl Campaign {
         }
     }
 
-    /// Prints the seeds that the budget left out after `ran` of them.
+    /// Prints the seeds that were skipped because the budget ran out after `ran` seeds.
     fn report_budget(&self, ran: usize) {
         let rest = self.seeds.start + ran as u64..self.seeds.end;
         if !rest.is_empty() {
@@ -170,7 +171,7 @@ impl Campaign {
     }
 }
 
-/// The value of a variable; `None`: it is not set.
+/// Parses an environment variable. Returns `None` if it is not set.
 fn parse<T>(
     variable: &impl Fn(&str) -> Option<String>,
     name: &str,
@@ -182,7 +183,7 @@ fn parse<T>(
         .transpose()
 }
 
-/// Marks the seed that its thread runs, and prints it if the test panics.
+/// Records which seed the current thread is running, and prints it if the test panics.
 struct SeedGuard {
     before: Option<(u64, String)>,
 }
@@ -203,7 +204,7 @@ impl Drop for SeedGuard {
     }
 }
 
-/// The command that runs the test of this thread, which has the test's name.
+/// The command that runs the current test. Relies on the test harness naming each thread after its test.
 fn test_command() -> String {
     let here = thread::current();
     let test = here.name().filter(|name| *name != "main").map(|name| format!(" {name} -- --exact"));

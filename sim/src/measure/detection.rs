@@ -19,7 +19,7 @@ const BLOCKING_TIME: Duration = Duration::from_secs(120);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {
     pub(crate) members: usize,
-    /// Members have fast detection on.
+    /// Whether fast failure detection is enabled.
     pub(crate) is_fast: bool,
     pub(crate) seed: u64,
 }
@@ -32,7 +32,8 @@ fn failed_members(output: &Output) -> Option<Vec<String>> {
 }
 
 impl Setup {
-    /// Fails `count` members, one in about two seconds. Returns for each the time until all survivors held it failed.
+    /// Fails `count` members, about two seconds apart. For each, returns the time until all survivors
+    /// considered it failed.
     pub(crate) fn detection_times(self, count: usize, is_power_loss: bool, loss: f64) -> Vec<Duration> {
         let plan = Cluster::lan(self.members).seed(self.seed).keep_events(false);
         let mut cluster = plan
@@ -70,10 +71,10 @@ impl Setup {
         failures.iter().map(|failure| time_of(failure).unwrap_or(WAIT_MAX)).collect()
     }
 
-    /// Blocks the I/O of `count` members for `blocked`, lets them run for `pause`, and so on. Returns how often healthy members
-    /// were reported failed: by any member, and by healthy ones.
+    /// Repeatedly blocks the I/O of `count` members for `blocked`, then lets them run for `pause`. Returns how often
+    /// healthy members were reported as failed: first by any member, then by healthy members only.
     pub(crate) fn false_positives(self, count: usize, blocked: Duration, pause: Duration) -> (usize, usize) {
-        // Agents on one host, as in the paper.
+        // Loopback latency, because the paper ran all agents on one host.
         let latency = Latency::Uniform { min: Duration::from_micros(20), max: Duration::from_micros(60) };
         let plan =
             Cluster::lan(self.members).seed(self.seed).keep_events(false).machine(MACHINE).latency(latency);

@@ -7,12 +7,11 @@ use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
 use crate::world::World;
 
-/// The RNG stream of the join times; distinct from those of jobs.
+/// The RNG stream for join times. It differs from the streams that workload jobs use.
 const MOMENTS: u64 = u64::MAX;
 
 impl<R: Rider> Cluster<R> {
-    /// All others join through the first host, each at a random moment of the time that passes
-    /// meanwhile.
+    /// Runs the cluster for `time`, during which every other host joins through host 0 at a random moment.
     ///
     /// ```
     /// use std::time::Duration;
@@ -37,7 +36,7 @@ impl<R: Rider> Cluster<R> {
 }
 
 impl<R: Rider> World<R> {
-    /// How many running hosts are unknown to others, summed over all nodes that should know them.
+    /// The number of running hosts that a node does not know yet, summed over all running nodes.
     #[must_use]
     pub fn missing(&self) -> usize {
         let living = self.living();

@@ -1,5 +1,5 @@
-//! Rumour mongering after Demers et al. 1987, and plain push gossip. The tables show whether random choices
-//! and rounds match the theory.
+//! Rumor mongering as in Demers et al. 1987, and plain push gossip. The tables show whether our random choices and
+//! round counts match the theory.
 
 use super::Scale;
 use super::pool::Pool;
@@ -7,30 +7,30 @@ use super::stats::{self, Estimate};
 use super::table::{Band, Row, Stated, Table};
 use crate::rng::{Purpose, SeededRng};
 
-/// Sites of the published rumour tables.
+/// Number of sites in the published rumor tables.
 const SITES: usize = 1000;
 
-/// How a rumour spreads, and when a site stops.
+/// How a rumor spreads, and when a site stops spreading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rumour {
     /// Push; stop after this many consecutive receivers that already knew.
     Push(u32),
-    /// Pull; stop after this many cycles in which no requester needed it.
+    /// Pull; stop after this many cycles in which no requester needed the rumor.
     Pull(u32),
-    /// Push; after each one, stop with a chance of one in this many.
+    /// Push; after each push, stop with a probability of one in this many.
     BlindCoin(u32),
 }
 
-/// What became of one rumour.
+/// The result of spreading one rumor.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread {
-    /// Share of the sites that never received it.
+    /// Fraction of the sites that never received the rumor.
     pub residue: f64,
-    /// Updates sent, for each site.
+    /// Updates sent per site.
     pub traffic: f64,
     /// Mean cycles until receipt, over the sites that received it.
     pub mean: f64,
-    /// Cycles until the last did.
+    /// Cycles until the last receipt.
     pub last: f64,
 }
 
@@ -41,7 +41,7 @@ struct Rumours {
     sent: u64,
 }
 
-/// Spreads one rumour among 1000 sites.
+/// Spreads one rumor among 1000 sites.
 #[must_use]
 pub fn spread(rumour: Rumour, seed: u64) -> Spread {
     let mut draw = SeededRng::of(seed, Purpose::Work, 1);
@@ -129,7 +129,7 @@ impl Rumours {
     }
 }
 
-/// Rounds of push gossip until half, 90 %, 99 % and all know; `None`: never.
+/// Rounds of push gossip until 50%, 90%, 99% and all members are informed, or `None` if that never happens.
 ///
 /// Each round every informed member sends to three others, until they have sent
 /// `4 * ceil(log10(n + 1))` copies each.
@@ -170,7 +170,7 @@ pub fn gossip(n: usize, loss: f64, seed: u64) -> [Option<f64>; 4] {
     reached
 }
 
-/// Residue, traffic, mean and last delay as published; the coin's table has no delays.
+/// The published residue, traffic, and mean and last delay. The table for the coin variant has no delays.
 type Figures = (f64, f64, Option<(f64, f64)>);
 
 const PUSH: [Figures; 5] = [
@@ -188,15 +188,15 @@ const PULL: [Figures; 3] = [
 const COIN: [Figures; 5] =
     [(0.96, 0.04, None), (0.20, 1.6, None), (0.060, 2.8, None), (0.021, 3.9, None), (0.008, 4.9, None)];
 
-/// A variant, its published figures by `k`, and the rumour for a `k`.
+/// A variant's name, its published figures for each `k`, and the constructor of its rumor for a given `k`.
 type Kind = (&'static str, &'static [Figures], fn(u32) -> Rumour);
 
-/// Why the mean delays of push are not as published.
+/// Why our mean delays for push differ from the published ones.
 const PUSH_DELAY: &str = "ours is the mean over first receipts, which cannot grow by two cycles with k when \
                           residue, traffic and last delay are as published; over all updates sent, repeats \
                           included, it would go from 10.8 to 13.7";
 
-/// Runs and compares all.
+/// Runs all experiments and compares the results with the published figures.
 #[must_use]
 pub fn tables(scale: Scale, seed: u64, pool: &Pool) -> Vec<Table> {
     let kinds: [Kind; 3] = [
@@ -226,7 +226,7 @@ pub fn tables(scale: Scale, seed: u64, pool: &Pool) -> Vec<Table> {
 fn rumour_rows(table: &mut Table, k: u32, runs: &[Spread], (residue, traffic, delays): Figures) {
     let mean = |value: fn(&Spread) -> f64| stats::mean(&runs.iter().map(value).collect::<Vec<_>>());
     let ours = mean(|run| run.residue);
-    // Rare misses are not seen in every set of runs.
+    // A residue this small may not show up at all in a set of runs, so accept zero.
     let band = if residue < 1e-4 { Band::Within(0.0, 1e-4) } else { Band::factor(residue, 1.35) };
     table.rows.push(Row::new(format!("k = {k}: residue"), residue, ours, band));
     let band = Band::share(traffic, 0.1);

@@ -11,46 +11,44 @@ use crate::net::{HostId, Latency};
 use crate::rng::{Purpose, SeededRng};
 use crate::{Cluster, Machine, Plan};
 
-/// Agents in every run.
+/// Number of agents in every run.
 pub const AGENTS: usize = 128;
-/// Quiet before the first anomaly.
+/// Quiet period before the first anomaly.
 const QUIET: Duration = Duration::from_secs(15);
-/// From the start of the run; a threshold run ends at the latest then, an interval run at the
-/// earliest.
+/// Maximum length of a threshold run and minimum length of an interval run, measured from the start of the run.
 const LENGTH: Duration = Duration::from_secs(120);
 /// Interval at which a threshold run polls for recovery.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Lifeguard's K: confirmations that bring the suspicion time-out to its lower bound.
+/// Lifeguard's K: the number of confirmations that reduce the suspicion timeout to its lower bound.
 const CONFIRMATIONS: u32 = 3;
-/// Lifeguard's S, the highest score.
+/// Lifeguard's S: the maximum local health score.
 const HIGHEST_SCORE: u32 = 8;
 
-/// What the agents ran on, as far as it shows while they are blocked or catch up.
+/// Models the paper's machine, to the extent that it matters while agents are blocked or catching up.
 ///
-/// A socket's buffer has what memberlist got from Linux: it requests 2 MiB, is granted
-/// `rmem_max` (212,992 bytes), which the kernel doubles for its own book-keeping.
+/// The socket buffer has the size that memberlist got from Linux. memberlist requests 2 MiB and is granted `rmem_max`
+/// (212,992 bytes), which the kernel doubles for its own bookkeeping.
 ///
-/// A packet takes 100 microseconds of processor time. That is measured, not fitted: Serf 0.8.2,
-/// which has the paper's memberlist, was sent packets at full speed on a processor of today. It
-/// spent 95 us on a ping and its ack, 67 us on a plain packet of 272 bytes, and 115 to 137 us on a
-/// compressed one of 348 bytes, the paper's mean size. It decides how much of what has waited is
-/// read by a member that is released for one or four milliseconds, and so how many false positives
-/// those shortest of pauses bring.
+/// Handling a packet takes 100 microseconds of CPU time. This value is measured, not fitted: Serf 0.8.2, which includes
+/// the paper's memberlist, was sent packets at full speed on a modern CPU. It spent 95 us on a ping and its ack, 67 us
+/// on a plain packet of 272 bytes, and 115 to 137 us on a compressed packet of 348 bytes, the paper's mean size. The
+/// value determines how much of its backlog a member can read when it is unblocked for one or four milliseconds, and
+/// therefore how many false positives these shortest pauses cause.
 pub(crate) const MACHINE: Machine =
     Machine { socket_buffer: 425_984, blocked_sends: 2, service: Duration::from_micros(100) };
 
-/// Which of Lifeguard's parts are on.
+/// Which Lifeguard components are enabled.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Setup {
-    /// LHA-Probe: the health score stretches interval and time-out; nacks.
+    /// LHA-Probe: the health score scales the probe interval and timeout, and nacks are enabled.
     pub probe: bool,
-    /// LHA-Suspicion: confirmations shorten the time-out.
+    /// LHA-Suspicion: confirmations shorten the suspicion timeout.
     pub suspicion: bool,
-    /// Buddy system: a suspect learns of it with the next ping.
+    /// Buddy system: the next ping to a suspected member tells it about the suspicion.
     pub buddy: bool,
-    /// Lower bound of the suspicion time-out.
+    /// Multiplier that sets the lower bound of the suspicion timeout.
     pub alpha: f64,
-    /// Upper bound, as a multiple of the lower.
+    /// Upper bound of the suspicion timeout, as a multiple of the lower bound.
     pub beta: f64,
 }
 
@@ -68,20 +66,19 @@ impl Setup {
         Setup { probe, suspicion, buddy, alpha: 5.0, beta: 6.0 }
     }
 
-    /// Full Lifeguard with other bounds of the suspicion time-out.
+    /// Full Lifeguard with different bounds for the suspicion timeout.
     #[must_use]
     pub const fn tuned(alpha: f64, beta: f64) -> Self {
         Setup { probe: true, suspicion: true, buddy: true, alpha, beta }
     }
 
-    /// Switches the core's mechanisms as the paper had them. What memberlist does not have is off:
-    /// prompt gossip, coordinates, Serf's reconnects. Packets are not compressed, for speed; only
-    /// absolute bytes depend on it.
+    /// Configures the core to match the paper. Features that memberlist lacks are disabled: eager gossip, coordinates
+    /// and Serf's reconnects. Compression is disabled for speed; it only affects absolute byte counts.
     ///
-    /// There is no periodic push/pull. The paper's agents were started for each run, and among 128 agents
-    /// memberlist's first push/pull comes after 90 to 120 s: after all latencies, and in the last quarter of
-    /// an interval run. A long-running cluster has 1.4 a second, and since each side adopts the other's
-    /// suspicions, they confirm suspicions that no other member has raised yet.
+    /// Periodic push/pull is disabled too. The paper's agents were started for each run, and with 128 agents
+    /// memberlist's first push/pull happens after 90 to 120 s. That is later than all measured latencies, and in the
+    /// last quarter of an interval run. A long-running cluster has 1.4 push/pulls per second, and since each side
+    /// adopts the other's suspicions, they confirm suspicions that no other member has raised yet.
     fn configure(&self, config: &mut Config) {
         config.probe.nacks = self.probe;
         config.awareness.max = if self.probe { HIGHEST_SCORE + 1 } else { 1 };
@@ -97,7 +94,7 @@ impl Setup {
         config.members.reconnect_interval = Duration::from_secs(24 * 60 * 60);
     }
 
-    /// One host, loopback: a message takes well below a millisecond, none is lost.
+    /// Models loopback on a single host: latency is well below a millisecond, and no messages are lost.
     fn plan(&self, seed: u64) -> Plan {
         let (min, max) = (Duration::from_micros(20), Duration::from_micros(60));
         let plan = Cluster::lan(AGENTS).machine(MACHINE).seed(seed).latency(Latency::Uniform { min, max });
@@ -105,34 +102,34 @@ impl Setup {
     }
 }
 
-/// One run: which members are blocked, for how long, how often.
+/// The parameters of one run: how many members are blocked, for how long, and how often.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Anomaly {
-    /// Members concerned, all at the same time.
+    /// Number of members that are blocked, all at the same time.
     pub members: usize,
     /// How long they are blocked.
     pub lasts: Duration,
     /// The healthy time between repetitions; `None`: no repetition.
     pub pause: Option<Duration>,
-    /// Seed of everything random in the run.
+    /// Seed for all randomness in the run.
     pub seed: u64,
 }
 
-/// What a run showed.
+/// The results of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Seconds from the start of the anomaly until another agent raised the failure, for each
-    /// anomalous member that was found.
+    /// For each anomalous member that was detected, the seconds from the start of the anomaly until another agent
+    /// reported it as failed.
     pub first: Vec<f64>,
-    /// Seconds until every healthy agent had.
+    /// Like `first`, but until every healthy agent had reported the failure.
     pub full: Vec<f64>,
-    /// Failures raised about healthy agents (FP).
+    /// Number of failure events about healthy agents (FP).
     pub false_positives: u64,
-    /// Those raised by healthy agents (FP-).
+    /// Number of false positives reported by healthy agents (FP-).
     pub at_healthy: u64,
-    /// Datagrams sent by all agents; compound ones count as one.
+    /// Datagrams sent by all agents. A compound message counts as one.
     pub messages: u64,
-    /// Bytes of them and of the streams.
+    /// Bytes sent in datagrams and on streams.
     pub bytes: u64,
 }
 
@@ -142,7 +139,7 @@ pub fn run(setup: &Setup, anomaly: &Anomaly) -> Outcome {
     run_with(setup, Dissemination::AtRandom, anomaly)
 }
 
-/// As [`run`], for either dissemination mode.
+/// Like [`run`], for either dissemination mode.
 pub(super) fn run_with(setup: &Setup, dissemination: Dissemination, anomaly: &Anomaly) -> Outcome {
     let mut cluster = setup.plan(anomaly.seed).configure(|_, config| dissemination.configure(config)).start();
     let mut draw = SeededRng::of(anomaly.seed, Purpose::Work, 0);

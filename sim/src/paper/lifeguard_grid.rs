@@ -1,4 +1,4 @@
-//! The runs of Lifeguard's experiments: the paper's grids, or a part of them.
+//! The parameter grids of the Lifeguard experiments, either complete or reduced.
 
 use std::time::Duration;
 
@@ -9,20 +9,20 @@ use super::record::Record;
 use super::{Dissemination, Scale};
 use crate::rng::{Purpose, SeededRng};
 
-/// A configuration with its runs of both experiments.
+/// A configuration and its results in both experiments.
 #[derive(Clone, Debug)]
 pub struct Ran {
     /// Its name in the tables.
     pub name: String,
-    /// What was switched on.
+    /// The Lifeguard components that were enabled.
     pub setup: Setup,
-    /// The threshold experiment.
+    /// Results of the threshold experiment.
     pub latency: Vec<Outcome>,
-    /// The interval experiment; empty if it was not run.
+    /// Results of the interval experiment; empty if it was not run.
     pub load: Vec<Outcome>,
 }
 
-/// A configuration to run, and whether the interval experiment belongs to it.
+/// A configuration's name, its setup, and whether to run the interval experiment for it.
 type GridRun = (String, Setup, bool);
 
 /// The five configurations, then the tunings of full Lifeguard that are not among them.
@@ -33,7 +33,7 @@ fn grid_runs(scale: Scale) -> Vec<GridRun> {
     for tuning in &TUNINGS {
         let setup = Setup::tuned(tuning.alpha, tuning.beta);
         let known = grid_runs.iter().any(|(_, known, _)| *known == setup);
-        // The reduced grid has the published tunings' latencies only.
+        // The reduced grid only measures latency, and only for tunings with published figures.
         if !known && (full || tuning.latency.is_some()) {
             grid_runs.push((format!("alpha {}, beta {}", tuning.alpha, tuning.beta), setup, full));
         }
@@ -55,18 +55,18 @@ pub fn thresholds(scale: Scale, seed: u64) -> Vec<Anomaly> {
 pub fn intervals(scale: Scale, seed: u64) -> Vec<Anomaly> {
     let pauses = [1, 4, 16, 64, 256, 1024, 4096, 16_384].map(Some);
     match scale {
-        // The mean number of members, and every length and pause: FP comes from few of them.
+        // Use only the mean number of members, but every duration and pause, because a few of those combinations
+        // produce most of the false positives.
         Scale::Reduced => grid(&[16], &LASTS, &pauses, 1, seed),
         Scale::Full { times } => grid(&MEMBERS, &LASTS, &pauses, times.unwrap_or(10), seed),
     }
 }
 
 const MEMBERS: [usize; 9] = [1, 4, 8, 12, 16, 20, 24, 28, 32];
-/// Milliseconds.
+/// Anomaly durations, in milliseconds.
 const LASTS: [u64; 6] = [128, 512, 2048, 8192, 16_384, 32_768];
 
-/// Every combination, `times` each. All configurations get the same seeds: they meet the same
-/// anomalies.
+/// Builds `times` runs for every combination. All configurations get the same seeds, so they face the same anomalies.
 fn grid(members: &[usize], lasts: &[u64], pauses: &[Option<u64>], times: u64, seed: u64) -> Vec<Anomaly> {
     let mut runs = Vec::new();
     for &members in members {
@@ -89,7 +89,7 @@ pub fn ran(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> Vec
     run_grid_with(Dissemination::AtRandom, scale, seed, pool, record)
 }
 
-/// As [`ran`], for either dissemination mode.
+/// Like [`ran`], for either dissemination mode.
 pub(super) fn run_grid_with(
     dissemination: Dissemination,
     scale: Scale,

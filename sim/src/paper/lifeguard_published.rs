@@ -1,28 +1,28 @@
 //! Lifeguard's published figures (its tables IV to VII).
 
-/// Of one configuration, at alpha 5 and beta 6.
+/// The published figures for one configuration, at alpha 5 and beta 6.
 pub(super) struct Published {
     /// Seconds to the first detection: median, 99 %, 99.9 %.
     pub(super) first: [f64; 3],
     /// Seconds to the full dissemination: median, 99 %, 99.9 %.
     pub(super) full: [f64; 3],
-    /// FP in percent of SWIM's.
+    /// False positives (FP), as a percentage of SWIM's.
     pub(super) false_percent: f64,
-    /// FP- in percent of SWIM's.
+    /// False positives at healthy agents (FP-), as a percentage of SWIM's.
     pub(super) at_healthy_percent: f64,
-    /// Messages in percent of SWIM's.
+    /// Messages, as a percentage of SWIM's.
     pub(super) messages_percent: f64,
-    /// Bytes in percent of SWIM's.
+    /// Bytes, as a percentage of SWIM's.
     pub(super) bytes_percent: f64,
 }
 
-/// False positives of the baseline per run.
+/// False positives per run for the SWIM baseline.
 pub(super) const FALSE_PER_RUN: f64 = 78.5;
-/// Those at healthy agents.
+/// False positives at healthy agents per run for the SWIM baseline.
 pub(super) const AT_HEALTHY_PER_RUN: f64 = 0.307;
-/// Messages of the baseline per member and run.
+/// Messages per member and run for the SWIM baseline.
 pub(super) const MESSAGES_PER_MEMBER: f64 = 787.0;
-/// Bytes in one of them.
+/// Bytes per message for the SWIM baseline.
 pub(super) const BYTES_PER_MESSAGE: f64 = 368.0;
 
 /// In the order of [`Setup::ALL`](super::lifeguard::Setup::ALL).
@@ -69,13 +69,13 @@ pub(super) const CONFIGURATIONS: [Published; 5] = [
     },
 ];
 
-/// Full Lifeguard with other bounds of the suspicion time-out (Table VII), in percent of SWIM.
+/// Full Lifeguard with different bounds for the suspicion timeout (Table VII). Results are percentages of SWIM's.
 pub(super) struct Tuning {
-    /// The lower bound.
+    /// Multiplier that sets the lower bound.
     pub(super) alpha: f64,
-    /// The upper one, as a multiple.
+    /// The upper bound, as a multiple of the lower bound.
     pub(super) beta: f64,
-    /// First detection and full dissemination: medians, 99 %, 99.9 %.
+    /// The median, 99th and 99.9th percentile, each for first detection and then for full dissemination.
     pub(super) latency: Option<[f64; 6]>,
     pub(super) false_percent: Option<[f64; 2]>,
 }
@@ -84,7 +84,7 @@ const fn unpublished(alpha: f64, beta: f64) -> Tuning {
     Tuning { alpha, beta, latency: None, false_percent: None }
 }
 
-/// The nine of the paper's grid; of six only the shape is published.
+/// The nine tunings in the paper's grid. For six of them, only the trend is published.
 pub(super) const TUNINGS: [Tuning; 9] = [
     Tuning {
         alpha: 2.0,

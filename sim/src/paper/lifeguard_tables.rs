@@ -14,19 +14,19 @@ use super::stats::{self, Estimate};
 use super::table::{Band, Row, Table};
 use super::{Dissemination, Scale};
 
-/// Shares of the detections, and how near their times have to come.
+/// The latency quantiles to compare: name, quantile, and relative tolerance.
 const SHARES: [(&str, f64, f64); 3] = [("median", 0.5, 0.03), ("99 %", 0.99, 0.10), ("99.9 %", 0.999, 0.15)];
-/// Runs with false positives at healthy agents from which their number is judged; they come in
-/// bursts of a hundred, when one accusation reaches all before its refutation.
+/// Minimum number of runs with false positives at healthy agents before their count is checked against the paper. They
+/// come in bursts of about a hundred, when an accusation reaches all agents before its refutation does.
 const BURSTS_MIN: usize = 20;
 
-/// Runs the grid and compares.
+/// Runs the grid and compares the results with the published figures.
 #[must_use]
 pub fn tables(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> Vec<Table> {
     tables_told(Dissemination::AtRandom, scale, seed, pool, record)
 }
 
-/// The same tables for either dissemination mode. Only the papers' mode gets verdicts.
+/// Like [`tables`], for either dissemination mode. Only the paper's mode is checked against the bands.
 #[must_use]
 pub fn tables_told(
     dissemination: Dissemination,
@@ -62,12 +62,12 @@ fn sorted(runs: &[Outcome], times: Times) -> Vec<f64> {
     all
 }
 
-/// A quantile is known only when there are samples beyond it.
+/// A quantile can only be estimated if at least one sample lies beyond it.
 fn is_known(samples: usize, share: f64) -> bool {
     samples as f64 * (1.0 - share) >= 1.0
 }
 
-/// First detection, then full dissemination.
+/// Builds two tables: time to first detection, and time to full dissemination.
 fn latency_tables(five: &[Ran]) -> Vec<Table> {
     let kinds: [(&str, Times); 2] =
         [("first detection", |run| &run.first), ("full dissemination", |run| &run.full)];
@@ -103,7 +103,7 @@ fn per_run(runs: &[Outcome], value: Count) -> Vec<f64> {
     runs.iter().map(|run| value(run) as f64).collect()
 }
 
-/// FP: failures raised about healthy agents.
+/// The table of false positives (FP): failure events about healthy agents.
 fn false_positives(five: &[Ran], anomalies: &[Anomaly]) -> Table {
     let value: Count = |run| run.false_positives;
     let base = per_run(&five[0].load, value);
@@ -125,7 +125,7 @@ fn false_positives(five: &[Ran], anomalies: &[Anomaly]) -> Table {
         0.0,
         0.0,
     ));
-    // Both of those with LHA-Suspicion are far below the three without it.
+    // The two configurations with LHA-Suspicion should have far fewer false positives than the three without it.
     let without = [means[0], means[1], means[3]].into_iter().fold(f64::MAX, f64::min);
     let ratio = Estimate::exact(without / means[2].max(means[4]).max(f64::MIN_POSITIVE));
     let name = "least without LHA-Suspicion / most with it";
@@ -143,11 +143,11 @@ fn false_positives(five: &[Ran], anomalies: &[Anomaly]) -> Table {
     table
 }
 
-/// The five by their published false positives, the most first.
+/// Indices of the five configurations, in descending order of published false positives.
 const BY_FALSE: [usize; 5] = [0, 3, 1, 2, 4];
 
-/// Pairs of neighbours of which the second surely has more: both met the same anomalies, so it is their
-/// differences that count.
+/// Counts the adjacent pairs in `BY_FALSE` in which the second configuration has significantly more false positives.
+/// Both faced the same anomalies, so the test uses paired differences.
 fn out_of_order(five: &[Ran], value: Count) -> Estimate {
     let more = |pair: &&[usize]| {
         let (first, second) = (per_run(&five[pair[0]].load, value), per_run(&five[pair[1]].load, value));
@@ -157,13 +157,13 @@ fn out_of_order(five: &[Ran], value: Count) -> Estimate {
     Estimate::exact(BY_FALSE.windows(2).filter(more).count() as f64)
 }
 
-/// False positives of the runs with some of the pauses.
+/// False positives of each run whose pause satisfies `which`.
 fn by_pause(ran: &Ran, anomalies: &[Anomaly], which: impl Fn(Duration) -> bool) -> Vec<f64> {
     let runs = ran.load.iter().zip(anomalies).filter(|(_, anomaly)| anomaly.pause.is_some_and(&which));
     runs.map(|(run, _)| run.false_positives as f64).collect()
 }
 
-/// In a pause up to this long, a released member cannot clear its backlog.
+/// A pause up to this long is too short for an unblocked member to clear its backlog.
 const SHORT_PAUSE: Duration = Duration::from_millis(4);
 
 /// Why LHA-Suspicion leaves more false positives than published.
@@ -172,7 +172,7 @@ const SHORT_PAUSES: &str = "nearly all are of pauses of 1 and 4 ms. At the 100 u
                             after pauses of 16 ms hardly any are left. The paper gives neither its time for a packet \
                             nor how well it kept 1 ms";
 
-/// Why the bytes of LHA-Probe alone are fewer in the reduced grid.
+/// Why LHA-Probe alone sends fewer bytes than published in the reduced grid.
 const FEW_RUNS: &str = "48 runs of one size of anomaly leave a doubt of 16 points, and the published figure within \
                         it; to know it to 5 points takes some 500";
 
@@ -181,7 +181,7 @@ const NO_EXCHANGES: &str = "the paper's agents exchange full states for the firs
                             ours in none of it, so that suspicions are confirmed and over later; with such exchanges \
                             both would send 117 % of SWIM's messages";
 
-/// What is known to lie outside, and why.
+/// Adds the expected range and the reason to rows that are known to fall outside their bands.
 fn stated(row: Row) -> Row {
     match row.name.as_str() {
         "LHA-Suspicion: % of SWIM" => row.stated(6.0, 25.0, SHORT_PAUSES),
@@ -194,7 +194,7 @@ fn stated(row: Row) -> Row {
     }
 }
 
-/// FP-: those raised by healthy agents.
+/// The table of FP-: false positives reported by healthy agents.
 fn at_healthy(five: &[Ran]) -> Table {
     let value: Count = |run| run.at_healthy;
     let base = per_run(&five[0].load, value);
@@ -226,13 +226,13 @@ fn at_healthy(five: &[Ran]) -> Table {
     table
 }
 
-/// Messages and bytes; datagrams count, compound ones once.
+/// The table of messages and bytes sent. Each datagram counts as one message, even a compound one.
 fn load(five: &[Ran]) -> Table {
     let (messages, bytes): (Count, Count) = (|run| run.messages, |run| run.bytes);
     let (base, base_bytes) = (per_run(&five[0].load, messages), per_run(&five[0].load, bytes));
     let mut table = Table::new(format!("Lifeguard, message load, {} interval runs each", base.len()));
     let ours = stats::mean(&base).scaled(1.0 / AGENTS as f64);
-    // No band is published for the absolute load; the cadence of probes and gossip fixes it.
+    // The paper gives no band for the absolute load, which is determined by the probe and gossip intervals.
     let band = Band::share(MESSAGES_PER_MEMBER, 0.15);
     table.rows.push(Row::new("SWIM: messages per member and run", MESSAGES_PER_MEMBER, ours, band));
     let size = Estimate::exact(base_bytes.iter().sum::<f64>() / base.iter().sum::<f64>());
@@ -251,7 +251,8 @@ fn load(five: &[Ran]) -> Table {
     table
 }
 
-/// The times of a tuning as in Table VII: medians, 99 %, 99.9 %, each first and full.
+/// A tuning's latencies in the order of Table VII: median, 99th and 99.9th percentile, each for first detection and
+/// then full dissemination. The flag says whether there were enough samples.
 fn times_of(ran: &Ran) -> [(Estimate, bool); 6] {
     let samples = [sorted(&ran.latency, |run| &run.first), sorted(&ran.latency, |run| &run.full)];
     std::array::from_fn(|index| {
@@ -264,7 +265,7 @@ fn by_tuning<'a>(ran: &'a [Ran], tuning: &Tuning) -> Option<&'a Ran> {
     ran.iter().find(|ran| ran.setup == Setup::tuned(tuning.alpha, tuning.beta))
 }
 
-/// Table VII: full Lifeguard with other bounds of the suspicion time-out.
+/// Table VII: full Lifeguard with different bounds for the suspicion timeout.
 fn tunings(ran: &[Ran]) -> Table {
     let what = ["median first", "median full", "99 % first", "99 % full", "99.9 % first", "99.9 % full"];
     let mut table = Table::new("Lifeguard's tunings, % of SWIM");
@@ -275,14 +276,14 @@ fn tunings(ran: &[Ran]) -> Table {
         let name = format!("alpha {}, beta {}", tuning.alpha, tuning.beta);
         for (index, (ours, known)) in times_of(ran).into_iter().enumerate() {
             let published = tuning.latency.map(|all| all[index]);
-            // Medians follow from the rules alone; the tails rest on few detections.
+            // The protocol rules alone determine the medians. The tails rest on few samples, so their bands are wider.
             let width = [0.05, 0.10, 0.15][index / 2];
             let band = published.filter(|_| known).map_or(Band::Free, |value| Band::share(value, width));
             let ours = ours.scaled(100.0 / base[index].0.value);
             let name = format!("{name}: {}", what[index]);
             table.rows.push(stated(Row { name, published, ours, band, stated: None }));
         }
-        // Those of alpha 5 and beta 6 are Lifeguard's own, which have been judged.
+        // Alpha 5 with beta 6 is Lifeguard itself, whose false positives are checked in another table.
         if !ran.load.is_empty() && Setup::ALL.iter().all(|(_, setup)| *setup != ran.setup) {
             let ours = per_run(&ran.load, |run| run.false_positives);
             let published = tuning.false_percent.map(|all| all[0]);
@@ -295,7 +296,7 @@ fn tunings(ran: &[Ran]) -> Table {
     table
 }
 
-/// What is published of the other six tunings: how the figures rise and fall.
+/// Checks how the figures rise and fall with alpha and beta, which is all the paper gives for the other six tunings.
 fn shape(ran: &[Ran]) -> Table {
     let mut table = Table::new("Lifeguard's tunings, the shape: pairs of neighbours in the wrong order");
     let median = |tuning: &Tuning| {

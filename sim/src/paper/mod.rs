@@ -1,7 +1,7 @@
 //! The published experiments, run with our own core.
 //!
-//! Each prints the published figure beside ours, with its confidence interval and the band in
-//! which it has to lie. The SWIM of the papers is the same core with mechanisms switched off.
+//! Each experiment prints the published figure next to ours, with our confidence interval and the band (the acceptable
+//! range) that our figure must fall in. The papers' SWIM is the same core with features disabled.
 
 pub mod epidemic;
 pub mod lifeguard;
@@ -25,9 +25,9 @@ pub use table::{Band, Row, Table};
 /// How members choose gossip targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dissemination {
-    /// Members drawn at random, as in the papers.
+    /// Randomly chosen members, as in the papers.
     AtRandom,
-    /// Successors on rings, the default. A member declares no other dead until it has been
+    /// Successors on the rings, which is the default. A member does not declare another dead until it has been
     /// [receiving](tidings_core::config::Suspicion::hearing) for a while.
     OnRings,
 }
@@ -42,7 +42,7 @@ impl Dissemination {
         config.gossip.rings = ours;
         config.suspicion.hearing = suspicion.hearing.filter(|_| ours);
         if ours {
-            // Digests follow from it.
+            // The timing of digests is derived from the gossip interval.
             config.gossip.interval = gossip.interval;
         }
     }
@@ -51,17 +51,17 @@ impl Dissemination {
 /// How much of an experiment is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scale {
-    /// Few seeds, and for Lifeguard a part of the grid: minutes on two cores.
+    /// Few seeds, and for Lifeguard only part of the grid. Takes minutes on two cores.
     Reduced,
-    /// The paper's set-up.
+    /// The paper's full setup.
     Full {
-        /// Runs of each combination; `None`: as many as the paper's.
+        /// Runs per combination, or `None` for as many as in the paper.
         times: Option<u64>,
     },
 }
 
 impl Scale {
-    /// Runs of each combination, where a reduced experiment has `reduced` and the paper's `full`.
+    /// Number of runs per combination, given the counts for the reduced and the full experiment.
     #[must_use]
     pub fn runs(self, reduced: u64, full: u64) -> u64 {
         match self {

@@ -1,4 +1,4 @@
-//! Runs spread over threads; the outcome does not depend on how many.
+//! Distributes runs across threads. The results do not depend on the number of threads.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -6,24 +6,24 @@ use std::sync::Mutex;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// How runs are carried out.
+/// Settings for executing runs in parallel.
 #[derive(Clone, Copy, Debug)]
 pub struct Pool {
-    /// Threads; each works on a run of its own.
+    /// Number of threads. Each executes one run at a time.
     pub threads: usize,
-    /// Whether to show how far it is (on a terminal).
+    /// Whether to show a progress bar (only on a terminal).
     pub progress: bool,
 }
 
 impl Pool {
-    /// As many threads as the machine has processors.
+    /// Creates a pool with one thread per CPU.
     #[must_use]
     pub fn new() -> Self {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         Pool { threads, progress: false }
     }
 
-    /// Does every job; the results are in the order of the jobs.
+    /// Runs every job, and returns the results in the order of `jobs`.
     pub fn map<J: Sync, T: Send>(&self, what: &str, jobs: &[J], run: impl Fn(&J) -> T + Sync) -> Vec<T> {
         let bar = if self.progress { ProgressBar::new(jobs.len() as u64) } else { ProgressBar::hidden() };
         let style = ProgressStyle::with_template("{msg:24} {wide_bar} {pos}/{len} {elapsed} (eta {eta})");

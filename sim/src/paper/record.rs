@@ -17,7 +17,7 @@ struct Line {
     outcome: Outcome,
 }
 
-/// The runs that are done, and the file to which more are added.
+/// The completed runs, and the file to which new ones are appended.
 #[derive(Debug)]
 pub struct Record {
     done: HashMap<String, Outcome>,
@@ -25,11 +25,10 @@ pub struct Record {
 }
 
 impl Record {
-    /// Opens a file of runs, or begins one. A last line that was cut off is left out and its run
-    /// done again.
+    /// Opens or creates a file of runs. A truncated last line is discarded, so its run is repeated.
     ///
     /// # Errors
-    /// The file cannot be read or written, or has a line that is no run.
+    /// Fails if the file cannot be read or written, or contains a line that is not a valid run.
     pub fn open(path: &Path) -> Result<Self, String> {
         let describe =
             |error: &dyn std::fmt::Display| format!("cannot store runs in {}: {error}", path.display());
@@ -50,7 +49,7 @@ impl Record {
         Ok(Record { done, file: Mutex::new(file) })
     }
 
-    /// What a run showed, if it is done.
+    /// The outcome of a run, if it was in the file when the file was opened.
     #[must_use]
     pub fn get(&self, run: &str) -> Option<&Outcome> {
         self.done.get(run)
@@ -59,7 +58,7 @@ impl Record {
     /// Adds a run.
     ///
     /// # Panics
-    /// If the file cannot be written any more: going on would lose hours of work.
+    /// If the write fails, because continuing would lose hours of work.
     pub fn add(&self, run: &str, outcome: &Outcome) {
         let line = Line { run: run.to_owned(), outcome: outcome.clone() };
         let text = serde_json::to_string(&line).expect("a run is plain data") + "\n";
@@ -72,7 +71,7 @@ impl Record {
 mod tests {
     use super::*;
 
-    /// A path where nothing is yet.
+    /// A temporary path at which no file exists yet.
     fn scratch(name: &str) -> std::path::PathBuf {
         let dir = std::env::temp_dir().join(format!("tidings-record-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();

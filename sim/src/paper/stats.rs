@@ -1,6 +1,6 @@
 //! Estimates from samples, with confidence intervals.
 
-/// A figure and the bounds it lies between with 95 % confidence.
+/// A value with its 95% confidence interval.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
     /// The estimated value.
@@ -18,17 +18,17 @@ impl Estimate {
         Estimate { value, low: value, high: value }
     }
 
-    /// The same in another unit.
+    /// Multiplies the value and its bounds by `factor`, for example to convert units.
     #[must_use]
     pub fn scaled(self, factor: f64) -> Self {
         Estimate { value: self.value * factor, low: self.low * factor, high: self.high * factor }
     }
 }
 
-/// Standard deviations on either side of the mean that hold 95 %.
+/// The z-score of a two-sided 95% confidence interval.
 const Z: f64 = 1.959_964;
 
-/// The mean of samples, by the normal approximation; not a number if there are none.
+/// The sample mean, with a confidence interval from the normal approximation. NaN if there are no samples.
 #[must_use]
 pub fn mean(samples: &[f64]) -> Estimate {
     let n = samples.len() as f64;
@@ -38,8 +38,8 @@ pub fn mean(samples: &[f64]) -> Estimate {
     Estimate { value, low: value - half, high: value + half }
 }
 
-/// A quantile of sorted samples, bounded by the order statistics around it; not a number if there
-/// are none.
+/// A quantile of sorted samples, with a confidence interval from the surrounding order statistics. NaN
+/// if there are no samples.
 ///
 /// ```
 /// use tidings_sim::paper::stats::quantile;
@@ -72,11 +72,11 @@ pub fn percent_of(ours: &[f64], base: &[f64]) -> Estimate {
     Estimate { value, low: (value - half).max(0.0), high: value + half }
 }
 
-/// The ratio of two paired sums, in percent. Both configurations met the same anomalies, so the error is that
-/// of the differences between runs.
+/// The ratio of two paired sums, in percent. Both configurations faced the same anomalies, so the error is computed
+/// from the per-run differences.
 ///
 /// # Panics
-/// If the samples are not pairs.
+/// If the slices differ in length.
 #[must_use]
 pub fn paired_percent(ours: &[f64], base: &[f64]) -> Estimate {
     assert_eq!(ours.len(), base.len(), "each run needs its twin");
@@ -85,8 +85,8 @@ pub fn paired_percent(ours: &[f64], base: &[f64]) -> Estimate {
     Estimate { value: 100.0 + gap.value, low: 100.0 + gap.low, high: 100.0 + gap.high }
 }
 
-/// The share of samples for which something holds, with Wilson's interval, which stays within 0
-/// and 1 and has a width even when all or none hold.
+/// The proportion `hits / of` with its Wilson score interval, which stays between 0 and 1 and has a nonzero width even
+/// when the proportion is 0 or 1.
 #[must_use]
 pub fn share(hits: usize, of: usize) -> Estimate {
     let (n, value) = (of as f64, hits as f64 / of as f64);
@@ -95,7 +95,7 @@ pub fn share(hits: usize, of: usize) -> Estimate {
     Estimate { value, low: (centre - half).max(0.0), high: (centre + half).min(1.0) }
 }
 
-/// Puts samples in order.
+/// Sorts samples in ascending order.
 pub fn sort(samples: &mut [f64]) {
     samples.sort_by(f64::total_cmp);
 }

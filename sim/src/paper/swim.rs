@@ -1,6 +1,6 @@
-//! SWIM's experiments on up to 56 machines: message load, first detection, dissemination. Its
-//! variants are configurations of the core; only the Basic one needs something that is not in it,
-//! the multicast of failures, which is the simulator's.
+//! The SWIM paper's experiments on up to 56 machines: message load, first detection and dissemination. The paper's
+//! variants are configurations of the core. Only Basic needs a feature that the core lacks, multicasting failures,
+//! which the simulator provides.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -16,18 +16,18 @@ use crate::{Cluster, Observation, Plan};
 
 /// The protocol period.
 pub const PERIOD: Duration = Duration::from_secs(2);
-/// An ack that has not come after this is late; the rest of the period is the helper's.
+/// Timeout for a direct ack. The rest of the period is left for the indirect probe.
 const ACK_TIMEOUT: Duration = Duration::from_millis(500);
-/// Periods over which the load is measured.
+/// Number of periods over which the load is measured.
 const LOAD_PERIODS: u32 = 40;
-/// Updates in one message.
+/// Maximum number of updates piggybacked on one message.
 const UPDATES: usize = 6;
-/// Polls per period for reports to multicast.
+/// How many times per period the simulator polls for failure reports to multicast.
 pub(super) const STEPS: u32 = 20;
-/// Runs are given up after so many periods.
+/// A run is abandoned after this many periods.
 const PERIODS_MAX: u32 = 60;
 
-/// The paper's `3 * ceil(ln(N + 1))`: the retransmit limit, and the suspicion time-out in periods.
+/// The paper's `3 * ceil(ln(N + 1))`: the retransmit limit, and the suspicion timeout in periods.
 #[must_use]
 pub fn lambda(members: usize) -> u32 {
     3 * ((members + 1) as f64).ln().ceil() as u32
@@ -40,15 +40,15 @@ pub enum Variant {
     Basic,
     /// Failures are piggybacked on pings and acks.
     Inf,
-    /// Members are suspected first.
+    /// Like `Inf`, but members are suspected before they are declared failed.
     InfSusp,
 }
 
 impl Variant {
-    /// All, in the paper's order.
+    /// All variants, in the paper's order.
     pub const ALL: [Variant; 3] = [Variant::Basic, Variant::Inf, Variant::InfSusp];
 
-    /// As in the paper's figures.
+    /// The name used in the paper's figures.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -59,8 +59,8 @@ impl Variant {
     }
 }
 
-/// SWIM as the paper ran it: round-robin probing with one helper, updates only on pings and acks
-/// (or not at all), everything younger off. Without suspicion, a suspect is dead at once.
+/// Configures SWIM as the paper ran it: round-robin probing with one helper, updates only on pings and acks (or not at
+/// all), and all later extensions disabled. Without suspicion, a suspect is declared dead immediately.
 pub(super) fn configure(config: &mut Config, members: usize, variant: Variant) {
     config.probe.interval = PERIOD;
     config.probe.timeout = ACK_TIMEOUT;
@@ -75,7 +75,7 @@ pub(super) fn configure(config: &mut Config, members: usize, variant: Variant) {
     config.suspicion.confirmations = Some(0);
     config.suspicion.buddy = false;
     config.gossip.eager = false;
-    // Rounds of gossip are younger than the paper.
+    // Dedicated gossip rounds postdate the paper, so effectively disable them.
     config.gossip.interval = Duration::from_secs(60 * 60);
     config.gossip.fixed_limit = Some(lambda(members));
     config.gossip.updates_per_packet = Some(if variant == Variant::Basic { 0 } else { UPDATES });
@@ -91,7 +91,7 @@ fn plan(members: usize, variant: Variant, seed: u64) -> Plan {
     plan.configure(|_, config| configure(config, members, variant))
 }
 
-/// A failure that a member found by itself.
+/// A failure that a member detected itself.
 #[derive(Clone, Debug)]
 pub(super) struct Report {
     at: usize,
@@ -113,8 +113,8 @@ pub(super) fn reports(cluster: &mut Cluster) -> Reports {
     })
 }
 
-/// The Basic variant's multicast: sends the reports to all running members, each of which misses one with the
-/// chance `loss`.
+/// The Basic variant's multicast: sends the reports to all running members. Each member misses a report with
+/// probability `loss`.
 pub(super) fn multicast(cluster: &mut Cluster, reports: &Reports, loss: f64, draw: &mut SeededRng) {
     for Report { at, of, incarnation } in reports.take() {
         let (from, sender) = (cluster.host(at).name().to_owned(), cluster.host(at).addr());
@@ -128,14 +128,14 @@ pub(super) fn multicast(cluster: &mut Cluster, reports: &Reports, loss: f64, dra
     }
 }
 
-/// What members sent in a quiet time.
+/// The message load while nothing fails.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Load {
     /// Mean messages per member and period.
     pub mean: f64,
-    /// Members and periods in which a member sent fewer than five.
+    /// Number of (member, period) pairs in which the member sent fewer than five messages.
     pub few: usize,
-    /// Members times periods.
+    /// Total number of (member, period) pairs.
     pub all: usize,
 }
 
@@ -161,12 +161,12 @@ pub fn load(members: usize, seed: u64) -> Load {
     load
 }
 
-/// What became of a crash, in periods.
+/// Detection and dissemination times of a crash, in protocol periods.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Crash {
-    /// From the crash until the first member noticed.
+    /// Time from the crash to the first detection.
     pub first: f64,
-    /// From then until each other member received the update.
+    /// Time from the first detection until each other member received the update.
     pub heard: Vec<f64>,
 }
 
@@ -176,7 +176,7 @@ pub fn crash(members: usize, variant: Variant, seed: u64) -> Crash {
     crash_with(members, variant, Dissemination::AtRandom, seed)
 }
 
-/// As [`crash`], for either dissemination mode.
+/// Like [`crash`], for either dissemination mode.
 pub(super) fn crash_with(members: usize, variant: Variant, dissemination: Dissemination, seed: u64) -> Crash {
     let plan = plan(members, variant, seed).configure(|_, config| dissemination.configure(config));
     let mut cluster = plan.traced().start();
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn limits_grow_with_the_natural_logarithm() {
-        // Periods of the time-outs that the paper plots.
+        // The timeouts that the paper plots, in periods.
         let table = [(6, 6), (8, 9), (19, 9), (20, 12), (53, 12), (54, 15), (56, 15)];
         for (members, periods) in table {
             assert_eq!(lambda(members), periods, "{members}");

@@ -1,4 +1,4 @@
-//! SWIM's Fig. 4: a group that forms while a tenth of all packets is lost, and what is left of it.
+//! Fig. 4 of the SWIM paper: how many members remain in a group that forms under 10% packet loss.
 
 use std::time::Duration;
 
@@ -12,29 +12,29 @@ use crate::Cluster;
 use crate::rng::{Purpose, SeededRng};
 
 const MEMBERS: usize = 17;
-/// Share of the packets, and of the multicasts, that a receiver drops.
+/// Fraction of packets and multicasts that a receiver drops.
 const LOSS: f64 = 0.1;
-/// The first process joins, the last does, and the group is counted.
+/// The times of the first join, the last join, and the final count of the group.
 const FIRST_JOIN: Duration = Duration::from_millis(3_600);
 const LAST_JOIN: Duration = Duration::from_millis(79_000);
 const END: Duration = Duration::from_secs(175);
 /// Group sizes in the paper's one run, in the order of [`Variant::ALL`].
 const PUBLISHED: [f64; 3] = [2.0, 4.0, 12.0];
 
-/// A loss at which the published ends without suspicion are what is to be expected.
+/// The loss rate at which the published final sizes for the variants without suspicion would be typical.
 const LESS_LOSS: f64 = 0.065;
 
-/// Means that lie elsewhere, from, to, and why.
+/// For each variant, the range (low, high) in which our mean is known to fall instead, and the reason.
 const STATED: [(f64, f64, &str); 3] =
     [(0.9, 1.5, ATTRITION), (1.1, 1.6, ATTRITION), (16.5, 17.0, ALL_REFUTE)];
 
-/// Why less is left than was published without suspicion.
+/// Why fewer members remain than published in the variants without suspicion.
 const ATTRITION: &str = "the paper's own formula leaves less: with q = 0.9 a member is wrongly declared failed in \
                          (1 - q^2)(1 - q^4) = 6.5 % of the periods, so that 4 % of those there at 79 s are left 48 \
                          periods later. The published ends are typical of a loss of 6.5 % (last rows), not of 10 %; \
                          it helps little if newcomers know only one process, or if that one cannot be removed";
 
-/// Why more is left than was published with suspicion.
+/// Why more members remain than published in the variant with suspicion.
 const ALL_REFUTE: &str = "members are wrongly suspected some 60 times in a run of ours, and all refute it within the \
                           9 periods that they have; with 3 periods 16.8 members would still be left. The paper does \
                           not say what kept 5 of its 17 from it";
@@ -81,8 +81,8 @@ pub fn group_in_the_end(variant: Variant, loss: f64, seed: u64) -> usize {
         .count()
 }
 
-/// Fig. 4: the order of the variants holds in the mean, and the published end states, of one run
-/// each, lie inside our central 95 %.
+/// Fig. 4. Checks that our means rank the variants as the paper does, and that each published final size, which comes
+/// from a single run, falls within the central 95% of our runs.
 #[must_use]
 pub fn table(seeds: &[u64], pool: &Pool) -> Table {
     let mut table = Table::new(format!(
@@ -115,7 +115,7 @@ pub fn table(seeds: &[u64], pool: &Pool) -> Table {
     table
 }
 
-/// The mean, and where the central 95 % lie.
+/// The mean, with the range of the central 95% of the samples as its bounds.
 fn spread(sizes: &[f64]) -> Estimate {
     let mut sorted = sizes.to_vec();
     stats::sort(&mut sorted);

@@ -6,20 +6,20 @@ use super::swim::{Variant, crash, crash_with, load};
 use super::table::{Band, Row, Table};
 use super::{Dissemination, Scale, swim_loss};
 
-/// Sizes of the group for which no failures, and one, are looked at.
+/// Group sizes for the experiment without failures (load) and those with one crash (detection, dissemination).
 const LOAD_SIZES: [usize; 5] = [5, 16, 28, 40, 55];
 const DETECTION_SIZES: [usize; 5] = [8, 16, 24, 32, 40];
 const DISSEMINATION_SIZES: [usize; 5] = [6, 16, 28, 40, 56];
-/// Periods from a crash to its first detection with members that are not in step: one until the
-/// first probe of it begins, one until that has failed. In lock-step, counted in whole rounds, it
-/// is e / (e - 1) = 1.58.
+/// Expected periods from a crash to its first detection when members are not synchronized: one until the
+/// first probe of the crashed member starts, and one until that probe fails. In lockstep, counted in
+/// whole rounds, the value is e / (e - 1) = 1.58.
 const DETECTION: f64 = 2.0;
 
 /// Why five messages in a period are not as rare as published.
 const POISSON: &str = "a member is pinged by each of the 27 others with a chance of 1 in 27, so that it sends four \
                        acks or more beside its ping in 1.9 % of the periods";
 
-/// Runs and compares all.
+/// Runs all experiments and compares the results with the published figures.
 #[must_use]
 pub fn tables(scale: Scale, seed: u64, pool: &Pool) -> Vec<Table> {
     let runs = scale.runs(300, 1000);

@@ -6,20 +6,20 @@ use serde_json::{Value, json};
 
 use super::stats::Estimate;
 
-/// Where a figure may lie.
+/// The acceptable range for a figure.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Band {
-    /// Between these, both included.
+    /// Between these bounds, inclusive.
     Within(f64, f64),
-    /// Ours is a distribution, its interval the central 95 % of the runs; this must lie in it (the
-    /// outcome of a single published run).
+    /// The outcome of a single published run, which must fall within our interval. Our figure is then a distribution,
+    /// and its interval is the central 95% of our runs.
     Holds(f64),
     /// Shown for comparison only.
     Free,
 }
 
 impl Band {
-    /// Within a share of the published figure: 0.03 is 3 %.
+    /// Within a fraction of the published figure: 0.03 means 3%.
     #[must_use]
     pub fn share(published: f64, share: f64) -> Self {
         Band::Within(published * (1.0 - share), published * (1.0 + share))
@@ -31,22 +31,22 @@ impl Band {
         Band::Within(published / factor, published * factor)
     }
 
-    /// Within so many units of the published figure.
+    /// Within an absolute distance of the published figure.
     #[must_use]
     pub fn plus_minus(published: f64, units: f64) -> Self {
         Band::Within(published - units, published + units)
     }
 }
 
-/// A figure that is known to lie outside the published band, and why. It is shown as outside, and
-/// guarded by an interval of its own, so that a change still shows.
+/// A known deviation from the published band, and its reason. The figure is reported as outside the band, and is
+/// checked against this range instead so that a regression is still caught.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Stated {
-    /// Where ours lies instead: from.
+    /// Lower end of the range in which our figure is expected.
     pub low: f64,
     /// Upper end of the range.
     pub high: f64,
-    /// The reason, after "because".
+    /// The reason, printed after the word "because".
     pub because: &'static str,
 }
 
@@ -55,16 +55,16 @@ pub struct Stated {
 pub enum Verdict {
     /// Within the published band.
     Ok,
-    /// Outside it, where it has been stated to be.
+    /// Outside the published band, but within the stated range.
     Outside,
-    /// Outside it, and not where it has been stated to be. A figure that could not be measured, too.
+    /// Outside both the published band and any stated range, or not measurable.
     Missed,
-    /// Nothing: there is no band.
+    /// Not checked, because there is no band.
     Shown,
 }
 
 impl Verdict {
-    /// As printed.
+    /// The text printed in tables.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -79,15 +79,15 @@ impl Verdict {
 /// One figure of an experiment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
-    /// What the figure is of.
+    /// What the figure measures.
     pub name: String,
-    /// As published; `None`: only a band is known.
+    /// The published value, or `None` if only a band is known.
     pub published: Option<f64>,
-    /// As the simulator finds it.
+    /// The value measured in the simulator.
     pub ours: Estimate,
-    /// Where our figure has to lie.
+    /// The range that our figure must fall in.
     pub band: Band,
-    /// Where it is known to lie, if that is outside the band.
+    /// The known deviation, if our figure is expected to fall outside the band.
     pub stated: Option<Stated>,
 }
 
@@ -104,7 +104,7 @@ impl Row {
         Row { name: name.into(), published: None, ours, band: Band::Within(low, high), stated: None }
     }
 
-    /// States that ours lies elsewhere.
+    /// Records that our figure is known to fall in `low..=high` instead of the band, and why.
     #[must_use]
     pub fn stated(mut self, low: f64, high: f64, because: &'static str) -> Self {
         self.stated = Some(Stated { low, high, because });
@@ -118,7 +118,7 @@ impl Row {
         matches!(self.band, Band::Within(..))
     }
 
-    /// Whether ours lies in the published band, or else where it has been stated to lie.
+    /// Checks our figure against the published band, and then against the stated range.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         let inside = |low: f64, high: f64| (low..=high).contains(&self.ours.value);
@@ -182,14 +182,14 @@ impl Table {
         self.rows.iter().filter(move |row| row.verdict() == verdict)
     }
 
-    /// As JSON: title, rows, notes.
+    /// The table as JSON, with its title, rows and notes.
     #[must_use]
     pub fn record(&self) -> Value {
         let rows: Vec<Value> = self.rows.iter().map(Row::record).collect();
         json!({ "title": self.title, "rows": rows, "notes": self.notes })
     }
 
-    /// A figure by its name.
+    /// Looks up a row by name.
     #[must_use]
     pub fn row(&self, name: &str) -> Option<&Row> {
         self.rows.iter().find(|row| row.name == name)
@@ -240,7 +240,7 @@ impl fmt::Display for Table {
 }
 
 impl Table {
-    /// Why figures lie outside their bands, each reason once.
+    /// Prints why figures are outside their bands, listing each reason once.
     fn reasons(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let outside = || self.with(Verdict::Outside).filter_map(|row| Some((row, row.stated?)));
         let mut described: Vec<&str> = Vec::new();
@@ -311,7 +311,7 @@ mod tests {
             let row = Row { stated: None, ..row };
             assert_eq!(row.verdict() == Verdict::Missed, verdict == Verdict::Outside);
         }
-        // Being equal to it is not enough.
+        // A mean equal to the published value is not enough: the interval must contain that value.
         let row = Row::new("x", 4.0, Estimate { value: 4.0, low: 5.0, high: 6.0 }, Band::Holds(4.0));
         assert_eq!(row.verdict(), Verdict::Missed);
     }

@@ -1,8 +1,8 @@
 //! Classifies failure events by the member's real condition.
 //!
-//! A member is declared failed because a probe failed and it did not refute the suspicion in time. So the
-//! event is judged by the entire time since that probe began: it is a false positive (FP) if the member was
-//! running, unhampered and reachable throughout.
+//! A member is declared failed because a probe failed and it did not refute the suspicion in time. An event is
+//! therefore classified by the entire time since that probe began. It is a false positive (FP) if the member was
+//! running, reachable and not hampered (frozen, blocked or slowed) throughout.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +18,13 @@ use crate::world::World;
 pub enum Alarm {
     /// A true positive: the process was down at some time since it was probed.
     True,
-    /// A fault froze, blocked or slowed it at some time since it was probed.
+    /// A fault froze, blocked or slowed the member at some time since it was probed.
     Anomalous,
-    /// A partition, or a link that is blocked or held, was in between.
+    /// A partition, or a blocked or held link, separated the member from a prober or from the reporter.
     CutOff,
     /// The member was healthy (FP in the Lifeguard paper), and the reporting member was not.
     False,
-    /// As `False`, but reported by a healthy member: FP−.
+    /// Like `False`, but reported by a healthy member (FP− in the paper).
     FalseByHealthy,
 }
 
@@ -61,7 +61,7 @@ pub struct FailureEvent {
     pub by: String,
     /// The member reported as failed.
     pub about: String,
-    /// When the probe began on which it rests.
+    /// The start time of the probe that led to the event.
     pub since: Time,
     /// Whether the member had really failed.
     pub alarm: Alarm,
@@ -72,7 +72,7 @@ pub struct FailureEvent {
 pub(super) struct AlarmClassifier {
     /// When each host's last probe began.
     probing: Vec<Time>,
-    /// Start of the probe that first accused a member's process at an incarnation.
+    /// Start time of the probe that first accused each host at each incarnation.
     accused: BTreeMap<(HostId, Incarnation), Time>,
     /// When each host last restarted.
     began: Vec<Option<Time>>,
@@ -106,7 +106,7 @@ impl AlarmClassifier {
                 let own = matches!(cause, Cause::Timer);
                 let since = if own { *entry(&mut self.probing, host) } else { now };
                 let known = self.accused.entry((subject, *incarnation)).or_insert(since);
-                // A member that comes back may be at the same incarnation again.
+                // A restarted member may reuse an incarnation, so replace an accusation from before the restart.
                 let life = self.began.get(subject).copied().flatten();
                 if own && life.is_some_and(|began| *known < began && began <= since) {
                     *known = since;
@@ -142,7 +142,7 @@ impl AlarmClassifier {
             times.get(host).copied().flatten().is_some_and(|time| time >= since)
         };
         let (machine, reporter) = (&world.hosts()[subject], &world.hosts()[by]);
-        // Under another name now, it does not run under this one.
+        // If the host now runs under another name, the member with this name is down.
         let runs = machine.node().is_some() && machine.name() == about;
         let alarm = if !runs || later(&self.began, subject) {
             Alarm::True
@@ -159,7 +159,7 @@ impl AlarmClassifier {
     }
 }
 
-/// Whether datagrams do not get from one host to another, or not back.
+/// Whether datagrams between two hosts are blocked or held in either direction.
 pub(super) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
     let net = world.net();
     !net.is_calm()
@@ -168,7 +168,7 @@ pub(super) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
         })
 }
 
-/// A host's entry; grows the list if needed.
+/// Returns the entry at `index`, growing the list if needed.
 pub(super) fn entry<T: Default + Clone>(list: &mut Vec<T>, index: usize) -> &mut T {
     if list.len() <= index {
         list.resize(index + 1, T::default());

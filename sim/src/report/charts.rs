@@ -14,11 +14,11 @@ use super::sample::Sample;
 use super::spread::{Curve, FIRST_POINT, News, SHARES};
 use super::svg::{Axis, Bar, Chart, Series, Shape, clock, number, seconds};
 
-/// Loss below which the estimate is not drawn a second time.
+/// Minimum loss rate at which a second estimate that accounts for loss is drawn.
 const LOSS_TO_SHOW: f64 = 0.005;
-/// Crashes listed one by one.
+/// Maximum number of crashes listed individually.
 const CRASHES_MAX: usize = 8;
-/// Bars of a histogram, about.
+/// Approximate number of bins in a histogram.
 const BINS: f64 = 24.0;
 
 impl Recording {
@@ -31,7 +31,7 @@ impl Recording {
         self.at(self.to).max(1e-3)
     }
 
-    /// Times in which faults were at work, none overlapping.
+    /// The intervals in which faults were active, merged so that none overlap.
     fn shades(&self) -> Vec<(f64, f64)> {
         let mut shades: Vec<(f64, f64)> = Vec::new();
         for span in &self.faults {
@@ -46,7 +46,7 @@ impl Recording {
 
     fn line(&self, name: &str, class: &'static str, value: impl Fn(&Sample) -> f64) -> Series {
         let points = self.samples.iter().map(|sample| {
-            // In the middle of its step.
+            // Plot each sample at the midpoint of its interval.
             let middle = self.at(sample.at) - sample.span.as_secs_f64() / 2.0;
             (middle, value(sample))
         });
@@ -121,7 +121,7 @@ impl Recording {
         )
     }
 
-    /// The estimates to be drawn beside what was measured.
+    /// The theoretical estimates to draw next to the measured curves.
     pub(super) fn estimates(&self) -> Vec<(String, Estimate)> {
         let calm = Estimate {
             members: self.members,
@@ -183,7 +183,7 @@ impl Recording {
         }
     }
 
-    /// Before this, nothing is to be seen.
+    /// Start of the time axis, in seconds. The curves are essentially flat before it.
     fn curve_start(&self) -> f64 {
         let starts = self.curves.iter().filter_map(|(_, curve)| {
             let first = curve.shares().next()?;
@@ -192,7 +192,7 @@ impl Recording {
         starts.min().map_or(0.01, Curve::time).clamp(FIRST_POINT, 0.01)
     }
 
-    /// Where the curves have come to rest, or the estimate has.
+    /// End of the time axis, in seconds: the time by which all measured and estimated curves have leveled off.
     fn curve_end(&self) -> f64 {
         let estimates = self.estimates();
         let estimate = estimates
@@ -208,7 +208,7 @@ impl Recording {
         estimate.chain(measured).fold(0.0, f64::max)
     }
 
-    /// Medians of the times to reach 50 %, 90 %, 99 % and all.
+    /// A table of the median times to reach 50%, 90%, 99% and all members.
     fn spread_table(&self) -> String {
         let none = || "–".to_owned();
         let (name, estimate) = self.estimates().remove(0);
@@ -260,7 +260,7 @@ impl Recording {
         }
     }
 
-    /// The first crashes, one by one.
+    /// A table of the first `CRASHES_MAX` crashes.
     fn crash_table(&self) -> String {
         if self.crashes.is_empty() {
             return String::new();
@@ -341,7 +341,7 @@ impl Recording {
         )
     }
 
-    /// Failure events of a kind.
+    /// Number of failure events of the given kind.
     #[must_use]
     pub fn failure_count(&self, kind: Alarm) -> u64 {
         let index = Alarm::ALL.iter().position(|known| *known == kind);
@@ -352,7 +352,7 @@ impl Recording {
         self.failure_count(Alarm::False) + self.failure_count(Alarm::FalseByHealthy)
     }
 
-    /// That `time` of each crash that has one, in seconds.
+    /// The duration that `time` selects from each crash, in seconds. Skips crashes for which it returns `None`.
     pub(crate) fn crash_seconds(&self, time: fn(&Crash) -> Option<Duration>) -> Vec<f64> {
         self.crashes.iter().filter_map(time).map(|time| time.as_secs_f64()).collect()
     }
@@ -377,7 +377,7 @@ fn time(time: Option<Duration>) -> String {
     time.map_or_else(|| "–".into(), |time| seconds(time.as_secs_f64()))
 }
 
-/// The median of times of which some never came; `None` if most did not.
+/// The median, treating `None` (never reached) as infinite. Returns `None` if at least half are `None`.
 fn median_reached(mut times: Vec<Option<Duration>>) -> Option<Duration> {
     times.sort_by_key(|time| time.unwrap_or(Duration::MAX));
     times.get(times.len() / 2).copied().flatten()
@@ -398,7 +398,7 @@ fn bin_width(max: f64) -> f64 {
     WIDTHS.into_iter().find(|width| max / width <= BINS).unwrap_or(max / BINS)
 }
 
-/// Bars that take the part of each bin between `left` and `right`, and the height of the highest.
+/// Returns a histogram's bars and the height of the tallest. Each bar spans `left` to `right`, as fractions of its bin.
 fn histogram(values: &[f64], bin: f64, left: f64, right: f64, what: &str) -> (Vec<Bar>, f64) {
     let mut counts = std::collections::BTreeMap::new();
     for value in values {

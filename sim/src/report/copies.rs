@@ -20,9 +20,9 @@ const FOLLOWED: Duration = Duration::from_secs(9);
 /// Statistics of the updates sent on the rings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Copies {
-    /// Copies that were new to their receiver.
+    /// Number of copies that were new to their receiver.
     pub news: u64,
-    /// Copies that came to a member that had the update.
+    /// Number of copies whose receiver already had the update.
     pub surplus: u64,
     /// Number of updates, indexed by the hops to their last receiver.
     pub hops: Vec<u64>,
@@ -53,20 +53,20 @@ pub(super) struct Following {
     decoder: Decoder,
     done: Copies,
     updates: FastMap<u64, Update>,
-    /// In order of first receipt.
+    /// Time of first receipt and ID of each tracked update, oldest first.
     order: VecDeque<(Time, u64)>,
 }
 
 #[derive(Debug, Default)]
 struct Update {
-    /// The hosts that have it, a bit each.
+    /// Bit set of the hosts that have the update.
     known: Vec<u64>,
-    /// Hops to the last of them.
+    /// Number of hops to the most recent new receiver.
     hops: usize,
 }
 
 impl Update {
-    /// Marks it as received by a host; returns whether it was new there.
+    /// Marks the update as received by a host. Returns whether it was new to that host.
     fn reach(&mut self, host: HostId) -> bool {
         let (word, bit) = (entry(&mut self.known, host / 64), 1 << (host % 64));
         let new = *word & bit == 0;
@@ -76,7 +76,7 @@ impl Update {
 }
 
 impl Following {
-    /// A host is about to handle a datagram.
+    /// Called just before a host handles a datagram.
     pub(super) fn on_arrival<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -86,7 +86,7 @@ impl Following {
     ) {
         let first = payload.first().copied().and_then(MessageType::from_u8);
         if matches!(first, Some(MessageType::Ping | MessageType::Ack)) {
-            // Nothing stands behind them.
+            // A bare ping or ack has no piggybacked updates.
             return;
         }
         let (config, sender) = (world.hosts()[host].config(), world.name_at(from));

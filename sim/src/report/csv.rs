@@ -10,7 +10,7 @@ use super::sample::Sample;
 use super::spread::{Curve, Item};
 use super::strip::{Held, Share, Truth};
 
-/// A file: the names of its columns, then a line for each row.
+/// Formats a CSV file: a header line, then one line per row.
 fn table<R: AsRef<[String]>>(columns: &[&str], rows: impl IntoIterator<Item = R>) -> String {
     let mut text = columns.join(",") + "\n";
     for row in rows {
@@ -22,7 +22,7 @@ fn table<R: AsRef<[String]>>(columns: &[&str], rows: impl IntoIterator<Item = R>
 }
 
 fn quoted(field: &str) -> Cow<'_, str> {
-    // Names come from scripts. Behind an apostrophe, spreadsheets show as text what they would run as a formula.
+    // Names come from scripts. A leading apostrophe stops spreadsheets from evaluating a field as a formula.
     let is_formula = field.trim_start().starts_with(['=', '+', '-', '@']) && field.parse::<f64>().is_err();
     if is_formula {
         Cow::Owned(format!("\"'{}\"", field.replace('"', "\"\"")))
@@ -37,7 +37,7 @@ fn secs(time: Option<Duration>) -> String {
     time.map_or_else(String::new, |time| time.as_secs_f64().to_string())
 }
 
-/// File names and what is in them.
+/// The name and contents of each file.
 pub(super) fn files(recording: &Recording) -> Vec<(&'static str, String)> {
     vec![
         ("convergence.csv", convergence(recording)),
@@ -52,7 +52,7 @@ pub(super) fn files(recording: &Recording) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Curves as measured and as estimated: the share that knows, by time.
+/// The measured and estimated convergence curves: the fraction of members that have an update, over time.
 fn convergence(recording: &Recording) -> String {
     let estimates = recording.estimates().into_iter().flat_map(|(name, estimate)| {
         let point = move |(time, share): (Duration, f64)| {
@@ -68,7 +68,7 @@ fn convergence(recording: &Recording) -> String {
     table(&["series", "seconds", "share"], estimates.chain(measured))
 }
 
-/// Each update: when it originated, and how long it took to reach shares of the members.
+/// One row per update: when it originated, and how long it took to reach 50%, 90%, 99% and all members.
 fn news(recording: &Recording) -> String {
     let columns = ["news", "name", "first_seconds", "population", "reached", "t50", "t90", "t99", "t100"];
     let row = |item: &Item| {
@@ -100,7 +100,7 @@ fn failures(recording: &Recording) -> String {
     table(&columns, recording.failures.iter().map(row))
 }
 
-/// A line for each step of time: when it ended, and these figures.
+/// One row per sample: its end time, followed by the values of `figures`.
 fn steps<const N: usize>(
     recording: &Recording,
     columns: &[&str],
@@ -145,7 +145,7 @@ fn awareness(recording: &Recording) -> String {
     })
 }
 
-/// The strip: a line where a member's cell differs from the one before.
+/// The data of the strip chart, with one row each time a member's cell differs from its previous cell.
 fn members(recording: &Recording) -> String {
     let mut lines = Vec::new();
     for row in &recording.rows {

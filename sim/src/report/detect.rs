@@ -10,7 +10,7 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// Failure events listed; more are counted only.
+/// Maximum number of failure events stored. The rest are only counted.
 const LISTED_MAX: usize = 20_000;
 
 /// A process that ended without leaving.
@@ -20,14 +20,14 @@ pub struct Crash {
     pub member: String,
     /// When the process ended.
     pub at: Time,
-    /// Until another member declared it failed.
+    /// Time until another member first declared it failed.
     pub first: Option<Duration>,
     /// Time until no running, unhampered member saw it as alive.
     pub full: Option<Duration>,
     /// Time until the process ran again.
     pub back: Option<Duration>,
     host: HostId,
-    /// No fit host before this one holds it alive.
+    /// Where the scan resumes: no running, unhampered host with a lower index considered the member alive when checked.
     awaited: HostId,
 }
 
@@ -36,7 +36,7 @@ pub struct Crash {
 pub(super) struct Detection {
     pub(super) crashes: Vec<Crash>,
     pub(super) failures: Vec<FailureEvent>,
-    /// Failure events by kind, as in [`Alarm::ALL`]; also those not listed.
+    /// Number of failure events of each kind, in the order of [`Alarm::ALL`], including those not stored.
     pub(super) counts: [u64; 5],
     pub(super) refuted: u64,
     classifier: AlarmClassifier,
@@ -89,7 +89,7 @@ impl Detection {
         let open = self.crashes.iter_mut().rev().filter(|crash| crash.full.is_none() && crash.back.is_none());
         for crash in open.filter(|crash| crash.member == member) {
             crash.first = crash.first.or(Some(took(crash)));
-            // A member that restarted without state never knew it.
+            // Wait only for hosts that consider the member alive. One that restarted without state never knew it.
             let waits = |host: HostId| {
                 let machine = &world.hosts()[host];
                 let held = machine.member(member).map(Member::state);
@@ -99,7 +99,7 @@ impl Detection {
             };
             match (crash.awaited..world.hosts().len()).find(|host| waits(*host)) {
                 Some(host) => crash.awaited = host,
-                // An earlier host may have recovered.
+                // A host that the scan skipped earlier may have recovered since.
                 None if (0..crash.awaited).any(waits) => {}
                 None => crash.full = Some(took(crash)),
             }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-/// Rounds after which the page stops.
+/// Maximum number of rounds, as on Serf's convergence page.
 const ROUNDS_MAX: u32 = 100;
-/// The share at which it stops.
+/// The curve ends once this fraction of the members has the update.
 const ENOUGH: f64 = 0.9999;
 
 /// What the estimate depends on.
@@ -23,7 +23,7 @@ pub struct Estimate {
 }
 
 impl Estimate {
-    /// The share of the members that know of it after `rounds`, which may be fractional.
+    /// The fraction of members that have an update after `rounds`, which may be fractional.
     #[must_use]
     pub fn infected(&self, rounds: f64) -> f64 {
         let n = self.members as f64;
@@ -31,14 +31,13 @@ impl Estimate {
         1.0 / (1.0 + (n + 1.0) * libm::exp(-contact * n * rounds))
     }
 
-    /// The first whole round in which a share of the members knows of it; `None`: not within 100.
+    /// The first whole round in which `share` of the members have an update, or `None` if that takes over 100 rounds.
     #[must_use]
     pub fn rounds_to(&self, share: f64) -> Option<u32> {
         (0..=ROUNDS_MAX).find(|round| self.infected(f64::from(*round)) >= share)
     }
 
-    /// The curve, from the start to where 99.99 % know of it: time and share, 16 points for each
-    /// round.
+    /// The convergence curve as (time, fraction) pairs, 16 per round, until 99.99% of the members have the update.
     #[must_use]
     pub fn curve(&self) -> Vec<(Duration, f64)> {
         let mut curve = Vec::new();
@@ -58,7 +57,7 @@ impl Estimate {
 mod tests {
     use super::*;
 
-    /// The figures that Serf's page on its convergence shows.
+    /// Checks against the figures on Serf's convergence page.
     #[test]
     fn the_published_table_comes_out() {
         let table = [

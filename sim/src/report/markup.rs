@@ -1,4 +1,4 @@
-//! Elements of HTML and SVG, with their text escaped.
+//! Helpers that write HTML and SVG elements and escape their text.
 
 use std::fmt::{Display, Write as _};
 
@@ -9,7 +9,7 @@ use crate::util::xml::escape;
 pub(super) struct Svg(pub(super) String);
 
 impl Svg {
-    /// A rectangle (left, top, width, height); `title` is shown when it is pointed at.
+    /// Draws a rectangle (left, top, width, height) with `title` as its tooltip.
     pub(super) fn rect(&mut self, class: &str, [x, y, width, height]: [f64; 4], title: &str) {
         self.element(
             "rect",
@@ -20,7 +20,7 @@ impl Svg {
         );
     }
 
-    /// A path; `title` is shown when it is pointed at.
+    /// Draws a path with `title` as its tooltip.
     pub(super) fn path(&mut self, class: &str, d: impl Display, title: &str) {
         self.element("path", format_args!("class=\"{class}\" d=\"{d}\""), title);
     }
@@ -30,7 +30,7 @@ impl Svg {
         let _ = writeln!(self.0, "<text class=\"{class}\" x=\"{x:.1}\" y=\"{y:.1}\">{}</text>", escape(text));
     }
 
-    /// Elements that all show this title when they are pointed at.
+    /// Draws a group of elements that share `title` as their tooltip.
     pub(super) fn group(&mut self, title: &str, draw: impl FnOnce(&mut Svg)) {
         let _ = write!(self.0, "<g><title>{}</title>", escape(title));
         draw(self);
@@ -45,7 +45,7 @@ impl Svg {
     }
 }
 
-/// A table. The first column names its row; `caption` may be empty.
+/// Formats an HTML table whose first column holds the row headers. `caption` may be empty.
 pub(super) fn table<R: AsRef<[String]>>(
     caption: &str,
     columns: &[&str],

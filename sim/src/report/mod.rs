@@ -83,11 +83,11 @@ pub struct Report {
     pub digest: Digest,
     /// Time from the last fault to convergence, if measured.
     pub healed_after: Option<Duration>,
-    /// Inputs that nodes were handed.
+    /// Number of inputs that nodes handled.
     pub events: u64,
-    /// A line about speed.
+    /// A one-line summary of the simulation speed.
     pub speed: String,
-    /// What was seen.
+    /// The recorded data.
     pub recording: Recording,
 }
 
@@ -131,15 +131,15 @@ impl Report {
     /// Writes the page to a file.
     ///
     /// # Errors
-    /// The file and why it cannot be written.
+    /// Returns a message that names the file and says why it could not be written.
     pub fn write_html(&self, path: &Path) -> Result<(), String> {
         fs::write(path, self.html()).map_err(unwritable(path))
     }
 
-    /// Writes the CSV files into a directory, which is made if it is missing.
+    /// Writes the CSV files into a directory, creating it if necessary.
     ///
     /// # Errors
-    /// The file and why it cannot be written.
+    /// Returns a message that names the path and says why it could not be written.
     pub fn write_csv(&self, directory: &Path) -> Result<(), String> {
         fs::create_dir_all(directory).map_err(unwritable(directory))?;
         for (name, text) in self.csv() {
@@ -154,7 +154,7 @@ impl Recorder {
     /// Ends the recording of a test, and creates its report.
     ///
     /// # Panics
-    /// If nothing was watched.
+    /// If the recorder is not attached to a cluster.
     #[must_use]
     pub fn report<R: Rider>(&self, name: &str, cluster: &Cluster<R>) -> Report {
         let events = cluster.tally().inputs;

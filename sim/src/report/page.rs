@@ -10,7 +10,7 @@ use super::{Report, strip_chart};
 use crate::util::xml::escape;
 
 const STYLE: &str = include_str!("page.css");
-/// Faults listed in the page; the CSV has all.
+/// Maximum number of faults listed on the page. The CSV file lists all of them.
 const FAULTS_MAX: usize = 200;
 
 pub(super) fn page(report: &Report) -> String {

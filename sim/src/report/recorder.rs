@@ -35,21 +35,20 @@ pub fn run_recorded(script: &Script, seed: u64) -> (Outcome, Recording) {
     (outcome, recording.expect("every run ends"))
 }
 
-/// Watches a cluster for a report. It changes nothing: the digest of a run is the same with and
-/// without it.
+/// Observes a cluster to produce a report. It does not affect the run: the digest is the same with and without it.
 ///
-/// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)); scripts see to that.
+/// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)). Scripts enable tracing automatically.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder(Rc<RefCell<Option<Watching>>>);
 
-/// A fault as it happened.
+/// A fault and the time during which it was active.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultSpan {
-    /// What it is, as in a script.
+    /// The fault's description, as in a script.
     pub what: String,
     /// When it began.
     pub from: Time,
-    /// When it ended; `None`: not before the run did.
+    /// When it ended, or `None` if it was still active at the end of the run.
     pub to: Option<Time>,
 }
 
@@ -60,19 +59,19 @@ pub struct Recording {
     pub members: usize,
     /// When the recording began.
     pub from: Time,
-    /// When it ended, as `from` in the time of the world.
+    /// When the recording ended. Both `from` and `to` are virtual times.
     pub to: Time,
-    /// Others that a node gossips to in each round.
+    /// Number of members that a node gossips to in each round.
     pub fanout: usize,
     /// Length of a gossip round.
     pub gossip_interval: Duration,
     /// Share of the datagrams that the network lost.
     pub loss: f64,
-    /// Steps of equal length.
+    /// Metrics sampled at equal intervals.
     pub samples: Vec<Sample>,
     /// Updates and how they spread; [`Recording::items_left_out`] counts those over the limit.
     pub items: Vec<Item>,
-    /// Updates that were not tracked.
+    /// Number of updates that were not tracked.
     pub items_left_out: u64,
     /// The mean dissemination curve of each kind of update.
     pub curves: Vec<(News, Curve)>,
@@ -82,17 +81,17 @@ pub struct Recording {
     pub crashes: Vec<Crash>,
     /// Failure events delivered to applications (the first 20,000).
     pub failures: Vec<FailureEvent>,
-    /// All of them, by kind as in [`Alarm::ALL`](super::Alarm::ALL).
+    /// Number of failure events of each kind, in the order of [`Alarm::ALL`](super::Alarm::ALL), with no limit.
     pub failure_counts: [u64; 5],
-    /// Refutations by members.
+    /// Number of refutations.
     pub refuted: u64,
     /// Members that were hampered, or not alive in some view.
     pub rows: Vec<Row>,
-    /// The limit on rows was exceeded.
+    /// Whether rows were omitted because of the row limit.
     pub rows_left_out: bool,
-    /// Only a sample of the members' views was tracked.
+    /// Whether only a sample of the members' views was tracked.
     pub holders_sampled: bool,
-    /// Faults as they happened.
+    /// The faults, in the order in which they began.
     pub faults: Vec<FaultSpan>,
 }
 
@@ -109,7 +108,7 @@ struct Watching {
 }
 
 impl Recorder {
-    /// A recorder that watches nothing yet.
+    /// Creates a recorder that is not attached to a cluster yet.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -139,7 +138,7 @@ impl Recorder {
     /// Ends the recording.
     ///
     /// # Panics
-    /// If nothing was watched.
+    /// If the recorder is not attached to a cluster.
     #[must_use]
     pub fn finish<R: Rider>(&self, cluster: &Cluster<R>) -> Recording {
         let watching = self.0.borrow_mut().take();

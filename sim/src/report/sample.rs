@@ -9,9 +9,9 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// Beyond this many samples, neighbours are merged and the interval doubles.
+/// When there are this many samples, adjacent ones are merged and the interval doubles.
 const STEPS_MAX: usize = 800;
-/// Length of a step at first.
+/// Initial length of a step, the sampling interval.
 const STEP: Duration = Duration::from_millis(500);
 
 /// The metrics of all members in one interval.
@@ -21,38 +21,38 @@ pub struct Sample {
     pub at: Time,
     /// The length of the step.
     pub span: Duration,
-    /// Processes that run, at its end.
+    /// Number of running processes at the end of the step.
     pub living: u32,
-    /// Datagrams all members sent.
+    /// Datagrams sent by all members.
     pub datagrams: u64,
     /// Bytes of these datagrams.
     pub datagram_bytes: u64,
-    /// Bytes all members sent on streams.
+    /// Bytes sent on streams by all members.
     pub stream_bytes: u64,
-    /// Datagrams a second of the member that sent most.
+    /// Datagrams per second sent by the busiest member.
     pub datagram_rate_max: f64,
-    /// Bytes a second, on datagrams and streams, of the member that sent most.
+    /// Bytes per second sent by the busiest member, in datagrams and on streams.
     pub byte_rate_max: f64,
-    /// Messages that wait to be gossiped, by member.
+    /// Mean number of messages queued for gossip per member.
     pub queue_mean: f64,
     /// The longest queue.
     pub queue_max: u32,
-    /// Health score, by member: 0 is best.
+    /// Mean health score of the members; 0 is best.
     pub health_mean: f64,
     /// The worst health score.
     pub health_max: u32,
-    /// Members whose health score is above 0.
+    /// Number of members whose health score is above 0.
     pub unwell: u32,
 }
 
 impl Sample {
-    /// Datagrams a second, by member.
+    /// Mean datagrams per second per member.
     #[must_use]
     pub fn datagram_rate(&self) -> f64 {
         self.per_member(self.datagrams)
     }
 
-    /// Bytes a second on datagrams and streams, by member.
+    /// Mean bytes per second per member, in datagrams and on streams.
     #[must_use]
     pub fn byte_rate(&self) -> f64 {
         self.per_member(self.datagram_bytes + self.stream_bytes)
@@ -62,7 +62,7 @@ impl Sample {
         count as f64 / f64::from(self.living.max(1)) / self.span.as_secs_f64().max(1e-9)
     }
 
-    /// This step and the next one as one.
+    /// Merges this sample with the next one.
     fn join(&self, next: &Sample) -> Sample {
         Sample {
             at: next.at,
@@ -82,7 +82,7 @@ impl Sample {
     }
 }
 
-/// Steps so far, and the one under way.
+/// The completed samples, and the one in progress.
 #[derive(Debug)]
 pub(super) struct Samples {
     pub(super) done: Vec<Sample>,
@@ -98,12 +98,12 @@ impl Samples {
         Samples { done: Vec::new(), step: STEP, began: now, sent: Sample::default(), by_host: Vec::new() }
     }
 
-    /// When the step under way ends.
+    /// The end time of the current step.
     pub(super) fn due(&self) -> Time {
         self.began + self.step
     }
 
-    /// A host has sent something.
+    /// Counts the traffic in a host's output.
     pub(super) fn on_output(&mut self, host: HostId, output: &Output) {
         let bytes = match output {
             Output::Datagram { payload, .. } => {
@@ -122,7 +122,7 @@ impl Samples {
         own.1 += bytes as u64;
     }
 
-    /// Ends the step under way at `at`; true if steps were joined to make room.
+    /// Ends the current step at `at`. Returns `true` if samples were merged to make room.
     pub(super) fn end<R: Rider>(&mut self, world: &World<R>, at: Time) -> bool {
         let span = at.since(self.began);
         let seconds = span.as_secs_f64().max(1e-9);

@@ -12,15 +12,15 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// The first point of a curve, in seconds; prompt gossip takes a millisecond, rounds take seconds.
+/// Time of a curve's first point, in seconds. Eager gossip takes a millisecond, while gossip rounds take seconds.
 pub(super) const FIRST_POINT: f64 = 1e-4;
-/// Points of a curve for a tenfold time.
+/// Number of curve points per factor of ten in time.
 const POINTS_PER_DECADE: f64 = 24.0;
-/// Points of a curve: up to 100 s.
+/// Number of points in a curve, enough to reach 100 s.
 const POINTS: usize = 6 * POINTS_PER_DECADE as usize + 1;
-/// Later receipts are not attributed to gossip.
+/// Receipts later than this are not attributed to gossip.
 const LATE: Duration = Duration::from_secs(60);
-/// Updates tracked; more are only counted.
+/// Maximum number of updates tracked. The rest are only counted.
 const ITEMS_MAX: usize = 50_000;
 
 /// The kind of an update.
@@ -37,7 +37,7 @@ pub enum News {
 }
 
 impl News {
-    /// All sorts.
+    /// All kinds.
     pub const ALL: [News; 4] = [News::Event, News::Join, News::Gone, News::Suspicion];
 
     /// Its display name.
@@ -59,11 +59,12 @@ pub struct Item {
     pub news: News,
     /// The event's name, or the member's.
     pub name: String,
-    /// When the first member knew.
+    /// When the first member learned of the update.
     pub first: Time,
-    /// Members that lacked it and could receive it: running, unhampered, and not cut off from the originator.
+    /// Number of members that needed the update and could receive it: running, unhampered, and not cut
+    /// off from the originator.
     pub population: u32,
-    /// Those that received it within a minute.
+    /// Number of members in the population that received the update within a minute.
     pub reached: u32,
     /// Time until it reached half, 90 %, 99 % and all of the population.
     pub times: [Option<Duration>; 4],
@@ -71,7 +72,7 @@ pub struct Item {
     waiting: Vec<u64>,
 }
 
-/// The shares of [`Item::times`].
+/// The fractions of the population that [`Item::times`] refers to.
 pub const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
 /// The dissemination of all updates of one kind.
@@ -79,9 +80,9 @@ pub const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 pub struct Curve {
     /// Number of updates in the curve.
     pub items: u64,
-    /// Their populations together.
+    /// Sum of the updates' populations.
     pub population: u64,
-    /// Receipts between the previous point and this one (see [`time`](Self::time)).
+    /// For each point, the number of receipts since the previous point (see [`time`](Self::time)).
     pub heard: Vec<u64>,
 }
 
@@ -89,10 +90,10 @@ pub struct Curve {
 pub(super) struct Spread {
     pub(super) items: Vec<Item>,
     pub(super) curves: BTreeMap<News, Curve>,
-    /// Updates that were not tracked.
+    /// Number of updates that were not tracked.
     pub(super) left_out: u64,
     by_key: BTreeMap<(News, u64), usize>,
-    /// Items before this one have given back their memory.
+    /// Items before this index have had their `waiting` set freed.
     first_open: usize,
 }
 
@@ -194,7 +195,7 @@ fn can_receive<R: Rider>(world: &World<R>, from: HostId, to: HostId) -> bool {
     host.node().is_some() && !host.is_hampered() && !apart(world, from, to)
 }
 
-/// Whether others already see as alive a member that a host has just learned of: then the host is the new one.
+/// Whether another host already considers `name` alive. If so, `host` is the newcomer, not the member it learned of.
 fn is_known<R: Rider>(world: &World<R>, host: HostId, name: &str) -> bool {
     let holds = |other: &Host<R>| other.member(name).is_some_and(|held| held.state() == State::Alive);
     let others = world.hosts().iter().enumerate().filter(|(other, _)| *other != host);
@@ -215,14 +216,14 @@ fn changes_view<R: Rider>(world: &World<R>, host: HostId, news: News, name: &str
 }
 
 impl Curve {
-    /// The time of a point, in seconds since the first knew: 24 points for a tenfold time, from
-    /// 0.1 ms on.
+    /// The time of a point, in seconds since the first member learned of the update. Points are spaced logarithmically,
+    /// 24 per decade, starting at 0.1 ms.
     #[must_use]
     pub fn time(point: usize) -> f64 {
         FIRST_POINT * libm::pow(10.0, point as f64 / POINTS_PER_DECADE)
     }
 
-    /// The first point that is not before a time.
+    /// Index of the first point at or after `delay`.
     fn point(delay: Duration) -> usize {
         let decades = libm::log10(delay.as_secs_f64().max(FIRST_POINT) / FIRST_POINT);
         libm::ceil(POINTS_PER_DECADE * decades - 1e-9) as usize

@@ -27,7 +27,7 @@ pub enum Held {
     Left(Share),
     /// It is suspected.
     Suspect(Share),
-    /// It is held failed.
+    /// It is considered failed.
     Failed(Share),
 }
 
@@ -36,7 +36,7 @@ pub enum Held {
 pub enum Share {
     /// Fewer than a third.
     Few,
-    /// Up to nine in ten.
+    /// At least a third, but fewer than nine in ten.
     Many,
     /// Nine in ten, or more.
     Nearly,
@@ -60,27 +60,28 @@ pub enum Truth {
     /// It runs.
     #[default]
     Up,
-    /// It runs, but a fault has it frozen or blocks its I/O.
+    /// It is running, but a fault freezes it, slows it or blocks its I/O.
     Hampered,
     /// Its process does not run.
     Down,
 }
 
-/// A member over time, a cell for each step.
+/// A member's history, with one cell per step.
 #[derive(Clone, Debug)]
 pub struct Row {
     /// The name of the member.
     pub name: String,
     pub(super) host: HostId,
-    /// Cells, step by step.
+    /// One cell per step.
     pub cells: Vec<(Held, Truth)>,
-    /// Holders of each opinion, by [`opinion`]; and the most there were since the last step.
+    /// Number of tracked views that have the member in each state, indexed by [`opinion`]. `most` is the peak of each
+    /// count during the current step.
     counts: [usize; 4],
     most: [usize; 4],
 }
 
 impl Row {
-    /// The row of a member that was up, and alive in all views, for this many steps.
+    /// The row of a member that was up, and alive in all views, for `steps` steps.
     pub(super) fn calm(name: String, steps: usize) -> Row {
         Row { name, host: 0, cells: vec![Default::default(); steps], counts: [0; 4], most: [0; 4] }
     }
@@ -91,7 +92,7 @@ const LEFT: u8 = 1;
 const SUSPECT: u8 = 2;
 const FAILED: u8 = 3;
 
-/// What SWIM forgets, the Serf layer still holds as it was.
+/// Maps a state to its index. `Forgotten` has none, because the Serf layer keeps the member's previous status.
 const fn opinion(state: State) -> Option<u8> {
     match state {
         State::Alive => Some(ALIVE),
@@ -107,9 +108,9 @@ pub(super) struct Strip {
     pub(super) rows: Vec<Row>,
     pub(super) left_out: bool,
     by_name: BTreeMap<String, usize>,
-    /// What each holder holds of each row.
+    /// For each tracked view, the state it has for each row's member.
     opinions: Vec<Vec<u8>>,
-    /// Holders are the hosts whose number this divides.
+    /// Only the views of hosts whose index is a multiple of this are tracked.
     stride: usize,
     steps: usize,
 }
@@ -165,7 +166,7 @@ impl Strip {
         }
     }
 
-    /// A process starts with a view, or ends and holds nothing any more.
+    /// Loads a host's view when its process starts, and clears the view when the process ends.
     pub(super) fn on_start_or_stop<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -192,7 +193,7 @@ impl Strip {
         }
     }
 
-    /// A fault may have changed how hosts are: they get rows of their own.
+    /// Adds a row for each host that a fault currently hampers.
     pub(super) fn on_fault<R: Rider>(&mut self, world: &World<R>, names: &Names) {
         for host in world.hosts().iter().filter(|host| host.is_hampered()) {
             self.row(names, host.name());
@@ -220,7 +221,7 @@ impl Strip {
             };
             let truth = match machine.node() {
                 None => Truth::Down,
-                // Renamed hosts live on in another row.
+                // A renamed host continues in another row, so its old name counts as down.
                 Some(_) if machine.name() != row.name => Truth::Down,
                 Some(_) if machine.is_hampered() => Truth::Hampered,
                 Some(_) => Truth::Up,
@@ -230,7 +231,7 @@ impl Strip {
         }
     }
 
-    /// Joins neighbouring steps; the worse of two remains.
+    /// Merges adjacent pairs of steps, keeping the worse state of each pair.
     pub(super) fn halve(&mut self) {
         for row in &mut self.rows {
             row.cells = row

@@ -10,9 +10,9 @@ use super::svg::{Axis, clock, seconds};
 
 const WIDTH: f64 = 1200.0;
 const LEFT: f64 = 76.0;
-/// Half of the last label of the axis stands here.
+/// Right margin, which leaves room for half of the last axis label.
 const RIGHT: f64 = 24.0;
-/// Rows shown; the most eventful are chosen.
+/// Maximum number of rows shown. The most eventful are chosen.
 const ROWS_MAX: usize = 100;
 const LANES_MAX: usize = 10;
 const LANE: f64 = 17.0;
@@ -29,7 +29,7 @@ struct Bar {
     title: String,
 }
 
-/// The strip as a figure; `violation`: when an invariant was found broken.
+/// Renders the strip chart as an HTML figure. `violation` is the time of the invariant violation, in seconds.
 pub(super) fn figure(recording: &Recording, violation: Option<f64>) -> String {
     let rows = chosen(recording);
     let (bars, hidden) = lanes(recording);
@@ -116,7 +116,7 @@ fn weight(row: &Row) -> usize {
     row.cells.iter().filter(|(held, truth)| *held != Held::Alive || *truth != Truth::Up).count()
 }
 
-/// Rows to show, by number. Small clusters are shown in full; a large, uneventful one gets a single row.
+/// The rows to show, in host order. Small clusters are shown in full; a large, uneventful one gets a single row.
 fn chosen(recording: &Recording) -> Vec<Row> {
     if recording.rows.is_empty() {
         return vec![Row::calm(format!("all {}", recording.members), recording.samples.len())];
@@ -132,7 +132,7 @@ fn x_of(recording: &Recording, at: f64) -> f64 {
     LEFT + (at / recording.length()).clamp(0.0, 1.0) * (WIDTH - LEFT - RIGHT)
 }
 
-/// Puts faults into lanes so that neither they nor their labels overlap; also how many did not fit.
+/// Assigns faults to lanes so that neither bars nor labels overlap. Also returns the number of faults that did not fit.
 fn lanes(recording: &Recording) -> (Vec<Bar>, usize) {
     let mut ends: Vec<f64> = Vec::new();
     let (mut bars, mut hidden) = (Vec::new(), 0);
@@ -168,7 +168,7 @@ fn draw_faults(bars: &[Bar], bottom: f64, svg: &mut Svg) {
             let ends = format!("M{left:.1} {foot:.1}V{bottom:.1}M{right:.1} {foot:.1}V{bottom:.1}");
             svg.path("drop", ends, "");
             svg.rect("fault", [*left, y, right - left, LANE - 3.0], "");
-            // A label that would leave the picture goes to the left of where it begins.
+            // If the label would run off the right edge, put it to the left of the bar.
             if left + 5.0 + wide > WIDTH - RIGHT {
                 svg.text("faultname end", (left.max(wide) - 4.0, y + LANE - 6.5), label);
             } else {
@@ -178,7 +178,7 @@ fn draw_faults(bars: &[Bar], bottom: f64, svg: &mut Svg) {
     }
 }
 
-/// One path for each colour: thousands of cells stay small and fast.
+/// Draws one path per color, which keeps thousands of cells small and fast to render.
 fn draw_rows(recording: &Recording, rows: &[Row], (top, height): (f64, f64), svg: &mut Svg) {
     let mut paths: BTreeMap<String, String> = BTreeMap::new();
     let line = (height * 0.2).max(2.0);
@@ -211,7 +211,7 @@ fn draw_rows(recording: &Recording, rows: &[Row], (top, height): (f64, f64), svg
     svg.0.push_str(&names.0);
 }
 
-/// Equal cells that follow each other, as one: from, to, what.
+/// Merges consecutive equal cells into runs of (left x, right x, cell).
 fn runs(recording: &Recording, row: &Row) -> Vec<(f64, f64, (Held, Truth))> {
     let mut runs: Vec<(f64, f64, (Held, Truth))> = Vec::new();
     for (cell, sample) in row.cells.iter().zip(&recording.samples) {
@@ -232,7 +232,7 @@ fn held_class(held: Held) -> Option<String> {
         Held::Suspect(by) => ("suspect", by),
         Held::Failed(by) => ("failed", by),
     };
-    // The style sheet numbers the shares in their order.
+    // The style sheet's classes `k1` to `k3` follow the order of `Share`.
     Some(format!("{state} k{}", by as u8 + 1))
 }
 

@@ -5,19 +5,19 @@ use std::fmt::Write as _;
 use super::markup::Svg;
 use crate::util::xml::escape;
 
-/// Size of a chart and the room around its plot.
+/// Size of a chart and the margins around its plot area.
 const WIDTH: f64 = 640.0;
 const HEIGHT: f64 = 250.0;
 const LEFT: f64 = 54.0;
-/// Half of the last label of an axis stands here.
+/// Right margin, which leaves room for half of the last axis label.
 const RIGHT: f64 = 24.0;
 const TOP: f64 = 12.0;
 const BOTTOM: f64 = 42.0;
 
-/// Bars that are listed individually for screen readers.
+/// Maximum number of bars listed individually for screen readers.
 const BARS_DESCRIBED: usize = 12;
 
-/// A number as people write it: `0.25`, `3.1`, `420`, `1.2 k`, `3.4 M`.
+/// Formats a number for display: `0.25`, `3.1`, `420`, `1.2 k`, `3.4 M`.
 pub(super) fn number(value: f64) -> String {
     let (value, unit) = match value.abs() {
         size if size >= 999_500_000.0 => (value / 1e9, " G"),
@@ -35,7 +35,7 @@ pub(super) fn number(value: f64) -> String {
     format!("{text}{unit}")
 }
 
-/// Seconds as people write them: `0.4 ms`, `350 ms`, `2.5 s`, `1:30`.
+/// Formats a duration in seconds for display: `0.4 ms`, `350 ms`, `2.5 s`, `2:30`.
 pub(super) fn seconds(value: f64) -> String {
     if value > 0.0 && value < 0.000_95 {
         format!("{} ms", number((value * 10_000.0).round() / 10.0))
@@ -48,7 +48,7 @@ pub(super) fn seconds(value: f64) -> String {
     }
 }
 
-/// Minutes and seconds, or hours: `2:05`, `1:02:05`.
+/// Formats seconds as `m:ss` or `h:mm:ss`: `2:05`, `1:02:05`.
 pub(super) fn clock(value: f64) -> String {
     let all = value.round() as u64;
     let (hours, minutes, seconds) = (all / 3600, all / 60 % 60, all % 60);
@@ -59,14 +59,14 @@ pub(super) fn clock(value: f64) -> String {
 #[derive(Clone, Debug)]
 pub(super) struct Axis {
     pub(super) label: String,
-    /// Where a logarithmic axis begins; `None`: it is an even one.
+    /// The start of a logarithmic axis, or `None` for a linear axis.
     pub(super) least: Option<f64>,
     pub(super) max: f64,
     pub(super) ticks: Vec<(f64, String)>,
 }
 
 impl Axis {
-    /// Of plain numbers: round ticks, and an end that is one.
+    /// A linear axis with round tick values that ends on a tick.
     pub(super) fn numbers(label: &str, max: f64) -> Axis {
         let step = nice_step(max.max(1e-9) / 4.0);
         let count = (max / step - 1e-9).ceil().max(1.0) as u32;
@@ -74,13 +74,13 @@ impl Axis {
         Axis { label: label.into(), least: None, max: f64::from(count) * step, ticks }
     }
 
-    /// Of shares of a whole.
+    /// An axis from 0% to 100%.
     pub(super) fn share(label: &str) -> Axis {
         let ticks = (0..=4).map(|i| (f64::from(i) / 4.0, format!("{} %", 25 * i))).collect();
         Axis { label: label.into(), least: None, max: 1.0, ticks }
     }
 
-    /// Of virtual time, in seconds.
+    /// An axis of virtual time, in seconds.
     pub(super) fn time(label: &str, max: f64) -> Axis {
         const STEPS: [f64; 16] = [
             0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0, 7200.0,
@@ -92,7 +92,7 @@ impl Axis {
         Axis { label: label.into(), least: None, max: max.max(step), ticks }
     }
 
-    /// Of seconds, each power of ten as wide as the next: from a power of ten to one.
+    /// A logarithmic axis in seconds that starts and ends on a power of ten.
     pub(super) fn decades(label: &str, least: f64, max: f64) -> Axis {
         let from = libm::floor(libm::log10(least) + 1e-9) as i32;
         let to = (libm::ceil(libm::log10(max) - 1e-9) as i32).max(from + 1);
@@ -101,7 +101,7 @@ impl Axis {
         Axis { label: label.into(), least: Some(least), max, ticks: ticks.collect() }
     }
 
-    /// Where a value lies, from 0 to 1.
+    /// The position of a value along the axis, from 0 to 1.
     fn position(&self, value: f64) -> f64 {
         let part = match self.least {
             Some(least) => libm::log(value.max(least) / least) / libm::log(self.max / least),
@@ -111,13 +111,13 @@ impl Axis {
     }
 }
 
-/// The next of 1, 2 and 5 times a power of ten.
+/// Rounds up to 1, 2 or 5 times a power of ten.
 fn nice_step(least: f64) -> f64 {
     let power = libm::pow(10.0, libm::floor(libm::log10(least)));
     [1.0, 2.0, 5.0, 10.0].into_iter().map(|k| k * power).find(|s| *s >= least * 0.999).unwrap_or(10.0 * power)
 }
 
-/// Something drawn in a chart, by the name of its style.
+/// A named data series in a chart, with its style.
 #[derive(Clone, Debug)]
 pub(super) struct Series {
     pub(super) name: String,
@@ -127,7 +127,7 @@ pub(super) struct Series {
 }
 
 impl Series {
-    /// Whether there is anything to be seen of it.
+    /// Whether the series has anything to draw.
     fn shows(&self) -> bool {
         match &self.shape {
             Shape::Line(points) => !points.is_empty(),
@@ -142,7 +142,7 @@ pub(super) enum Shape {
     Bars(Vec<Bar>),
 }
 
-/// A bar: left, right, bottom, top and what it stands for.
+/// A bar: left, right, bottom, top, and tooltip text.
 pub(super) type Bar = (f64, f64, f64, f64, String);
 
 #[derive(Clone, Debug)]
@@ -155,7 +155,7 @@ pub(super) struct Chart {
     pub(super) x: Axis,
     pub(super) y: Axis,
     pub(super) series: Vec<Series>,
-    /// Times in which faults were at work.
+    /// The intervals in which faults were active.
     pub(super) shades: Vec<(f64, f64)>,
     /// HTML below the legend.
     pub(super) below: String,

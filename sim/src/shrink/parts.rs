@@ -1,4 +1,4 @@
-//! Shrinks single faults, jobs and settings.
+//! Shrinks individual faults, jobs and settings.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::Shrinker;
 use crate::faults::{FaultKind, Pick, Shape};
 use crate::script::Script;
 
-/// Faults are not made shorter than this: they would come to nothing.
+/// Faults are not shortened below this duration, because they would have no effect.
 const SHORTEST: Duration = Duration::from_millis(100);
 
 impl Shrinker<'_> {
@@ -28,7 +28,7 @@ impl Shrinker<'_> {
         helped
     }
 
-    /// Tries each kind of forgery separately.
+    /// Tries removing each kind of forgery in turn.
     fn fewer_forgeries(&mut self, number: usize) -> bool {
         self.drop_items(|script| match &mut script.fault[number].what {
             FaultKind::Hostile { lies, .. } => Some(lies),
@@ -47,7 +47,8 @@ impl Shrinker<'_> {
         helped
     }
 
-    /// A partition that comes once and heals at once, into halves: zones need a network that has them.
+    /// Simplifies a flapping or gradually healing partition to a plain one. Then tries splitting the cluster into
+    /// halves, because a split by zones needs a network that has zones.
     fn plainer_partition(&mut self, number: usize) -> bool {
         let mut helped = self.attempt(|script| {
             let what = &mut script.fault[number].what;
@@ -66,7 +67,7 @@ impl Shrinker<'_> {
         helped
     }
 
-    /// Work that is done less often, by fewer.
+    /// Makes each job run less often and on fewer members.
     pub(super) fn less_work(&mut self) -> bool {
         let mut helped = false;
         for number in 0..self.best.work.len() {
@@ -86,7 +87,7 @@ impl Shrinker<'_> {
         helped
     }
 
-    /// Times and streams that are easier to read.
+    /// Makes the script easier to read by rounding times and removing explicit RNG stream numbers.
     pub(super) fn rounder(&mut self) -> bool {
         let mut helped = false;
         for grain in [Duration::from_secs(1), Duration::from_millis(100), Duration::from_millis(1)] {
@@ -112,8 +113,8 @@ impl Shrinker<'_> {
         helped
     }
 
-    /// Fewer members: one, half as many, or each of a list left out in turn; a random one gets a
-    /// name.
+    /// Selects fewer members: tries a single member, then half as many, then dropping each listed member in turn. A
+    /// single random member is replaced with a specific host.
     fn smaller_pick(&mut self, find: impl Fn(&mut Script) -> &mut Pick) -> bool {
         let mut helped = self.attempt(|script| {
             let pick = find(script);
@@ -144,7 +145,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// Down to a multiple of this, unless nothing would be left.
+/// Rounds `time` down to a multiple of `grain`, unless the result would be zero.
 fn round(time: &mut Duration, grain: Duration) {
     let over = Duration::from_nanos((time.as_nanos() % grain.as_nanos()) as u64);
     if over < *time {

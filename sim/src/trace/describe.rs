@@ -26,7 +26,7 @@ pub(super) const DECISIONS: [&str; 18] = [
     "key-query-failed",
 ];
 
-/// A decision's sort, the member it is about, and what was decided.
+/// Returns a decision's kind, the member it is about, and its description.
 pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, String) {
     let about = |member: &str| Some(member.to_owned());
     match decision {
@@ -94,7 +94,7 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
         }
         Decision::KeyQuery { operation } => ("key-query", None, (*operation).to_owned()),
         Decision::KeyQueryFailed { reason } => ("key-query-failed", None, reason.to_string()),
-        // A decision that is new in the core.
+        // Fallback for decisions that the core has but this function does not handle yet.
         other => ("decision", None, format!("{other:?}")),
     }
 }

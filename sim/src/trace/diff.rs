@@ -49,12 +49,12 @@ impl Source {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Divergence {
-    /// Lines that are the same before it.
+    /// Number of identical lines before the divergence.
     pub(crate) same: usize,
     pub(crate) before: Vec<Line>,
-    /// What comes next in the one.
+    /// The left trace's lines, starting at the divergence.
     pub(crate) left: Vec<Line>,
-    /// What comes next in the other.
+    /// The right trace's lines, starting at the divergence.
     pub(crate) right: Vec<Line>,
 }
 
@@ -68,8 +68,8 @@ fn hash(line: &Line) -> u64 {
     digest.get()
 }
 
-/// Compares two traces; equal ones give `None` and their line count. Only a hash per line of the first is
-/// stored, so runs are repeated to show where they diverge.
+/// Compares two traces. Returns the number of matching lines and the divergence, if any. Only one hash per line of the
+/// left trace is stored, so both traces are produced again to show the lines around a divergence.
 pub(crate) fn diff(
     left: &Source,
     right: &Source,
@@ -96,7 +96,7 @@ pub(crate) fn diff(
         ControlFlow::Continue(())
     })?;
     let (seen, parted) = found.take();
-    // The other may also just end earlier.
+    // The traces also diverge if the right one ends early.
     let Some(same) = parted.or((seen < count).then_some(seen)) else { return Ok((count, None)) };
     let (before, left) = around(left, filter, same, context)?;
     let (_, right) = around(right, filter, same, context)?;

@@ -8,7 +8,7 @@ use super::describe::DECISIONS;
 use super::{Line, VIOLATION};
 use crate::decode::Decoded;
 
-/// Sorts of lines beside decisions.
+/// Kinds of lines other than decisions and datagrams.
 const HAPPENINGS: [&str; 12] = [
     "started",
     "ended",
@@ -23,9 +23,9 @@ const HAPPENINGS: [&str; 12] = [
     "member-reap",
     "stream",
 ];
-/// What becomes of datagrams.
+/// Kinds of lines about datagrams.
 const DATAGRAMS: [&str; 3] = ["sent", "received", "lost"];
-/// Invariants and the lines in which they can be seen: sorts of lines, kinds of messages.
+/// For each invariant, the kinds of lines and the kinds of messages that are relevant to it.
 const INVARIANTS: [(&str, &[&str], &[&str]); 31] = [
     ("M1", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M2", &["state", "refuted"], &["alive", "suspect", "dead"]),
@@ -67,22 +67,22 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 31] = [
 /// The lines to show. By default: everything but datagrams and streams.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Filter {
-    /// Only what happens at, or is about, one of these.
+    /// Shows only lines that happen at, or are about, one of these members. Empty means all members.
     members: Vec<String>,
     /// The filters by kind and message, and by invariant. A line must match all.
     choices: Vec<Choice>,
     from: Duration,
     to: Option<Duration>,
-    /// Everything, datagrams and streams as well.
+    /// Whether to show every kind of line, including datagrams and streams.
     all: bool,
 }
 
-/// Lines of some sorts, and datagrams with some messages.
+/// Selects lines by kind, and datagrams by the messages they contain.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Choice {
     kinds: Vec<String>,
-    /// Kinds of messages: of datagrams, only those with one of them. If no sort of datagrams is
-    /// named, all are meant.
+    /// Message kinds. A datagram matches only if it contains one of them. If `kinds` includes none of `sent`,
+    /// `received` and `lost`, all three match.
     messages: Vec<String>,
 }
 
@@ -113,7 +113,7 @@ fn owned(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-/// `ProbeEnded` and `probe_ended` as `probe-ended`.
+/// Converts to kebab case: both `ProbeEnded` and `probe_ended` become `probe-ended`.
 fn kebab(word: &str) -> String {
     let mut kebab = String::new();
     for c in word.chars() {
@@ -145,7 +145,7 @@ impl Filter {
     /// Builds a filter from command-line arguments.
     ///
     /// # Errors
-    /// Which word is wrong and what is allowed.
+    /// Returns a message that names the invalid argument and says what is allowed.
     pub(crate) fn new(
         members: &[String],
         kinds: &[String],
@@ -187,7 +187,7 @@ impl Filter {
         self.all || !self.choices.is_empty() && self.choices.iter().all(Choice::needs_packets)
     }
 
-    /// Whether nothing that happens from now on is to be shown.
+    /// Whether `now` is past the end of the time window.
     pub(super) fn is_over(&self, now: Time) -> bool {
         self.to.is_some_and(|to| now > Time::ZERO + to)
     }

@@ -1,4 +1,4 @@
-//! Traces: everything that happens in a run, a line each, for people, programs and comparisons.
+//! Traces: one line for each event in a run, to be read by people or programs, or compared with another run.
 
 mod describe;
 mod diff;
@@ -29,12 +29,12 @@ const VIOLATION: &str = "violation";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Line {
-    /// When, in nanoseconds of virtual time.
+    /// Virtual time of the event, in nanoseconds.
     pub(crate) at_ns: u64,
-    /// The member at which it happened; empty: at none.
+    /// The member at which the event happened, or empty if there is none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) member: String,
-    /// The sort of the line: `state`, `sent`, `fault` and others.
+    /// The kind of line, such as `state`, `sent` or `fault`.
     pub(crate) what: String,
     /// Other members it is about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -66,7 +66,7 @@ impl Line {
             what: VIOLATION.into(),
             about,
             messages: Vec::new(),
-            // What follows is a picture for people.
+            // Keep only the first line. The rest is a diagram for human readers.
             text: format!("{}: {}", violation.invariant, violation.what.lines().next().unwrap_or_default()),
         }
     }

@@ -1,4 +1,4 @@
-//! A fast hash for tables on the hot path whose keys no attacker chooses.
+//! A fast hash for hot-path tables whose keys are not attacker-controlled.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -10,11 +10,11 @@ pub(crate) type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<FastHasher>>;
 pub struct FastHasher(u64);
 
 impl FastHasher {
-    /// The hash of these bytes alone.
+    /// Hashes a byte slice in one call.
     pub(crate) fn of(bytes: &[u8]) -> u64 {
         let mut hash = FastHasher::default();
         hash.write(bytes);
-        // The last word is filled up with zeros.
+        // The last word is zero-padded, so include the length to tell inputs with trailing zeros apart.
         hash.write_usize(bytes.len());
         hash.finish()
     }
@@ -66,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    /// Of 65,536 slots, 10,000 balls thrown at random hit 9,300.
+    /// Asserts a near-random distribution: 10,000 random keys would occupy about 9,300 of 65,536 slots.
     fn spreads<T: Hash>(key: impl Fn(usize) -> T) {
         let hasher = BuildHasherDefault::<FastHasher>::default();
         for shift in [0, 24, 48] {

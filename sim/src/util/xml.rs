@@ -1,4 +1,4 @@
-//! Text within XML, SVG and HTML.
+//! Text escaping for XML, SVG and HTML.
 
 /// Escapes text for an element or a quoted attribute. Newlines stay; in attributes, parsers read them as spaces.
 pub(crate) fn escape(text: &str) -> String {
