@@ -1,4 +1,4 @@
-//! One attempt to get an answer: which gateway is asked first, and when the next ones are.
+//! One attempt to get a response: which gateway is tried first, and when the others are.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -8,27 +8,28 @@ use crate::hash;
 use crate::registry::service::Text;
 use crate::time::Time;
 
-/// A request takes three round trips: the connection, its acceptance, the answer.
+/// A request takes three round trips: one to connect, one for the peer to accept it, and one for the response.
 const ROUND_TRIPS: u32 = 3;
-/// Time for a gateway to compute an answer.
+/// Time allowed for a gateway to compute a response.
 const GRACE: Duration = Duration::from_millis(500);
-/// Bounds the delay that a wrong coordinate can cause. On longer links several gateways answer each first question.
+/// Caps the hedging delay, which a wrong coordinate could inflate. On links that need longer than this, several
+/// gateways respond to every uncached query.
 const DELAY_MAX: Duration = Duration::from_millis(1200);
-/// Gateways that are asked together after a slow one: of three, two may be frozen.
+/// Number of gateways tried at once after a slow one. Two out of three gateways may be frozen.
 const TOGETHER: usize = 2;
 
 #[derive(Debug)]
 pub(super) struct Attempt {
-    /// Not asked yet; the next one is last.
+    /// Gateways not tried yet, in reverse order: the next one is last.
     remaining: Vec<Text>,
     delay: Duration,
-    /// When more gateways are asked although no request has failed.
+    /// When to hedge, that is, to try more gateways even though no request has failed.
     pub(super) hedge_at: Option<Time>,
 }
 
 impl Attempt {
-    /// Ranks the gateways by a hash of the question, so that equal questions meet at one gateway, and different ones
-    /// spread over all.
+    /// Ranks the gateways by a hash of the query, so that identical queries go to the same gateway and different
+    /// queries are spread over all of them.
     pub(super) fn new(route: &Route, question: &[u8]) -> Attempt {
         let seed = hash::bytes(0, question);
         let mut remaining = route.gateways.clone();
@@ -37,26 +38,26 @@ impl Attempt {
         Attempt { remaining, delay, hedge_at: None }
     }
 
-    /// The gateways to ask first. `hedges`: the question may be open at several.
+    /// Returns the gateways to try first. `hedges` says whether the query may be in flight at several gateways at once.
     pub(super) fn begin(&mut self, now: Time, hedges: bool, is_urgent: bool) -> Vec<Text> {
         let first = self.take(if hedges && is_urgent { 1 + TOGETHER } else { 1 });
         self.hedge_at = (hedges && !self.remaining.is_empty()).then(|| now + self.delay);
         first
     }
 
-    /// The gateways to ask as well, since those before are slow.
+    /// Returns additional gateways to try because the earlier ones are slow.
     pub(super) fn hedge(&mut self, now: Time) -> Vec<Text> {
         let more = self.take(TOGETHER);
         self.hedge_at = (!self.remaining.is_empty()).then(|| now + self.delay);
         more
     }
 
-    /// The gateway to ask in place of one that has failed.
+    /// Returns the gateway to try in place of one that has failed.
     pub(super) fn replace(&mut self) -> Option<Text> {
         self.remaining.pop()
     }
 
-    /// Drops the gateways that may no longer be asked.
+    /// Drops the untried gateways that are not in `gateways`.
     pub(super) fn restrict(&mut self, gateways: &[Text]) {
         self.remaining.retain(|gateway| gateways.contains(gateway));
     }

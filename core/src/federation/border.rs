@@ -1,13 +1,15 @@
-//! The copies of foreign answers: one mechanism for speed, for clients that wait, and for a border that is cut.
+//! The cache of responses from remote datacenters. It speeds up reads, serves blocking queries, and keeps the last
+//! response available during a WAN partition.
 //!
 //! ```text
-//!  first read --> Fetching --answer--> Watching --another answer--> Watching
+//!  first read --> Fetching --response--> Watching --new response--> Watching
 //!                  ^   | all gateways fail  | the request fails
 //!                  |   v                    |
-//!                  Paused <-----------------+ (again soon after it was sent; otherwise Fetching at once)
+//!                  Paused <-----------------+ (if it fails early again; otherwise straight to Fetching)
 //! ```
 //!
-//! A copy is current only while it is `Watching`. A question that is passed on is a copy that ends with `Fetching`.
+//! A cached response is current only while its entry is `Watching`. A query that is forwarded without caching gets an
+//! entry too, which is removed when `Fetching` ends.
 
 mod entry;
 mod renewal;
@@ -27,7 +29,7 @@ use super::routes::Routes;
 use crate::registry::service::Text;
 use crate::time::Time;
 
-/// Asks other datacenters through gateways, and keeps the answers.
+/// Queries remote datacenters through gateways, and caches the responses.
 ///
 /// Drive it like a node: pass in inputs with the time, drain [`poll_output`](Self::poll_output), and call
 /// [`handle_timeout`](Self::handle_timeout) by [`poll_timeout`](Self::poll_timeout).
@@ -36,22 +38,23 @@ pub struct Border {
     limits: Limits,
     routes: Routes,
     entries: BTreeMap<EntryId, Entry>,
-    /// The entries that are copies, by datacenter and question.
+    /// The cache entries, by datacenter and query. Entries for forwarded queries are not listed.
     copies: BTreeMap<(Text, Bytes), EntryId>,
     readers: BTreeMap<ReaderId, EntryId>,
-    /// Open requests, and the gateway of each.
+    /// Requests in flight, each with its entry and gateway.
     sends: BTreeMap<SendId, (EntryId, Text)>,
     deadlines: BTreeSet<(Time, EntryId)>,
     outputs: VecDeque<BorderOutput>,
-    /// The number of the last entry or request.
+    /// The last ID given to an entry or a request.
     serial: u64,
-    /// The index of the last change of any copy.
+    /// The index of the last change to any cached response.
     index: u64,
     stats: BorderStats,
 }
 
 impl Border {
-    /// A border without routes. The indexes of its copies lie above `index`, which should exceed those of earlier runs.
+    /// Creates a border without routes. Cached responses get indexes above `index`, which should exceed every index
+    /// used by earlier runs of the agent.
     #[must_use]
     pub fn new(limits: Limits, index: u64) -> Border {
         Border {
@@ -75,7 +78,7 @@ impl Border {
         &self.routes
     }
 
-    /// Takes new routes. The copies of a datacenter that is no longer known are dropped.
+    /// Replaces the routes. Cached responses from a datacenter that is no longer known are dropped.
     pub fn handle_routes(&mut self, now: Time, routes: Routes) {
         let before = core::mem::replace(&mut self.routes, routes);
         if before.has_gateways_of(&self.routes) {
@@ -97,20 +100,21 @@ impl Border {
         }
     }
 
-    /// A client reads the copy of an answer, which is fetched if there is none. One [`BorderOutput::Reply`] follows,
-    /// unless the read is [cancelled](Self::handle_cancel).
+    /// Handles a client's read from the cache, fetching the response on a miss. One [`BorderOutput::Reply`] follows,
+    /// unless the read is [canceled](Self::handle_cancel).
     pub fn handle_read(&mut self, now: Time, id: ReaderId, datacenter: &str, question: Bytes, read: Read) {
         let fetch = Fetch { datacenter: datacenter.into(), question, mode: Mode::Current, is_urgent: false };
         self.admit(now, Reader { id, is_member: false }, Need::Client(read), fetch);
     }
 
-    /// A client's question is passed on, in a mode that is not [copied](Mode::is_copied). One [`BorderOutput::Reply`]
-    /// follows, unless it is cancelled.
+    /// Forwards a client's query, whose mode must be one that is not [cached](Mode::is_copied). One
+    /// [`BorderOutput::Reply`] follows, unless the query is canceled.
     pub fn handle_pass(&mut self, now: Time, id: ReaderId, fetch: Fetch) {
         self.admit(now, Reader { id, is_member: false }, Need::Client(Read::Current), fetch);
     }
 
-    /// Another member of this cluster asks this gateway. One [`BorderOutput::Respond`] follows, unless it is cancelled.
+    /// Handles a request that another member of the local cluster sent to this gateway. One [`BorderOutput::Respond`]
+    /// follows, unless the request is canceled.
     pub fn handle_fetch(&mut self, now: Time, id: ReaderId, fetch: Fetch) {
         let need = match fetch.mode {
             Mode::Change(digest) => Need::OtherThan(digest),
@@ -119,7 +123,7 @@ impl Border {
         self.admit(now, Reader { id, is_member: true }, need, fetch);
     }
 
-    /// A reader has disconnected, or its time is up.
+    /// Cancels a read because the reader has disconnected or timed out.
     pub fn handle_cancel(&mut self, now: Time, reader: ReaderId) {
         let Some(id) = self.readers.remove(&reader) else { return };
         let Some(entry) = self.entries.get_mut(&id) else { return };
@@ -141,7 +145,7 @@ impl Border {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    /// Counters and sizes. It looks at every copy.
+    /// Returns counters and sizes. Runs in time proportional to the number of entries.
     #[must_use]
     pub fn stats(&self) -> BorderStats {
         let stale = self.entries.values().filter(|it| it.answer.is_some() && !it.is_current()).count();
@@ -189,11 +193,11 @@ impl Border {
         self.stats.bytes += entry.bytes();
         self.entries.insert(id, entry);
         self.make_room(now);
-        // It is the first to go if all others have readers.
+        // The new entry has no reader yet, so `make_room` evicts it first if all other entries have readers.
         if self.entries.contains_key(&id) { Ok(id) } else { Err(self.busy()) }
     }
 
-    /// The copy that is missed least: without readers if there is one, and of those the one read longest ago.
+    /// The best cache entry to evict: the least recently used one, preferring entries without readers.
     fn oldest(&self) -> Option<EntryId> {
         self.copies
             .values()
@@ -218,7 +222,7 @@ impl Border {
         BorderError::Busy(self.limits.copies_max, self.limits.bytes_max >> 20)
     }
 
-    /// Replies to the readers whose need the entry now meets, or cannot meet.
+    /// Replies to each reader that the entry can now satisfy, or that must get an error.
     fn wake(&mut self, now: Time, id: EntryId) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         for (reader, need) in core::mem::take(&mut entry.readers).into_values() {
@@ -233,7 +237,7 @@ impl Border {
         }
     }
 
-    /// Ends an entry, with one result for all its readers.
+    /// Removes an entry and sends the same result to all its readers.
     fn finish(&mut self, now: Time, id: EntryId, result: &Result<Reading, BorderError>) {
         let Some(entry) = self.remove(id) else { return };
         for (reader, _) in entry.readers.values() {

@@ -66,7 +66,7 @@ impl GatewayPolicy {
 
     /// Returns the command that announces `routes` to the local cluster, if they differ enough from the last ones.
     ///
-    /// The first announcement is due even without routes, because it tells the other local gateways about this one.
+    /// The first announcement is made even without routes, because it tells the other local gateways about this one.
     pub fn announcement(&mut self, wan_addr: SocketAddr, routes: &Routes) -> Option<RegistryCommand> {
         if self.announced.as_ref().is_some_and(|announced| !routes.differ_from(announced)) {
             return None;

@@ -1,4 +1,4 @@
-//! What crosses the border, on both hops: MessagePack maps, whose unknown fields are skipped.
+//! The messages of both hops, LAN and WAN. They are MessagePack maps, and unknown fields are skipped.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -13,10 +13,10 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 const FETCH: &[&str] = &["Datacenter", "Digest", "Mode", "Question", "Urgent"];
 const FETCHED: &[&str] = &["Age", "Body", "Datacenter", "Outcome"];
-/// Bytes of a peer's reason that are passed on to clients and logs.
+/// Maximum number of bytes of a peer's error text that are passed on to clients and logs.
 const REASON_MAX: usize = 1024;
 
-/// Identifies the content of an answer. Unlike an index it means the same at every gateway.
+/// Identifies the content of a response. Unlike an index, a digest means the same at every gateway.
 #[must_use]
 pub fn digest(answer: &[u8]) -> u64 {
     hash::bytes(0, answer)
@@ -25,33 +25,34 @@ pub fn digest(answer: &[u8]) -> u64 {
 /// A request to a gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetch {
-    /// The datacenter that is to answer.
+    /// The datacenter to query.
     pub datacenter: Text,
-    /// The question. Equal bytes share a copy.
+    /// The query. Queries with identical bytes share a cache entry.
     pub question: Bytes,
-    /// When to answer, and whether the question may be repeated.
+    /// When to respond, and whether the query may be retried.
     pub mode: Mode,
-    /// Another gateway was slow already: a gateway at home asks several at once.
+    /// Set if another gateway was slow or has left the route. A local gateway then tries several remote gateways at
+    /// once.
     pub is_urgent: bool,
 }
 
-/// How a question is to be answered.
+/// How a gateway handles a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// At once; a copy that is being renewed will do.
+    /// Respond immediately. A cached response is acceptable if a watch is keeping it fresh.
     Current,
-    /// As soon as the answer has another [`digest`] than this. The client ends the request when it likes.
+    /// Respond as soon as the response's [`digest`] differs from this one. The client may cancel at any time.
     Change(u64),
-    /// Passed on, never copied. It may be sent to several gateways at once.
+    /// A read that is forwarded and never cached. It may be sent to several gateways at once.
     Read,
-    /// Passed on, never copied: a read that may take long, and is repeated only after a failure.
+    /// A read that is forwarded and never cached. It may take a long time, so it is resent only after a failure.
     Wait,
-    /// Passed on, and repeated only if it was certainly not carried out.
+    /// A write that is forwarded, and retried only if it definitely was not applied.
     Write,
 }
 
 impl Mode {
-    /// Whether the answer is kept as a copy.
+    /// Whether the response is cached.
     #[must_use]
     pub const fn is_copied(self) -> bool {
         matches!(self, Mode::Current | Mode::Change(_))
@@ -63,25 +64,25 @@ impl Mode {
 pub struct Fetched {
     /// The datacenter that the response is about.
     pub datacenter: Text,
-    /// The answer, or why there is none.
+    /// The response body, or why there is none.
     pub outcome: Outcome,
 }
 
 /// The result of a [`Fetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The answer.
+    /// The response body.
     Answer(Bytes),
-    /// An answer that is not worth a copy, such as a refusal of the question or its token.
+    /// A response that should not be cached, such as a rejection of the query or its token.
     Transient(Bytes),
-    /// The question was not carried out; another gateway may do better.
+    /// The query was not executed. Another gateway may succeed.
     Unavailable {
-        /// Why not.
+        /// Why the query was not executed.
         reason: String,
-        /// How long this gateway has been without contact.
+        /// How long this gateway has been out of contact with the remote datacenter.
         age: Duration,
     },
-    /// A write may have been carried out.
+    /// A write may or may not have been applied.
     Unknown(String),
 }
 
@@ -103,7 +104,7 @@ impl Fetch {
         out.into()
     }
 
-    /// Reads a request. `None`: it names no datacenter, so it is a request of another kind.
+    /// Decodes a request. Returns `None` if it names no datacenter, which means that it is not a `Fetch`.
     ///
     /// # Errors
     /// The request is malformed.
@@ -121,7 +122,7 @@ impl Fetch {
         })?;
         let modes = [Mode::Current, Mode::Change(digest), Mode::Read, Mode::Wait, Mode::Write];
         let mode = *modes.get(usize::from(mode)).ok_or(Malformed::Range)?;
-        // A slice would hold on to the entire request, of which a border counts only the question.
+        // A slice would keep the entire request in memory, but a border counts only the query toward its limit.
         let question = Bytes::copy_from_slice(question);
         Ok((!datacenter.is_empty()).then(|| Fetch {
             datacenter: datacenter.into(),
@@ -149,7 +150,7 @@ impl Fetched {
         out.into()
     }
 
-    /// Reads a response. Its answer is not copied.
+    /// Decodes a response. The body shares memory with `bytes`, unless the rest of the message is unusually large.
     ///
     /// # Errors
     /// The response is malformed.
@@ -165,7 +166,7 @@ impl Fetched {
             Ok(())
         })?;
         let reason = || String::from_utf8_lossy(&body[..body.len().min(REASON_MAX)]).to_string();
-        // A slice holds on to the entire response, of which a border counts only the answer.
+        // A slice keeps the entire message in memory, but a border counts only the body toward its limit.
         let is_padded = bytes.len() - body.len() > REASON_MAX;
         let answer = || if is_padded { Bytes::copy_from_slice(body) } else { bytes.slice_ref(body) };
         let outcome = match outcome {

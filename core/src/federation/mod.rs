@@ -1,23 +1,26 @@
-//! Several datacenters without servers: the decisions of agents and gateways, as pure functions and one state machine.
+//! Multi-datacenter federation without servers. The logic of agents and gateways is written as pure functions and one
+//! state machine.
 //!
 //! ```text
-//!  client --> agent ==LAN==> gateway at home ==WAN==> gateway there --> its catalog
+//!  client --> agent ==LAN==> local gateway ==WAN==> remote gateway --> remote catalog
 //!             Border          Border
 //! ```
 //!
-//! A *gateway* is an agent with a second node, in the pool of the gateways of all datacenters. Both hops are
-//! [requests between members](crate::requests) that carry a [`Fetch`], and both are made by a [`Border`], which keeps
-//! a copy of each answer and renews it. Questions and answers are opaque bytes here. `adapters/agent/docs/datacenters.md`
-//! is the manual, `core/docs/federation.md` has the wire format and the rules.
+//! A *gateway* is an agent that runs a second node in the WAN pool, which holds the gateways of all datacenters. Each
+//! hop is a [request between members](crate::requests) that carries a [`Fetch`]. A [`Border`] sends the request, caches
+//! the response, and keeps it fresh with a blocking query. This module treats the client's query (`question` in the
+//! code) and its response (`answer`) as opaque bytes.
+//!
+//! `adapters/agent/docs/datacenters.md` is the manual, and `core/docs/federation.md` has the wire format and the rules.
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `pool` | the WAN pool: its configuration, the names of its members, and which of them may be asked |
-//! | `routes` | the gateways and the distance of each datacenter, and how gateways announce them at home |
+//! | `pool` | the WAN pool: its configuration, the names of its members, and which of them may be queried |
+//! | `routes` | the gateways and the RTT of each datacenter, and how gateways announce them to the local cluster |
 //! | `gateway` | the tag, seeds and routes that a gateway publishes |
 //! | `message` | requests and responses on both hops |
-//! | `border`, `reading` | the copies, their readers and their renewal; its inputs and outputs |
-//! | `attempt` | the choice of a gateway, and when the next one is asked |
+//! | `border`, `reading` | the response cache, its readers and its refresh logic; its inputs and outputs |
+//! | `attempt` | which gateway to try first, and when to try the next |
 
 mod attempt;
 mod border;

@@ -1,7 +1,8 @@
 //! The WAN pool: the gateways of all datacenters, each a member named `node.datacenter`.
 //!
-//! Names alone cannot distinguish two clusters that were given one name. So each gateway lists in a tag the gateways
-//! that are alive in its own cluster, and a gateway is asked only if most gateways of its name list it.
+//! Member names alone cannot distinguish two clusters that were given the same datacenter name. So each gateway has a
+//! tag that lists the live gateways of its own cluster, and a gateway is queried only if a majority of the gateways
+//! with its datacenter name list it.
 
 use alloc::format;
 use alloc::string::String;
@@ -16,26 +17,26 @@ use crate::view::View;
 
 /// The tag in which a gateway lists the gateways of its cluster.
 pub const PEERS_TAG: &str = "gateways";
-/// Gateways of one datacenter that count: their list must fit into the tags.
+/// Maximum number of gateways considered per datacenter. Their list must fit into a member's tags.
 pub(super) const PEERS_MAX: usize = 48;
-/// Hexadecimal digits for each of them.
+/// Hexadecimal digits per gateway in the tag.
 const DIGITS: usize = 8;
 
 /// The configuration of a gateway's node in the WAN pool, without keys.
 #[must_use]
 pub fn wan_config(node: &str, datacenter: &str, advertise: SocketAddr) -> Config {
-    // `members.datacenter` stays empty, or the gateways would refuse each other.
+    // `members.datacenter` stays empty, or gateways of different datacenters would reject each other.
     let mut config = Config::wan(wan_name(node, datacenter), advertise);
     config.registry.enabled = true;
     config.requests.enabled = true;
-    // Each copy of an answer holds a request open.
+    // Each cached response holds a request open.
     config.requests.per_member_max = 8192;
     config.requests.open_max = 16384;
-    // A renewal that had to connect would be two round trips late for the next change.
+    // A watch that had to open a new connection would be two round trips late for the next change.
     config.requests.reuses_streams = true;
-    // The pool is small, and a whole datacenter waits for the reconnect after a cut.
+    // Reconnect often: the pool is small, and after a partition a whole datacenter is waiting for it.
     config.members.reconnect_interval = Duration::from_secs(3);
-    // The loser of a vote would stop, and the other datacenters have no say in that.
+    // The loser of a name conflict vote would shut down, and other datacenters should have no say in that.
     config.members.resolve_conflicts = false;
     config
 }
@@ -53,13 +54,13 @@ pub fn datacenter_of(wan_name: &str) -> Option<&str> {
     is_datacenter(datacenter).then_some(datacenter)
 }
 
-/// Whether a text can be the name of a datacenter: a DNS label in lower case.
+/// Whether `name` is a valid datacenter name: a lowercase DNS label.
 pub(super) fn is_datacenter(name: &str) -> bool {
     let fits = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     (1..=63).contains(&name.len()) && name.bytes().all(fits)
 }
 
-/// The value of [`PEERS_TAG`] for the live gateways of this cluster, given by their names at home.
+/// The value of [`PEERS_TAG`] for the live gateways of this cluster, given by their LAN node names.
 #[must_use]
 pub fn peers_tag<'a>(datacenter: &str, nodes: impl IntoIterator<Item = &'a str>) -> String {
     let mut ids: Vec<String> = nodes.into_iter().map(|node| id(&wan_name(node, datacenter))).collect();
@@ -73,7 +74,8 @@ fn id(wan_name: &str) -> String {
     format!("{:08x}", hash::name_hash(0, wan_name) as u32)
 }
 
-/// Those of a datacenter's live gateways that more than half of them list; each counts for itself.
+/// Given a datacenter's live gateways, returns those listed by more than half of them. Each gateway counts as listing
+/// itself.
 pub(super) fn confirmed<'a>(claimants: &[&'a Member]) -> Vec<&'a Member> {
     let lists: Vec<String> =
         claimants.iter().map(|member| member.tags().remove(PEERS_TAG).unwrap_or_default()).collect();
@@ -87,7 +89,7 @@ pub(super) fn confirmed<'a>(claimants: &[&'a Member]) -> Vec<&'a Member> {
     claimants.iter().copied().filter(is_confirmed).collect()
 }
 
-/// The live members of the WAN pool that claim this datacenter's name, but are no members of its cluster; by name.
+/// The live members of the WAN pool that claim this datacenter's name but do not belong to its cluster, sorted by name.
 #[must_use]
 pub fn strangers<'a>(wan: &'a View, lan: &View, datacenter: &str) -> Vec<&'a Member> {
     let is_stranger = |member: &&Member| match member.name().rsplit_once('.') {

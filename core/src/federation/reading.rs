@@ -9,13 +9,13 @@ use thiserror::Error;
 use super::message::{Fetched, Outcome};
 use crate::registry::service::Text;
 
-/// The bounds of a border.
+/// The resource limits of a border.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Copies at most, and as many questions that are passed on. Each holds a request open.
+    /// Maximum number of cached responses and, counted separately, of forwarded queries. Each holds a request open.
     pub copies_max: usize,
-    /// Bytes of all copies and their questions at most.
+    /// Maximum total size of the cached responses and their queries, in bytes.
     pub bytes_max: usize,
 }
 
@@ -26,57 +26,58 @@ impl Limits {
     pub const GATEWAY: Limits = Limits { copies_max: 4096, bytes_max: 256 << 20 };
 }
 
-/// Names a read; chosen by the driver, and unique among those under way.
+/// Identifies a read. The driver chooses it, and it must be unique among the reads in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReaderId(pub u64);
 
-/// Names a request to a gateway.
+/// Identifies a request to a gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SendId(pub u64);
 
-/// What a client of this agent accepts of a copy.
+/// Which cached response a client of this agent accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Read {
-    /// The last answer, also while the border is cut.
+    /// The last known response, even during a WAN partition.
     Last,
-    /// Only an answer that is being renewed.
+    /// Only a response that a watch is keeping fresh.
     Current,
-    /// An answer with another index than this: a blocking query. It outlasts a cut, and has no time-out.
+    /// A response whose index differs from this one: a blocking query. It keeps waiting through a WAN partition, and
+    /// has no timeout.
     Change(u64),
 }
 
-/// An answer from another datacenter.
+/// A response from a remote datacenter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reading {
-    /// The answer.
+    /// The response body.
     pub body: Bytes,
-    /// Grows with each change of the copy at this agent; `None`: there is no copy.
+    /// Increases each time this agent's cached response changes. `None` if the response is not cached.
     pub index: Option<u64>,
-    /// Time since the last contact with that datacenter; zero while the copy is being renewed.
+    /// Time since the last contact with the remote datacenter. Zero while a watch keeps the response fresh.
     pub age: Duration,
 }
 
-/// Why there is no answer from another datacenter. Consul's clients look for the first words.
+/// Why a remote datacenter gave no response. Consul clients match on the first words of the message.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BorderError {
     /// The datacenter is unknown, or has no live gateway.
     #[error("No path to datacenter")]
     NoPath,
-    /// Several clusters claim the name.
+    /// Several clusters claim the datacenter's name.
     #[error(
         "No path to datacenter: several clusters are named \"{0}\". Rename one; `tidings doctor` there names the \
          other's gateways"
     )]
     Disputed(Text),
-    /// No gateway has answered; the reason is that of the last one.
+    /// No gateway responded. Holds the reason why the last one failed.
     #[error("No path to datacenter: {0}")]
     Unavailable(String),
-    /// A write may have been carried out.
+    /// A write may or may not have been applied.
     #[error("it is not known whether this was carried out in the other datacenter; read it again: {0}")]
     Unknown(String),
-    /// A limit is reached.
+    /// One of the [`Limits`] was reached.
     #[error("too many different questions wait for other datacenters: at most {0}, and {1} MiB of answers")]
     Busy(usize, usize),
 }
@@ -85,18 +86,18 @@ pub enum BorderError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BorderOutput {
     /// Send a request to a member, and pass the result to [`handle_response`](super::Border::handle_response). The
-    /// border ends it before the longest time of a request.
+    /// border cancels the request before it reaches the maximum request duration.
     Send {
-        /// Names the request.
+        /// Identifies the request.
         id: SendId,
-        /// The member.
+        /// The name of the member to send it to.
         gateway: Text,
         /// An encoded [`Fetch`](super::Fetch).
         body: Bytes,
     },
-    /// Abandon a request. A result that still comes is ignored.
+    /// Abandon a request. A result that arrives later is ignored.
     Cancel(SendId),
-    /// The result of a [read](super::Border::handle_read) or a [question passed on](super::Border::handle_pass).
+    /// The result of a [read](super::Border::handle_read) or a [forwarded query](super::Border::handle_pass).
     Reply(ReaderId, Result<Reading, BorderError>),
     /// The response to [another member's request](super::Border::handle_fetch).
     Respond(ReaderId, Fetched),
@@ -106,27 +107,27 @@ pub enum BorderOutput {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BorderStats {
-    /// Copies now.
+    /// Current number of cache entries.
     pub copies: usize,
-    /// Those of them that are not being renewed.
+    /// Number of cached responses that no watch is keeping fresh.
     pub stale: usize,
-    /// Their bytes.
+    /// Total size of the cached responses and their queries.
     pub bytes: usize,
-    /// Reads and requests of other members.
+    /// Reads by clients, plus requests from other members.
     pub reads: u64,
     /// Requests sent to gateways.
     pub requests: u64,
-    /// Those of them that were sent because another gateway was slow.
+    /// Requests that were sent because another gateway was slow.
     pub hedged: u64,
-    /// Those of them that have failed.
+    /// Requests to gateways that failed.
     pub failures: u64,
-    /// Responses that were about another datacenter than the question.
+    /// Responses that named a different datacenter than the query did.
     pub misdirected: u64,
-    /// Copies that were dropped to make room.
+    /// Cache entries that were evicted to make room.
     pub evicted: u64,
 }
 
-/// What a gateway at home responds when its border has this result.
+/// Converts the result of a local gateway's border into the outcome that the gateway sends to the requesting member.
 pub(super) fn outcome(result: Result<Reading, BorderError>, age: Duration) -> Outcome {
     match result {
         Ok(Reading { body, index: Some(_), .. }) => Outcome::Answer(body),

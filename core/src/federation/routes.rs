@@ -1,7 +1,8 @@
-//! Whom to ask about each foreign datacenter, and how far away it is.
+//! The gateways to query for each remote datacenter, and the round-trip time to it.
 //!
-//! A gateway derives this from the WAN pool, and announces a summary at home: the meta data of its instance of
-//! [`GATEWAY_SERVICE`]. Other agents derive it from these announcements, and so need no configuration.
+//! A gateway derives its routes from the WAN pool, and announces a summary to the local cluster in the metadata of its
+//! [`GATEWAY_SERVICE`] instance. Other agents derive their routes from these announcements, so they need no
+//! configuration.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -16,32 +17,33 @@ use crate::registry::service::{Meta, Service, Text};
 use crate::swim::table::member::{Member, Status};
 use crate::view::View;
 
-/// Name and ID of the reserved instance by which a gateway announces itself at home.
+/// Name and ID of the reserved service instance with which a gateway announces itself to the local cluster.
 pub const GATEWAY_SERVICE: &str = "tidings-gateway";
-/// Foreign datacenters at most; those with the later names are ignored.
+/// Maximum number of remote datacenters. Beyond it, those whose names sort last are ignored.
 pub const DATACENTERS_MAX: usize = 128;
-/// The distance of a datacenter until one of its gateways has a coordinate.
+/// The RTT assumed for a datacenter until one of its gateways has a coordinate.
 const UNMEASURED: Duration = Duration::from_millis(200);
-/// A smaller change of a distance is not announced.
+/// An RTT change smaller than this is never announced.
 const NOTABLE: Duration = Duration::from_millis(5);
 
 const UP: &str = "up";
 const DOWN: &str = "down";
 const DISPUTED: &str = "disputed";
 
-/// The way to one datacenter.
+/// The route to one datacenter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Route {
-    /// The members to ask, by name: at a gateway those of that datacenter, elsewhere the gateways at home that reach it.
+    /// The names of the members to query. On a gateway, these are the remote datacenter's gateways. On any other agent,
+    /// they are the local gateways that can reach that datacenter.
     pub gateways: Vec<Text>,
-    /// The estimated round trip of the link.
+    /// The estimated round-trip time of the WAN link.
     pub round_trip: Duration,
-    /// Several clusters claim the name, and none has most of its gateways.
+    /// Whether several clusters claim the datacenter's name and none of them has a majority of its gateways.
     pub is_disputed: bool,
 }
 
-/// The routes to all known foreign datacenters, reachable or not.
+/// The routes to all known remote datacenters, reachable or not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Routes(BTreeMap<Text, Route>);
 
@@ -52,7 +54,8 @@ impl Routes {
         let view = wan.view();
         let own = datacenter_of(view.local_name());
         let mut members = BTreeMap::<&str, Vec<&Member>>::new();
-        // Those that have left count, too: a restart must not make the names of a datacenter cease to exist.
+        // Include members that have left: restarting a datacenter's gateways must not make its DNS names cease to
+        // exist.
         for member in view.iter() {
             if let Some(datacenter) = datacenter_of(member.name()).filter(|it| Some(*it) != own) {
                 members.entry(datacenter).or_default().push(member);
@@ -78,7 +81,7 @@ impl Routes {
         )
     }
 
-    /// The gateways of this cluster, alive or failed, with their announcements; by name.
+    /// The gateways of this cluster, alive or failed, with their announcements, sorted by name.
     #[must_use]
     pub fn announced<'a>(lan: &'a View, catalog: &'a Catalog) -> Vec<(&'a Member, &'a Meta)> {
         let gateways = catalog.service(GATEWAY_SERVICE).filter_map(|instance| {
@@ -92,7 +95,7 @@ impl Routes {
         gateways
     }
 
-    /// The routes of an agent that is no gateway, from what [is announced](Self::announced).
+    /// The routes of an agent that is not a gateway, derived from the gateways' [announcements](Self::announced).
     #[must_use]
     pub fn of_announcements<'a>(gateways: impl IntoIterator<Item = (&'a Member, &'a Meta)>) -> Routes {
         let mut routes = BTreeMap::<Text, Route>::new();
@@ -123,7 +126,7 @@ impl Routes {
         Routes(routes)
     }
 
-    /// The instance that announces these routes at home.
+    /// The service instance that announces these routes to the local cluster.
     #[must_use]
     pub fn announcement(&self) -> Service {
         let summary = |route: &Route| format!("{} {}ms", route.state(), route.round_trip.as_millis());
@@ -131,8 +134,8 @@ impl Routes {
         Service { name: GATEWAY_SERVICE.into(), meta, ..Service::default() }
     }
 
-    /// Whether these routes are worth a new announcement. Distances change with every probe, and each announcement is
-    /// gossiped to the whole cluster.
+    /// Whether these routes differ enough from `announced` to be announced again. RTTs change with every probe, and
+    /// each announcement is gossiped to the whole cluster.
     #[must_use]
     pub fn differ_from(&self, announced: &Routes) -> bool {
         let differs = |((name, now), (other, before)): ((&Text, &Route), (&Text, &Route))| {
@@ -148,12 +151,12 @@ impl Routes {
         self.0.get(datacenter)
     }
 
-    /// The gateways to ask about a datacenter; none if it is unknown.
+    /// The gateways to query for a datacenter. Empty if the datacenter is unknown.
     pub(super) fn gateways(&self, datacenter: &str) -> &[Text] {
         self.get(datacenter).map_or(&[], |route| &route.gateways)
     }
 
-    /// The route to a datacenter that has a gateway to ask.
+    /// The route to a datacenter, or an error if it has no gateway to query.
     pub(super) fn usable(&self, datacenter: &str) -> Result<&Route, BorderError> {
         match self.get(datacenter) {
             Some(route) if !route.gateways.is_empty() => Ok(route),
@@ -162,7 +165,7 @@ impl Routes {
         }
     }
 
-    /// Whether both know the same datacenters, with the same gateways.
+    /// Whether `self` and `other` have the same datacenters, with the same gateways.
     pub(super) fn has_gateways_of(&self, other: &Routes) -> bool {
         let [own, other] = [self, other].map(|it| it.0.iter().map(|(name, route)| (name, &route.gateways)));
         own.eq(other)
@@ -197,7 +200,7 @@ impl Route {
     }
 }
 
-/// Reads `STATE 12ms`. Later versions may add words.
+/// Parses `STATE 12ms`. Further words are ignored, so that later versions can add some.
 fn parse(summary: &str) -> Option<(&str, Duration)> {
     let mut words = summary.split(' ');
     let (state, millis) = (words.next()?, words.next()?.strip_suffix("ms")?.parse::<u32>().ok()?);

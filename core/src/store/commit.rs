@@ -10,9 +10,9 @@ use super::{Entry, Session, SessionId};
 /// Changes that are applied together or not at all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
-    /// One above that of the commit before.
+    /// The previous commit's index plus one.
     pub index: u64,
-    /// Each key appears at most once.
+    /// Each key is written or deleted at most once.
     pub changes: Vec<Change>,
 }
 
@@ -36,16 +36,16 @@ pub enum Change {
     Delay {
         /// The key that cannot be locked.
         key: Bytes,
-        /// From the moment of the commit.
+        /// Length of the delay, counted from the commit.
         time: Duration,
     },
-    /// Indexes that the records do not imply; part of a full dump, never of a request's commit.
+    /// Indexes that cannot be derived from the records. Appears only in a full dump, never in a request's commit.
     Indexes {
-        /// Of the last commit that changed a key.
+        /// Index of the last commit that changed a key.
         keys: u64,
-        /// Of the last that made or ended a session.
+        /// Index of the last commit that created or ended a session.
         sessions: u64,
-        /// Of the newest tombstone that was dropped.
+        /// Index of the newest tombstone that was dropped.
         forgotten: u64,
     },
 }

@@ -10,7 +10,8 @@ use thiserror::Error;
 /// and backed up like all others, but hidden from clients.
 pub const RESERVED: &[u8] = b"\0tidings/";
 
-/// Whether an operation on a prefix includes a key. A shorter prefix never includes the [`RESERVED`] ones.
+/// Whether an operation on `prefix` includes `key`. Reserved keys are included only if the prefix itself starts with
+/// [`RESERVED`].
 #[must_use]
 pub fn is_below(key: &[u8], prefix: &[u8]) -> bool {
     key.starts_with(prefix) && (prefix.starts_with(RESERVED) || !key.starts_with(RESERVED))
@@ -23,13 +24,13 @@ pub struct Entry {
     pub key: Bytes,
     /// Any bytes.
     pub value: Bytes,
-    /// A number that is the client's to use.
+    /// An opaque number for the client's own use.
     pub flags: u64,
-    /// How often the key got a new holder since the last plain write.
+    /// Number of times the lock was acquired by a new holder since the last plain write.
     pub lock_index: u64,
-    /// The session that holds the key.
+    /// The session that holds the lock on the key.
     pub session: Option<SessionId>,
-    /// Index of the commit that made the key.
+    /// Index of the commit that created the key.
     pub create_index: u64,
     /// Index of the last commit that changed it.
     pub modify_index: u64,
@@ -51,7 +52,7 @@ impl SessionId {
         SessionId(bytes)
     }
 
-    /// Its bytes.
+    /// The bytes of the ID.
     #[must_use]
     pub const fn to_bytes(self) -> [u8; 16] {
         self.0

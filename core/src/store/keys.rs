@@ -8,8 +8,9 @@ use bytes::Bytes;
 
 use super::{Entry, SessionId};
 
-/// Tombstones make the index of a prefix grow with a delete. Above this number the older half is dropped; every prefix
-/// then has at least the newest dropped index, and a blocking query on an older one wakes spuriously.
+/// Maximum number of tombstones, which make a prefix's index increase on a delete. Above the limit, the older half is
+/// dropped. Every prefix then reports at least the newest dropped index, so a blocking query with an older index wakes
+/// spuriously.
 const DELETES_MAX: usize = 16 << 10;
 /// Longer keys get no tombstone, which bounds the memory of tombstones.
 const DELETED_KEY_BYTES_MAX: usize = 1 << 10;
@@ -38,7 +39,7 @@ impl Keys {
         from.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, entry)| entry)
     }
 
-    /// The index of the last change under a prefix; if there is none, that of the last change to any key.
+    /// The index of the last change under a prefix. If there is none, the index of the last change to any key.
     pub(super) fn prefix_index(&self, prefix: &[u8]) -> u64 {
         let from = self.deletes.range::<[u8], _>((Included(prefix), Unbounded));
         let deletes = from.take_while(|(key, _)| key.starts_with(prefix)).map(|(_, index)| *index);
@@ -81,7 +82,7 @@ impl Keys {
         }
         self.deletes.insert(key.clone(), index);
         if self.deletes.len() > DELETES_MAX {
-            // Deletes of one commit may all have one index: then all are dropped.
+            // If one commit made all these deletes, they share an index and are all dropped.
             let mut indexes: Vec<u64> = self.deletes.values().copied().collect();
             let (_, middle, _) = indexes.select_nth_unstable(DELETES_MAX / 2);
             let middle = *middle;

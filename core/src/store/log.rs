@@ -20,19 +20,22 @@
 //! ```
 //!
 //! # The format
-//! The first entry has the key `store` and the number of this format as its value. Then come the changes of each
-//! commit, and behind them its closing mark, without which they do not count. The key of an entry is its kind, its
-//! value a number or a list in MessagePack, to whose end later versions may add.
+//! The first entry has the key `store`, and the format version as its value. The commits follow. Each consists of its
+//! changes and then a `commit` marker, without which the changes are ignored. An entry's key is its kind. Its value is
+//! a MessagePack number or array, and later versions may append elements to an array.
 //!
 //! | key | value |
 //! |---|---|
 //! | `put` | key, value, flags, lock index, session or nil, create index, modify index |
 //! | `delete` | key, index |
-//! | `begin` | id, name, node, lock-delay in ns, 1 if its keys are deleted, TTL in ns, TTL as text, three lists of checks (node's, services', both), create index |
+//! | `begin` | the fields of the session, listed below |
 //! | `end` | id |
 //! | `delay` | key, time in ns |
-//! | `indexes` | of keys, of sessions, of forgotten deletes |
+//! | `indexes` | index of the last key change, of the last session change, and of the newest dropped tombstone |
 //! | `commit` | index |
+//!
+//! The fields of a session are: ID, name, node, lock-delay in ns, 1 if its keys are deleted when it ends, TTL in ns,
+//! TTL as text, three lists of checks (node checks, service checks, and both kinds mixed), and create index.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -46,7 +49,7 @@ use crate::log::{self, Defect, Fault};
 use crate::time::{Time, nanos};
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
-/// The number of the format that is written. All numbers up to it can be read.
+/// The format version that is written. All versions up to this one can be read.
 pub const FORMAT: u64 = 1;
 
 const STORE: &[u8] = b"store";
@@ -65,8 +68,8 @@ pub struct LogContents {
     pub store: Store,
     /// Length up to the end of that commit. Truncate the log to it before appending; if it is 0, call [`start`] again.
     pub good_len: usize,
-    /// What was wrong with the rest, if there is any. With [`Defect::Foreign`] or [`Defect::Version`] the log belongs
-    /// to another program or a later version, and must be left alone.
+    /// What is wrong with the bytes after `good_len`, if there are any. With [`Defect::Foreign`] or
+    /// [`Defect::Version`], the log belongs to another program or a later version, and must be left alone.
     pub fault: Option<Fault>,
 }
 
@@ -176,7 +179,7 @@ pub fn read(bytes: &[u8], now: Time) -> LogContents {
     read
 }
 
-/// The number of the format, if this is a store's first entry.
+/// The format version, if `entry` is the header entry of a store's log.
 fn format(entry: log::Entry<'_>) -> Option<u64> {
     match entry {
         log::Entry::Put { key: STORE, value } => Reader::new(value).u64().ok(),
@@ -184,7 +187,7 @@ fn format(entry: log::Entry<'_>) -> Option<u64> {
     }
 }
 
-/// Adds the change in an entry, or returns the index of a closing mark.
+/// Appends the entry's change to `changes`. For a `commit` marker, returns its index instead.
 fn decode(entry: log::Entry<'_>, changes: &mut Vec<Change>) -> Result<Option<u64>, Malformed> {
     let log::Entry::Put { key, value } = entry else { return Err(Malformed::Type) };
     let reader = &mut Reader::new(value);
@@ -194,7 +197,7 @@ fn decode(entry: log::Entry<'_>, changes: &mut Vec<Change>) -> Result<Option<u64
         return if index < u64::MAX / 2 { Ok(Some(index)) } else { Err(Malformed::Range) };
     }
     if ![PUT, DELETE, BEGIN, END, DELAY, INDEXES].contains(&key) {
-        // An optional entry of a later version.
+        // Skip unknown kinds, which are optional entries from a later version.
         return Ok(None);
     }
     reader.array_len()?;
@@ -251,7 +254,7 @@ fn checks(reader: &mut Reader<'_>) -> Result<Vec<String>, Malformed> {
     (0..reader.array_len()?).map(|_| reader.str().map(String::from)).collect()
 }
 
-/// Copied, so that a few live entries do not keep the entire log in memory.
+/// Copies the bytes, so that a few live entries do not keep the entire log in memory.
 fn bytes(reader: &mut Reader<'_>) -> Result<Bytes, Malformed> {
     reader.bytes().map(Bytes::copy_from_slice)
 }

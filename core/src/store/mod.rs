@@ -1,5 +1,5 @@
-//! Keys and values, sessions, locks and transactions, as clients of Consul know them: a state machine that knows
-//! nothing of where its records are kept.
+//! The KV store, with sessions, locks and transactions that behave as Consul clients expect. It is a state machine that
+//! does not know where its records are persisted.
 //!
 //! ```
 //! use core::time::Duration;
@@ -22,9 +22,9 @@
 //! |---|---|
 //! | `entry`, `session` | the records |
 //! | `operation` | operations on keys, and their failures |
-//! | `state` | the rules |
+//! | `state` | the state machine |
 //! | `keys` | the entries by key, lock holders, and indexes for blocking queries |
-//! | `commit`, [`log`] | what has changed, and how it is kept on disk |
+//! | `commit`, [`log`] | the changes that a request made, and their on-disk format |
 
 pub mod log;
 

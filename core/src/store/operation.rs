@@ -21,11 +21,11 @@ pub enum Operation {
         /// The precondition.
         condition: Condition,
     },
-    /// Deletes a key. One that is not there is no failure.
+    /// Deletes a key. Succeeds even if the key does not exist.
     Delete {
         /// The key.
         key: Bytes,
-        /// The index of its last change must be this.
+        /// If set, the key's modify index must equal this.
         index: Option<u64>,
     },
     /// Deletes all keys with a prefix.
@@ -33,7 +33,7 @@ pub enum Operation {
         /// May be empty.
         prefix: Bytes,
     },
-    /// Reads a key, which must be there.
+    /// Reads a key. Fails if the key does not exist.
     Get {
         /// The key.
         key: Bytes,
@@ -43,21 +43,21 @@ pub enum Operation {
         /// The prefix.
         prefix: Bytes,
     },
-    /// The index of the last change must be this. The result is the entry without its value.
+    /// Checks that the key's modify index equals `index`. The result is the entry without its value.
     CheckIndex {
         /// The key.
         key: Bytes,
-        /// Index of a commit.
+        /// The expected modify index.
         index: u64,
     },
-    /// This session must hold the key. The result is the entry without its value.
+    /// Checks that `session` holds the key. The result is the entry without its value.
     CheckSession {
         /// The key.
         key: Bytes,
         /// The expected holder.
         session: SessionId,
     },
-    /// There must be no such key.
+    /// Checks that the key does not exist.
     CheckNotExists {
         /// The key.
         key: Bytes,
@@ -66,12 +66,12 @@ pub enum Operation {
     Invalid(String),
 }
 
-/// What must hold for a value to be written.
+/// The precondition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// None. A holder keeps its lock, but the lock index is reset.
+    /// No precondition. A session that holds the key keeps its lock, but the lock index is reset.
     Always,
-    /// The index of the key's last change is this; zero: there is no such key.
+    /// Check-and-set: the key's modify index must equal this. Zero means that the key must not exist.
     Index(u64),
     /// Acquires the lock: the key must be free, or held by this session.
     Lock(SessionId),
@@ -80,7 +80,7 @@ pub enum Condition {
 }
 
 impl Operation {
-    /// Whether it may change something.
+    /// Whether the operation may modify the store.
     #[must_use]
     pub const fn writes(&self) -> bool {
         matches!(self, Operation::Put { .. } | Operation::Delete { .. } | Operation::DeleteTree { .. })
@@ -100,7 +100,7 @@ pub enum Failure {
     /// There is no such key.
     #[error("key {0:?} doesn't exist")]
     Missing(String),
-    /// There is such a key.
+    /// The key already exists.
     #[error("key {0:?} exists")]
     Exists(String),
     /// The key has changed since.
@@ -108,7 +108,7 @@ pub enum Failure {
     IndexDiffers {
         /// The key.
         key: String,
-        /// Index of its last change.
+        /// The key's current modify index.
         found: u64,
         /// The expected index.
         wanted: u64,
@@ -121,7 +121,7 @@ pub enum Failure {
     SessionDiffers {
         /// The key.
         key: String,
-        /// Its holder; empty: none.
+        /// The session that holds the key, or empty if none does.
         found: String,
         /// The expected session.
         wanted: SessionId,
@@ -144,10 +144,10 @@ pub enum Failure {
     /// The key is empty.
     #[error("Must provide key")]
     NoKey,
-    /// Key and value are too large together.
+    /// The key and value together exceed the size limit.
     #[error("key and value have {size} bytes together, at most {max} are allowed")]
     TooLarge {
-        /// Bytes of both.
+        /// Their combined size in bytes.
         size: usize,
         /// [`ENTRY_BYTES_MAX`](super::ENTRY_BYTES_MAX).
         max: usize,
@@ -155,10 +155,10 @@ pub enum Failure {
     /// A session with this ID exists.
     #[error("there is a session {0} already")]
     SessionExists(SessionId),
-    /// The texts of a session are too long together.
+    /// The session's strings together exceed the size limit.
     #[error("name, node and checks of the session have {size} bytes together, at most {max} are allowed")]
     SessionTooLarge {
-        /// Bytes of all of them.
+        /// Their combined size in bytes.
         size: usize,
         /// [`SESSION_BYTES_MAX`](super::SESSION_BYTES_MAX).
         max: usize,

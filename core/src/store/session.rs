@@ -9,23 +9,23 @@ use super::SessionId;
 /// The cap on a session's lock-delay.
 pub const LOCK_DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// Bytes of all texts of a session together, at most.
+/// Maximum total size of a session's strings, in bytes.
 pub const SESSION_BYTES_MAX: usize = 600_000;
 
-/// Ties locks to a live client. Its keys are freed when it ends.
+/// Ties locks to a live client. The locks are released when the session ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     /// Its ID.
     pub id: SessionId,
-    /// What its client calls it; need not be unique.
+    /// A name chosen by the client. It need not be unique.
     pub name: String,
-    /// The node whose failure or leave invalidates it.
+    /// The session is invalidated when this node fails or leaves.
     pub node: String,
-    /// How long after its end its keys cannot be locked, up to [`LOCK_DELAY_MAX`].
+    /// How long the session's keys cannot be locked after it ends. Capped at [`LOCK_DELAY_MAX`].
     pub lock_delay: Duration,
-    /// What becomes of its keys when it ends.
+    /// What happens to the session's keys when it ends.
     pub behavior: Behavior,
-    /// It expires twice this time after its creation or last renewal; zero: never.
+    /// The session expires after twice this time, counted from its creation or last renewal. Zero means never.
     pub ttl: Duration,
     /// The TTL as the client wrote it.
     pub ttl_text: String,
@@ -33,21 +33,21 @@ pub struct Session {
     pub node_checks: Vec<String>,
     /// IDs of the service checks on its node that can invalidate it.
     pub service_checks: Vec<String>,
-    /// IDs of both kinds, as older clients name them.
+    /// Node and service check IDs in one list, as older clients send them.
     pub checks: Vec<String>,
-    /// Index of the commit that made it.
+    /// Index of the commit that created the session.
     pub create_index: u64,
-    /// The same, as nothing changes a session.
+    /// Equal to `create_index`, because a session never changes.
     pub modify_index: u64,
 }
 
-/// What becomes of the keys that a session holds when it ends.
+/// What happens to the keys that a session holds when it ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Behavior {
-    /// They stay, and are free.
+    /// The keys are kept, and their locks are released.
     #[default]
     Release,
-    /// They are deleted.
+    /// The keys are deleted.
     Delete,
 }
 
@@ -76,7 +76,7 @@ impl Session {
         self.node_checks.iter().chain(&self.service_checks).chain(&self.checks).map(String::as_str)
     }
 
-    /// Bytes of all its texts together, each check with five more for its length.
+    /// Total size of the session's strings in bytes, plus five bytes per check for its length prefix.
     pub(super) fn size(&self) -> usize {
         let checks: usize = self.all_checks().map(|check| check.len() + 5).sum();
         self.name.len() + self.node.len() + self.ttl_text.len() + checks

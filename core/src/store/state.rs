@@ -1,4 +1,4 @@
-//! The store itself: operations, sessions and time in, results and commits out.
+//! The store's state machine. It takes operations, sessions and the time, and returns results and commits.
 
 mod undo;
 
@@ -17,7 +17,7 @@ use super::{
 };
 use crate::time::Time;
 
-/// Bytes of a key and its value together, at most.
+/// Maximum combined size of a key and its value, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 1_000_000;
 /// Expired lock-delays are swept at this count, and then whenever the count has doubled.
 const DELAYS_KEPT: usize = 1024;
@@ -31,7 +31,7 @@ pub struct Store {
     index: u64,
     keys: Keys,
     sessions: BTreeMap<SessionId, Session>,
-    /// Index of the last commit that made or ended a session.
+    /// Index of the last commit that created or ended a session.
     sessions_index: u64,
     /// When sessions expire.
     ends: BTreeMap<SessionId, Time>,
@@ -42,14 +42,14 @@ pub struct Store {
     delays_kept: usize,
 }
 
-/// The results of a transaction: entries in the order of the operations that have some, or all that failed.
+/// The result of a transaction: the entries that its operations returned, in order, or every operation that failed.
 pub type Outcome = Result<Vec<Entry>, Vec<Failed>>;
 
 /// The previous entries of the keys that a transaction wrote.
 type Before = Vec<(Bytes, Option<Entry>)>;
 
 impl Store {
-    /// An empty one.
+    /// Creates an empty store.
     #[must_use]
     pub fn new() -> Self {
         Store::default()
@@ -61,7 +61,7 @@ impl Store {
         self.index
     }
 
-    /// An entry.
+    /// The entry for a key.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Entry> {
         self.keys.get(key)
@@ -78,13 +78,13 @@ impl Store {
         self.with_prefix(prefix)
     }
 
-    /// How many keys there are.
+    /// Number of keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.keys.len()
     }
 
-    /// Whether there is no key.
+    /// Whether the store has no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -108,7 +108,7 @@ impl Store {
         self.prefix_index(prefix)
     }
 
-    /// A session.
+    /// The session with this ID.
     #[must_use]
     pub fn session(&self, id: SessionId) -> Option<&Session> {
         self.sessions.get(&id)
@@ -130,10 +130,10 @@ impl Store {
         self.keys.held_by(session)
     }
 
-    /// Applies all operations or none; each sees the earlier ones. Those after a failure are still tried, so that the
-    /// client gets all failures.
+    /// Applies all operations or none. Each operation sees the effects of the earlier ones. Operations after a failed
+    /// one are still tried, so that the client gets all failures.
     ///
-    /// There is a commit if something has changed. Writing an identical entry changes nothing.
+    /// Returns a commit only if something changed. Writing an identical entry changes nothing.
     pub fn transact(&mut self, now: Time, operations: &[Operation]) -> (Outcome, Option<Commit>) {
         let (mut results, mut failed, mut before) = (Vec::new(), Vec::new(), Vec::new());
         for (at, operation) in operations.iter().enumerate() {
@@ -221,7 +221,7 @@ impl Store {
         if key.is_empty() { Err(Failure::NoKey) } else { Ok(()) }
     }
 
-    /// The entry after a write: the existing one if nothing changes.
+    /// Returns the entry as it would be after the write, which is the existing entry if nothing changes.
     fn put(
         &self,
         now: Time,
@@ -271,7 +271,7 @@ impl Store {
 
     /// Commits the current state of the keys in `before`.
     fn commit_keys(&mut self, mut before: Before) -> Option<Commit> {
-        // The first write of a key has its previous entry.
+        // Keep the first record of each key, which holds its entry from before the transaction.
         before.sort_by(|(one, _), (other, _)| one.cmp(other));
         before.dedup_by(|(later, _), (first, _)| later == first);
         let index = self.index + 1;
@@ -298,10 +298,10 @@ impl Store {
         Commit { index, changes }
     }
 
-    /// Creates a session. Its indexes are set here.
+    /// Creates a session, overwriting its `create_index` and `modify_index`.
     ///
     /// # Errors
-    /// Its ID is taken, or its texts are longer than [`SESSION_BYTES_MAX`] together.
+    /// The ID is already in use, or the session's strings exceed [`SESSION_BYTES_MAX`] in total.
     pub fn create_session(&mut self, now: Time, session: Session) -> Result<Commit, Failure> {
         if self.sessions.contains_key(&session.id) {
             return Err(Failure::SessionExists(session.id));
@@ -322,7 +322,7 @@ impl Store {
         self.create_session(now, session)
     }
 
-    /// Restarts a session's TTL. `None`: there is no such session.
+    /// Restarts a session's TTL. Returns `None` if there is no such session.
     pub fn renew_session(&mut self, now: Time, id: SessionId) -> Option<&Session> {
         let session = self.sessions.get(&id)?;
         let end = end(now, session);
@@ -330,7 +330,7 @@ impl Store {
         self.sessions.get(&id)
     }
 
-    /// Ends a session, and frees or deletes its keys. `None`: there is no such session.
+    /// Ends a session, and releases or deletes the keys that it holds. Returns `None` if there is no such session.
     pub fn destroy_session(&mut self, now: Time, id: SessionId) -> Option<Commit> {
         let session = self.sessions.remove(&id)?;
         self.set_end(id, None);
@@ -357,7 +357,7 @@ impl Store {
         self.destroy_session(now, id)
     }
 
-    /// When [`expire`](Store::expire) has something to do.
+    /// When the next session expires, and so when to call [`expire`](Store::expire).
     #[must_use]
     pub fn next_expiry(&self) -> Option<Time> {
         self.by_end.first().map(|(end, _)| *end)
@@ -457,7 +457,8 @@ impl Store {
     }
 }
 
-/// When a session created or renewed now expires. Clients rely on twice the TTL: they request 15 s to get 30 s.
+/// When a session that is created or renewed now expires. Clients rely on getting twice the TTL: they request 15 s to
+/// get 30 s.
 fn end(now: Time, session: &Session) -> Option<Time> {
     (!session.ttl.is_zero()).then(|| now + session.ttl.saturating_mul(2))
 }

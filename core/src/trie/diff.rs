@@ -1,4 +1,4 @@
-//! Differences of two tries, in time proportional to the difference.
+//! The diff of two tries, in time proportional to the size of the difference.
 
 use core::cmp::Ordering;
 
@@ -7,10 +7,10 @@ use super::node::{Inner, Node, SLOTS, Subtree};
 use super::{Record, Trie};
 
 impl<R: Record> Trie<R> {
-    /// Calls `f` with every record of `self` and `other` that the other lacks or holds
-    /// differently, in the order of (hash, key).
+    /// Calls `f` for every key whose record differs between `self` and `other`, in the order of (hash, key). The
+    /// arguments are the record in `self` and the record in `other`, or `None` where it is missing.
     ///
-    /// Subtrees with equal digests are taken for equal. The time is that of the difference.
+    /// Subtrees with equal digests are assumed to be equal. Runs in time proportional to the size of the difference.
     pub fn diff<'a>(&'a self, other: &'a Self, mut f: impl FnMut(Option<&'a R>, Option<&'a R>)) {
         differ(&self.root, &other.root, &mut f);
     }
@@ -21,7 +21,7 @@ fn differ<'a, R: Record>(
     b: &'a Subtree<R>,
     f: &mut impl FnMut(Option<&'a R>, Option<&'a R>),
 ) {
-    // What is shared has the same summary, too: no need to compare addresses.
+    // Shared subtrees also have equal summaries, so there is no need to compare addresses.
     if a.sum == b.sum {
         return;
     }
@@ -43,7 +43,7 @@ fn differ_inside<'a, R: Record>(
         if x.width == y.width {
             differ(&a.children[x.index], &b.children[y.index], f);
         } else {
-            // One side has a leaf of at most 32 here, the other more than that.
+            // In these slots, one side has a single leaf of at most 32 records, and the other side has more records.
             let part = |inner: &'a Inner<R>| Iter::new(&inner.children[inner.children_in(slot..end)]);
             merge(part(a), part(b), f);
         }

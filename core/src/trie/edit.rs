@@ -1,5 +1,5 @@
-//! Changes: in place where a node is not shared, by copying it where it is, and by adopting the
-//! result where a pool has it already.
+//! Updates. An unshared node is modified in place, and a shared node is copied. If a pool already has the resulting
+//! node, that node is reused instead.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,11 +13,11 @@ use super::node::{
 };
 use super::pool::{self, Pool};
 
-/// A change that is known to change something.
+/// An edit that is known not to be a no-op.
 pub(super) enum Edit<'a, R: Record> {
     /// Adds a record or replaces the one with the same key.
     Put(R),
-    /// Removes the record that is there.
+    /// Removes an existing record.
     Remove {
         /// Hash of the key.
         hash: u64,
@@ -34,7 +34,7 @@ impl<R: Record> Edit<'_, R> {
         }
     }
 
-    /// The records of a leaf after the change, unless it was made in place.
+    /// Applies the edit to a leaf. Returns the new records, or `None` if `records` was updated in place.
     fn apply_to(self, records: &mut Arc<[R]>) -> Option<Arc<[R]>> {
         match self {
             Edit::Put(record) => match search(records, record.hash(), record.key()) {
@@ -56,8 +56,8 @@ impl<R: Record> Edit<'_, R> {
 }
 
 impl<R: Record> Subtree<R> {
-    /// Makes a change in a subtree at `depth`; `change` is what it does to the summary, known
-    /// beforehand so that the result can be looked up before anything is copied.
+    /// Applies an edit to a subtree at `depth`. `change` is the edit's effect on the summary. It is computed in advance
+    /// so that the result can be looked up in the pool before anything is copied.
     pub(super) fn apply(
         &mut self,
         depth: u32,
@@ -97,7 +97,7 @@ impl<R: Record> Subtree<R> {
         pool::add(pool, depth, self);
     }
 
-    /// Adopts what the pool has, and adds the rest to it.
+    /// Replaces nodes with their equals from the pool, and adds the remaining nodes to the pool.
     pub(super) fn share(&mut self, depth: u32, pool: &mut Pool<R>) {
         if let Some(node) = pool::find(Some(pool), depth, &self.sum) {
             self.node = node;
@@ -129,7 +129,7 @@ impl<R: Record> Inner<R> {
         }
     }
 
-    /// Cuts a block of several slots whose leaf a new record would overfill.
+    /// Splits a multi-slot block whose leaf would overflow with the new record.
     #[cold]
     fn split(&mut self, depth: u32, block: Block, edit: Edit<'_, R>, pool: Option<&mut Pool<R>>) {
         let mut records: Arc<[R]> = Iter::new(&self.children[block.index..=block.index]).cloned().collect();
@@ -139,7 +139,7 @@ impl<R: Record> Inner<R> {
         self.replace(block.index..block.index + 1, blocks);
     }
 
-    /// Makes one block of the widest one around a slot whose records fit into one leaf.
+    /// Merges the widest aligned block around `slot` whose records fit into one leaf.
     fn join(&mut self, depth: u32, slot: u32, pool: Option<&mut Pool<R>>) {
         for width in [8, 4, 2] {
             let start = slot & !(width - 1);

@@ -1,4 +1,4 @@
-//! All records of some subtrees, in order.
+//! In-order iteration over the records of a slice of subtrees.
 
 use core::iter::FusedIterator;
 use core::slice;
@@ -10,11 +10,11 @@ use super::node::{Node, Subtree, Summary};
 
 /// The records of a [`Trie`](super::Trie) in the order of (hash, key).
 pub struct Iter<'a, R> {
-    /// What is left at each level above the current leaf.
+    /// The subtrees not yet visited at each level above the current leaf.
     path: SmallVec<[slice::Iter<'a, Subtree<R>>; 4]>,
-    /// What is left of the current leaf.
+    /// The remaining records of the current leaf.
     records: slice::Iter<'a, R>,
-    /// Number of records to come.
+    /// Total number of records remaining.
     left: usize,
 }
 

@@ -1,29 +1,30 @@
 //! A persistent, canonical hash trie: the table of everything a node knows.
 //!
-//! A record's position is a seeded 64-bit hash of its key, so the records lie in the order of (hash, key). The trie is
-//! that of a binary bucket trie: a part of the hash space with at most 32 records is one leaf, a fuller one is cut in
-//! two. Four cuts at a time are packed into an inner node of 16 slots, where a leaf may cover an aligned block of 2, 4 or
-//! 8 of them.
+//! A record's position is a seeded 64-bit hash of its key, so records are ordered by (hash, key). Logically this is a
+//! binary bucket trie: a range of the hash space with at most 32 records is one leaf, and a fuller range is split in
+//! two. Four levels of splits are packed into one inner node of 16 slots, where a leaf may cover an aligned block of 2,
+//! 4 or 8 slots.
 //!
-//! - **Canonical**: the shape follows from the contents alone, never from the order of arrival.
-//!   Two nodes that know the same hold equal trees.
-//! - **Persistent**: [`Trie::clone`] is O(1) and a clone never changes. A change happens in place where nodes are not
-//!   shared, and otherwise copies the path to the record.
-//! - **Measured**: every subtree knows how many records it holds, how many of them are [live](Record::live) or
-//!   [marked](Record::marked), and the sum of their [digests](Record::digest). So ranks, walks and differences need no
-//!   full scan.
+//! - **Canonical**: the shape depends only on the contents, never on the insertion order. Two members that know the
+//!   same records hold identical trees.
+//! - **Persistent**: [`Trie::clone`] is O(1), and changing a trie never affects its clones. An update modifies unshared
+//!   nodes in place, and otherwise copies the path to the record.
+//! - **Augmented**: every subtree stores how many records it holds, how many of them are [live](Record::live) or
+//!   [marked](Record::marked), and the sum of their [digests](Record::digest). So ranks, walks and diffs need no full
+//!   scan.
 //!
 //! # Walks
-//! A pass over the records in the order of `hash XOR mask`, with a random `mask` drawn per pass
-//! ([`Trie::walk_next`]), needs no list and no shuffle: the cursor is the record visited last.
-//! Every record present throughout a pass is visited exactly once, whatever comes and goes
-//! meanwhile. Start the first pass at a uniformly random rank ([`Trie::walk_first`]): from the
-//! beginning of the order, the chance to be first depends on the gap before a record's hash.
+//! A walk ([`Trie::walk_next`]) visits the records in the order of `hash XOR mask`, with a new random `mask` for each
+//! pass. It needs no list and no shuffle, because the cursor is just the last record visited. Every record that is
+//! present throughout a pass is visited exactly once, even if others are inserted or removed meanwhile.
+//!
+//! Start the first pass at a uniformly random rank ([`Trie::walk_first`]). If it started at the beginning of the order,
+//! a record's chance of being first would depend on the gap before its hash.
 //!
 //! # Sharing
-//! Tries that copied their paths for the same change hold equal nodes at different addresses. A
-//! simulator with a hundred thousand of them hands a [`Pool`] to every change: nodes that exist
-//! already are found by their digest before anything is copied. It changes memory, nothing else.
+//! When several tries apply the same change, each copies its own path, so they hold equal nodes at different addresses.
+//! A simulator with a hundred thousand tries avoids this by passing a [`Pool`] to every change. Existing nodes are then
+//! looked up by their digest before anything is copied. A pool affects only memory use, never results.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -44,32 +45,32 @@ pub use self::pool::Pool;
 use self::edit::Edit;
 use self::node::{Subtree, Summary};
 
-/// What a [`Trie`] holds. About 32 bytes serve it best; bulk belongs behind an `Arc`.
+/// An element of a [`Trie`]. Records of about 32 bytes work best, so put larger data behind an `Arc`.
 pub trait Record: Clone + PartialEq {
-    /// Identifies a record. Of two records with equal keys a trie holds one.
+    /// Identifies a record. A trie holds at most one record per key.
     type Key: ?Sized + Ord;
 
-    /// Seeded hash of the key, well spread over all 64 bits: the position in the trie. Only tries of one seed can be
-    /// compared.
+    /// Seeded hash of the key, which determines the position in the trie. It must be well distributed over all 64 bits.
+    /// Tries can be compared only if they use the same seed.
     fn hash(&self) -> u64;
 
     /// The key.
     fn key(&self) -> &Self::Key;
 
-    /// A number well spread over all 64 bits, made from the key and everything else that `==` looks at: equal records
-    /// have equal digests, and different ones differ except for collisions.
+    /// A hash of the key and everything else that `==` compares, well distributed over all 64 bits. Equal records must
+    /// have equal digests, and different records have different digests except for collisions.
     fn digest(&self) -> u64;
 
-    /// Whether it is counted among the live ones, by which [`Trie::nth_live`] and walks go.
+    /// Whether the record counts as live for [`Trie::nth_live`] and for walks.
     fn live(&self) -> bool;
 
-    /// Whether it is counted among the marked ones, by which [`Trie::nth_marked`] goes.
+    /// Whether the record counts as marked for [`Trie::nth_marked`].
     fn marked(&self) -> bool {
         false
     }
 }
 
-/// Records in the order of (hash, key). Empty, it holds no memory.
+/// A set of records ordered by (hash, key). An empty trie allocates no memory.
 pub struct Trie<R> {
     root: Subtree<R>,
 }
@@ -99,19 +100,19 @@ impl<R: Record> Trie<R> {
         self.root.sum.marked as usize
     }
 
-    /// Whether there is none.
+    /// Whether the trie has no records.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The wrapping sum of all records' digests. Tries with equal records have equal ones.
+    /// The wrapping sum of all records' digests. Tries with equal records have equal digests.
     #[must_use]
     pub const fn digest(&self) -> u64 {
         self.root.sum.digest
     }
 
-    /// Whether both are the very same memory, and so hold the same records.
+    /// Whether both tries share the same root node in memory, which implies that they hold the same records.
     #[must_use]
     pub fn same(&self, other: &Self) -> bool {
         self.root.node.same(&other.root.node)
@@ -123,15 +124,15 @@ impl<R: Record> Trie<R> {
         self.get_by(hash, |it| it.cmp(key))
     }
 
-    /// The record under a key that is at hand in another form: its hash, and how a record's key
-    /// compares to it.
+    /// Like `get`, for a key that is available only in another form. `compare` orders a record's key relative to the
+    /// wanted key.
     pub(crate) fn get_by(&self, hash: u64, compare: impl Fn(&R::Key) -> Ordering) -> Option<&R> {
         self.root.get_by(hash, compare)
     }
 
     /// Inserts a record, and returns the one with the same key that it replaces.
     ///
-    /// A record equal to the one there changes nothing and copies nothing.
+    /// Inserting a record equal to the existing one changes nothing and copies nothing.
     pub fn upsert(&mut self, record: R, pool: Option<&mut Pool<R>>) -> Option<R> {
         let old = self.get(record.hash(), record.key());
         if old == Some(&record) {
@@ -144,7 +145,7 @@ impl<R: Record> Trie<R> {
         old
     }
 
-    /// Takes a record out, given its key and the key's hash.
+    /// Removes and returns a record, given its key and the key's hash.
     pub fn remove(&mut self, hash: u64, key: &R::Key, pool: Option<&mut Pool<R>>) -> Option<R> {
         let old = self.get(hash, key)?.clone();
         let change = Summary::ZERO.minus(Summary::of(&old));
@@ -152,8 +153,8 @@ impl<R: Record> Trie<R> {
         Some(old)
     }
 
-    /// Shares with a pool what was changed without it: after many changes at once, that is much cheaper
-    /// than to look for the same after each.
+    /// Deduplicates against `pool` the nodes that were changed without it. After a batch of changes, this is much
+    /// cheaper than using the pool for each change.
     pub fn share(&mut self, pool: &mut Pool<R>) {
         self.root.share(0, pool);
     }
@@ -164,9 +165,10 @@ impl<R: Record> Trie<R> {
         Iter::new(core::slice::from_ref(&self.root))
     }
 
-    /// Bytes allocated by the trie itself, without the allocator's overhead and without what the records point to.
-    /// `first_visit` is called with the address of each node and returns whether it is new: one set of addresses for many
-    /// tries counts what they share once.
+    /// Bytes allocated by the trie itself, excluding allocator overhead and anything that the records point to.
+    ///
+    /// `first_visit` is called with the address of each node, and returns whether the address is new. Use one set of
+    /// addresses for many tries to count shared nodes only once.
     pub fn heap_bytes(&self, first_visit: &mut dyn FnMut(usize) -> bool) -> usize {
         self.root.node.heap_bytes(first_visit)
     }

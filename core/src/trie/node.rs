@@ -1,4 +1,4 @@
-//! The nodes: what a subtree is, how records are dealt out to slots, and how one is found.
+//! Trie nodes: the layout of a subtree, how records are distributed over slots, and lookup.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,13 +9,13 @@ use core::ops::Range;
 use super::Record;
 use super::pool::{self, Pool};
 
-/// Most records in a leaf. Cutting at 33 leaves 16 to 32 in each, 22 on average.
+/// Maximum number of records in a leaf. Splitting at 33 gives leaves of about 16 to 32 records, 22 on average.
 pub(super) const LEAF_LIMIT: usize = 32;
 /// Bits of the hash an inner node consumes.
 pub(super) const SLOT_BITS: u32 = 4;
 /// Slots of an inner node.
 pub(super) const SLOTS: u32 = 1 << SLOT_BITS;
-/// Where the hash is used up: leaves at this depth hold equal hashes, however many.
+/// The depth at which all hash bits are consumed. A leaf at this depth holds any number of records with equal hashes.
 pub(super) const DEPTH_MAX: u32 = u64::BITS;
 
 const _: () = assert!(SLOTS == u16::BITS, "block starts are kept in 16 bits");
@@ -26,8 +26,8 @@ pub(super) const fn slot(hash: u64, depth: u32) -> u32 {
     (hash >> (DEPTH_MAX - SLOT_BITS - depth)) as u32 & (SLOTS - 1)
 }
 
-/// What is known of a set of records without looking at them. All arithmetic wraps, so that a difference of two summaries
-/// is one as well, and additions can be undone.
+/// Aggregates over a set of records. All arithmetic wraps, so the difference of two summaries is also a summary, and
+/// additions can be undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Summary {
     pub(super) digest: u64,
@@ -70,7 +70,7 @@ impl Summary {
         }
     }
 
-    /// Whether so many records are one leaf.
+    /// Whether the records fit into one leaf.
     pub(super) const fn fits_leaf(&self) -> bool {
         self.count as usize <= LEAF_LIMIT
     }
@@ -82,22 +82,22 @@ pub(super) struct Subtree<R> {
     pub(super) node: Node<R>,
 }
 
-/// Where the records of a subtree are.
+/// The storage for a subtree's records.
 pub(super) enum Node<R> {
-    /// There are none.
+    /// No records.
     Empty,
-    /// One to [`LEAF_LIMIT`] records in order, or any number of equal hashes at [`DEPTH_MAX`].
+    /// One to [`LEAF_LIMIT`] sorted records or, at [`DEPTH_MAX`], any number of records with equal hashes.
     Leaf(Arc<[R]>),
     /// More than [`LEAF_LIMIT`] records.
     Inner(Inner<R>),
 }
 
-/// Sixteen slots, cut into aligned blocks of 1, 2, 4 or 8 with a subtree each.
+/// Sixteen slots, divided into aligned blocks of 1, 2, 4 or 8 slots with one subtree each.
 ///
-/// A block wider than one slot holds a leaf or nothing; the pair of two neighbour blocks always
-/// holds more than [`LEAF_LIMIT`] records, or they would be one block.
+/// A block wider than one slot holds a leaf or nothing. Two sibling blocks (the halves of an aligned block) always hold
+/// more than [`LEAF_LIMIT`] records together, or they would have been merged.
 pub(super) struct Inner<R> {
-    /// The slots where blocks begin, as bits; the first bit is always set.
+    /// Bitmap of the slots where blocks begin. Bit 0 is always set.
     pub(super) starts: u16,
     /// A subtree for each block, in order.
     pub(super) children: Arc<[Subtree<R>]>,
@@ -106,7 +106,7 @@ pub(super) struct Inner<R> {
 /// A block of an inner node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Block {
-    /// Which child it is.
+    /// Index of the block's subtree in `children`.
     pub(super) index: usize,
     /// Its first slot.
     pub(super) start: u32,
@@ -124,7 +124,7 @@ impl<R> Inner<R> {
         Block { index: up_to.count_ones() as usize - 1, start, width: end - start }
     }
 
-    /// The children whose blocks begin in some slots.
+    /// The indexes of the children whose blocks begin within `slots`.
     pub(super) fn children_in(&self, slots: Range<u32>) -> Range<usize> {
         let before = |slot: u32| (self.starts as u32 & ((1 << slot) - 1)).count_ones() as usize;
         before(slots.start)..before(slots.end)
@@ -150,7 +150,7 @@ impl<R> Clone for Node<R> {
 }
 
 impl<R> Node<R> {
-    /// Whether both are the very same memory.
+    /// Whether both nodes are the same allocation, or both are empty.
     pub(super) fn same(&self, other: &Self) -> bool {
         match (self, other) {
             (Node::Empty, Node::Empty) => true,
@@ -175,12 +175,12 @@ impl<R> Node<R> {
     }
 }
 
-/// Finds a key among the records of a leaf: its index, or where it would go.
+/// Binary search for a key in a leaf. Returns its index, or the index at which it would be inserted.
 pub(super) fn search<R: Record>(records: &[R], hash: u64, key: &R::Key) -> Result<usize, usize> {
     search_by(records, hash, |it| it.cmp(key))
 }
 
-/// The same, with how a record's key compares to the one that is looked for.
+/// Like `search`, but `compare` orders a record's key relative to the wanted key.
 fn search_by<R: Record>(
     records: &[R],
     hash: u64,
@@ -211,7 +211,7 @@ impl<R: Record> Subtree<R> {
         }
     }
 
-    /// The subtree at `depth` of some records, in order.
+    /// Builds the subtree at `depth` from sorted records.
     pub(super) fn build(records: &[R], depth: u32, mut pool: Option<&mut Pool<R>>) -> Self {
         let sum = Summary::of_all(records);
         if let Some(node) = pool::find(pool.as_deref(), depth, &sum) {
@@ -232,7 +232,7 @@ impl<R: Record> Subtree<R> {
     }
 }
 
-/// Blocks of an inner node in the making.
+/// The blocks of an inner node under construction.
 pub(super) struct Blocks<R> {
     pub(super) starts: u16,
     pub(super) children: Vec<Subtree<R>>,
@@ -245,8 +245,8 @@ impl<R> Default for Blocks<R> {
 }
 
 impl<R: Record> Blocks<R> {
-    /// Cuts an aligned block of `width` slots of an inner node at `depth` until each part is a
-    /// leaf or one slot wide.
+    /// Splits an aligned block of `width` slots of an inner node at `depth`, until each part fits into a leaf or is one
+    /// slot wide.
     pub(super) fn deal(
         &mut self,
         records: &[R],

@@ -1,4 +1,4 @@
-//! Hash-consing: nodes that exist already are found by their summary.
+//! Hash-consing: existing nodes are looked up by their summary and reused.
 
 use core::fmt;
 
@@ -10,7 +10,7 @@ use hashbrown::HashMap;
 use super::Record;
 use super::node::{DEPTH_MAX, Node, SLOT_BITS, Subtree, Summary};
 
-/// Tables of a pool: one a level for inner nodes and crowded leaves, one for all other leaves.
+/// Number of tables in a pool: one per level for inner nodes and oversized leaves, and one for all other leaves.
 const TABLES: usize = (DEPTH_MAX / SLOT_BITS) as usize + 2;
 const LEAVES: usize = TABLES - 1;
 /// Fewer nodes than this are not worth a sweep.
@@ -18,14 +18,14 @@ const SWEEP_MIN: usize = 1 << 12;
 
 /// Nodes that many tries may share, for a simulator that holds the views of all members.
 ///
-/// Handed to every change of every trie of one hash seed, it lets tries that come to hold the same records share their
-/// memory again. No result of any operation depends on it, unless 64-bit digests collide.
+/// Pass the same pool to every change of all tries with the same hash seed. Tries that end up holding the same records
+/// then share their memory again. The pool never affects the result of an operation, unless 64-bit digests collide.
 ///
-/// What no trie uses any more is dropped by a sweep whenever the pool has doubled, so that its
-/// memory stays within a constant factor of what the tries use at that moment.
+/// Whenever the pool has doubled in size, a sweep drops the nodes that no trie uses anymore. This keeps the pool's
+/// memory within a constant factor of what the tries use at that moment.
 pub struct Pool<R> {
-    /// Made when the first node comes: an empty pool is small, since it is lent to and taken back
-    /// from a node with each of its inputs.
+    /// Allocated on the first insert. An empty pool must be small, because the pool is lent to a cluster node and taken
+    /// back for each of that node's inputs.
     tables: Vec<HashMap<Summary, Node<R>, FixedState>>,
     len: usize,
     sweep_at: usize,
@@ -57,7 +57,7 @@ impl<R> Pool<R> {
         self.len
     }
 
-    /// Whether it holds none.
+    /// Whether the pool holds no nodes.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0
@@ -65,7 +65,7 @@ impl<R> Pool<R> {
 
     /// Drops all nodes that no trie uses.
     pub fn sweep(&mut self) {
-        // Parents lie in earlier tables than their children: one round finds all.
+        // Parents are in earlier tables than their children, so one pass finds all unused nodes.
         for table in &mut self.tables {
             table.retain(|_, node| match node {
                 Node::Empty => false,
@@ -81,12 +81,12 @@ impl<R> Pool<R> {
     }
 }
 
-/// A leaf is the same wherever it hangs; the shape of anything larger depends on its depth.
+/// The table for a subtree. A leaf is the same at any depth, but the shape of a larger subtree depends on its depth.
 const fn table(depth: u32, sum: &Summary) -> usize {
     if sum.fits_leaf() { LEAVES } else { (depth / SLOT_BITS) as usize }
 }
 
-/// The node at `depth` of the records with this summary, if there is a pool and it has it.
+/// Looks up the node at `depth` whose records have this summary. Returns `None` if there is no pool or no such node.
 pub(super) fn find<R>(pool: Option<&Pool<R>>, depth: u32, sum: &Summary) -> Option<Node<R>> {
     pool?.tables.get(table(depth, sum))?.get(sum).cloned()
 }

@@ -26,7 +26,7 @@ impl<R: Record> Trie<R> {
         self.root.nth(rank, |sum| sum.marked, R::marked)
     }
 
-    /// How many records come before a key, there or not, in the order of (hash, key).
+    /// Number of records before a key in the order of (hash, key). The key need not be present.
     #[must_use]
     pub fn rank(&self, hash: u64, key: &R::Key) -> usize {
         let mut node = &self.root.node;
@@ -49,40 +49,40 @@ impl<R: Record> Trie<R> {
         }
     }
 
-    /// The live record at `rank` among the live ones in the order of `hash XOR mask`. With a
-    /// uniformly random rank below [`Trie::live`], a walk starts anywhere with equal chance.
+    /// The live record at `rank` among the live records, in the order of `hash XOR mask`. With a uniformly random rank
+    /// below [`Trie::live`], every live record is equally likely to start the walk.
     #[must_use]
     pub fn walk_first(&self, mask: u64, rank: usize) -> Option<&R> {
         self.root.walk_nth::<true>(0, mask, rank)
     }
 
-    /// The record after a key, there or not, in the order of `hash XOR mask` and then key. `None`
-    /// ends the pass: the next begins at `walk_first(mask, 0)`, with the mask of one's choice.
+    /// The record after a key, in the order of `hash XOR mask` and then key. The key need not be present. `None` ends
+    /// the pass. Start the next pass with `walk_first(mask, 0)`, using any mask.
     #[must_use]
     pub fn walk_next(&self, mask: u64, after_hash: u64, after_key: &R::Key) -> Option<&R> {
         self.root.walk_after::<false>(0, mask, after_hash, after_key)
     }
 
-    /// Like [`Trie::walk_next`] among live records. Parts without any are not looked at.
+    /// Like [`Trie::walk_next`], but returns only live records. Subtrees without live records are skipped.
     #[must_use]
     pub fn walk_next_live(&self, mask: u64, after_hash: u64, after_key: &R::Key) -> Option<&R> {
         self.root.walk_after::<true>(0, mask, after_hash, after_key)
     }
 }
 
-/// Whether a record counts in a walk over all, or over live ones.
+/// Whether a walk visits this record. With `LIVE`, a walk visits only live records.
 fn counts<const LIVE: bool, R: Record>(record: &R) -> bool {
     !LIVE || record.live()
 }
 
-/// Which record comes first in a walk.
+/// Compares two records in walk order.
 fn order<R: Record>(mask: u64, a: &R, b: &R) -> Ordering {
     (a.hash() ^ mask).cmp(&(b.hash() ^ mask)).then_with(|| a.key().cmp(b.key()))
 }
 
 impl<R> Inner<R> {
-    /// The children in the order of a walk, from position `from` of 16 on. Flipping bits of the slots' numbers maps
-    /// aligned blocks to aligned blocks.
+    /// The children in walk order, starting at position `from` of the 16 slots. This works because XORing slot numbers
+    /// with a mask maps aligned blocks to aligned blocks.
     fn walk(&self, depth: u32, mask: u64, mut from: u32) -> impl Iterator<Item = &Subtree<R>> {
         let flip = slot(mask, depth);
         core::iter::from_fn(move || {
@@ -167,7 +167,8 @@ impl<R: Record> Subtree<R> {
     }
 }
 
-/// The record of a leaf that comes after a position in a walk. `None`: hashes are equal, and keys must be looked at.
+/// The record of a leaf that follows `position` in a walk. The outer `None` means that hashes collide, so the caller
+/// must compare keys.
 fn next_of_leaf<'a, const LIVE: bool, R: Record>(
     records: &'a [R],
     mask: u64,
@@ -182,7 +183,7 @@ fn next_of_leaf<'a, const LIVE: bool, R: Record>(
         nearest = if better { ahead } else { nearest };
         at = if better { index } else { at };
     }
-    // Records of equal hashes lie side by side. One at the position is mostly the one the walk comes from.
+    // Records with equal hashes are adjacent. A record exactly at `position` is usually the one visited last.
     let found = records.get(at);
     let is_twin = |other: &R| found.is_some_and(|found| found.hash() == other.hash());
     let hash = position ^ mask;
@@ -193,7 +194,7 @@ fn next_of_leaf<'a, const LIVE: bool, R: Record>(
     (!unclear).then_some(found)
 }
 
-/// The same where hashes may be equal.
+/// The slow path of `next_of_leaf`, which breaks ties between equal hashes by key.
 #[cold]
 fn next_by_key<'a, const LIVE: bool, R: Record>(
     records: &'a [R],
@@ -209,11 +210,11 @@ fn next_by_key<'a, const LIVE: bool, R: Record>(
     records.iter().filter(later).min_by(|a, b| order(mask, *a, *b))
 }
 
-/// The record at `rank` in the order of a walk through a leaf.
+/// The record of a leaf at `rank` in walk order.
 fn nth_of_leaf<const LIVE: bool, R: Record>(records: &[R], mask: u64, rank: usize) -> Option<&R> {
     let mut counted = records.iter().filter(|record| counts::<LIVE, R>(record));
     if records.len() > LEAF_LIMIT {
-        // Equal hashes: the order is the leaf's own.
+        // All hashes in an oversized leaf are equal, so the leaf is already in walk order.
         return counted.nth(rank);
     }
     if rank == 0 {
@@ -221,7 +222,7 @@ fn nth_of_leaf<const LIVE: bool, R: Record>(records: &[R], mask: u64, rank: usiz
     }
     let mut sorted: SmallVec<[(u64, &R); LEAF_LIMIT]> =
         counted.map(|record| (record.hash() ^ mask, record)).collect();
-    // Stable: records of equal hashes stay in the order of their keys.
+    // The sort is stable, so records with equal hashes stay ordered by key.
     sorted.sort_by_key(|&(position, _)| position);
     sorted.get(rank).map(|&(_, record)| record)
 }

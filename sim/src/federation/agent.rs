@@ -20,9 +20,9 @@ use crate::script::federation::Control;
 
 /// Time in which a member must accept a request.
 const WITHIN: Duration = Duration::from_secs(3);
-/// A request that is no `Fetch`, like those about keys: an empty map.
+/// A request that is not a `Fetch`, like the agent's KV requests: an empty MessagePack map.
 const LOCAL_QUESTION: &[u8] = b"\x80";
-/// Set in the IDs of readers that are other members; clients have the others.
+/// This bit is set in the reader IDs of other members, and clear in those of clients.
 const MEMBER: u64 = 1 << 63;
 
 /// One of the two nodes of a process.
@@ -72,13 +72,13 @@ pub(super) struct Agent {
     pub(super) replies: Vec<(ReaderId, ClientReply)>,
     gateway: Option<Gateway>,
     catalog: Catalog,
-    /// What the catalog was made from.
+    /// The member and registry views that the catalog was built from.
     source: Option<(View, RegistryView)>,
-    /// Requests that the node has not named yet.
+    /// Outgoing requests to which the node has not yet assigned an ID.
     starting: BTreeMap<Token, Purpose>,
-    /// Own requests, with their answers so far.
+    /// This agent's open requests, each with the part of its response received so far.
     outgoing: BTreeMap<(Pool, RequestId), (Purpose, Vec<u8>)>,
-    /// The requests of other members of this cluster that the border has.
+    /// Requests from other members of this cluster that the border is handling.
     incoming: BTreeMap<ReaderId, RequestId>,
     members_served: u64,
     control: Option<Control>,
@@ -106,7 +106,7 @@ impl Agent {
         }
     }
 
-    /// Takes a notice of the node in `pool`.
+    /// Handles a notice from the node in `pool`.
     pub(super) fn handle(
         &mut self,
         now: Time,
@@ -129,12 +129,12 @@ impl Agent {
         }
     }
 
-    /// A client's question that another member of this cluster answers.
+    /// Sends a client's query to another member of this cluster.
     pub(super) fn ask_locally(&mut self, client: ReaderId, member: &str) {
         self.ask(Pool::Lan, Purpose::Local(client), member, Bytes::from_static(LOCAL_QUESTION));
     }
 
-    /// Performs the outputs of the border; returns the next deadline.
+    /// Processes the border's outputs, and returns the next deadline.
     pub(super) fn settle(&mut self) -> Option<Time> {
         while let Some(output) = self.border.poll_output() {
             match output {
@@ -191,7 +191,7 @@ impl Agent {
                 drop(self.outgoing.insert((pool, id), (purpose, Vec::new())))
             }
             (Some(purpose), Err(CommandError::Request(error))) => self.end(now, purpose, Err(error)),
-            // It was cancelled meanwhile.
+            // The request was canceled before the node assigned its ID.
             (None, Ok(Reply::Asked { id })) => _ = self.commands.request(pool, RequestCommand::Drop(id)),
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! What must hold across datacenters (`sim/docs/datacenters.md#invariants`).
+//! The invariants of multi-datacenter runs (`sim/docs/datacenters.md#invariants`).
 
 use std::time::Duration;
 
@@ -24,30 +24,30 @@ const HEAL: &str = "D4 heal";
 const CLOSED: &str = "D5 closed border";
 const ONE_NAME: &str = "D6 one name";
 
-/// The time in which a datacenter must be known again. The other bounds apply after it.
+/// Time limit for agents to rediscover a datacenter after an outage. The other bounds apply only after this time.
 pub(super) const SETTLE: Duration = Duration::from_secs(30);
-/// A request at home: three of the longest round trips of a LAN.
+/// Time limit for a request within a datacenter: three times the longest LAN round trip.
 const LOCAL_MAX: Duration = Duration::from_micros(3 * 1400);
 const FAILOVER_MAX: Duration = Duration::from_secs(2);
-/// What a change may take beside the round trips of the link.
+/// Time that a change may take in addition to the round trips of the WAN link.
 const CHANGE_SLACK: Duration = Duration::from_millis(100);
 
 pub(super) type Checked = Result<(), Violation>;
 
-/// How one cluster finds another after they have become reachable.
+/// Tracks how long one cluster takes to discover another after it becomes reachable.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Recovery {
     since: Time,
-    /// When an agent last had no route, a stale copy, or an error.
+    /// When an agent last had no route, a stale cached response, or an error.
     unknown_at: Time,
     is_measured: bool,
 }
 
-/// The state of the way from an agent to a cluster, from `SETTLE` before a moment until now.
+/// The worst state of the route from an agent to a cluster, from `SETTLE` before a given time until now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     Calm,
-    /// Gateways were down, but not all of one side.
+    /// Some gateways were down, but each side kept at least one running.
     Degraded,
     Lossy,
     Broken,
@@ -100,7 +100,7 @@ impl Simulation<'_> {
         }
     }
 
-    /// D1: a member at home is declared failed only if it or the reporter was down.
+    /// D1: a member of the local cluster is declared failed only if it or the reporting agent was down.
     pub(super) fn check_failures(&self, agent: HostId, members: &[Member]) -> Checked {
         let was_down = |agent| {
             let since = self.outages.running_since(agent);
@@ -166,13 +166,14 @@ impl Simulation<'_> {
         Ok(())
     }
 
-    /// That of the link behind a watch, if a cluster must answer it.
+    /// The RTT of the WAN link that a watch uses, if some cluster must respond to the watch.
     fn round_trip(&self, watch: Option<usize>) -> Option<Duration> {
         let Watch { agent, responder, .. } = &self.clients.watches[watch?];
         Some(self.layout.round_trip(self.layout.cluster_of(*agent), (*responder)?))
     }
 
-    /// The figure that a question counts towards, with the invariant that bounds its time. `None`: faults excuse it.
+    /// The figure that a query counts toward and, if its latency is bounded, the invariant and the bound. `None` if
+    /// nothing is expected of the query, because it is a blocking query or faults excuse it.
     fn expectation(&self, question: &Question) -> Option<(Figure, Option<(&'static str, Duration)>)> {
         let &Question { agent, asked, kind } = question;
         let number = match kind {
@@ -187,7 +188,7 @@ impl Simulation<'_> {
         let watch = &self.clients.watches[number];
         let at_once = (Figure::LaterQuestion, Some((SPEED, Duration::ZERO)));
         match (kind, self.way(agent, watch.responder?, asked)) {
-            // A copy outlasts any cut. Only gateways at home that restart may forget the datacenter.
+            // A cached response survives any partition. The datacenter can be forgotten only if local gateways restart.
             (Kind::Last(_), _) => {
                 let complete = self.outages.complete_since(&self.layout, self.layout.cluster_of(agent))?;
                 watch.answered.filter(|answered| complete < *answered && *answered < asked).map(|_| at_once)
@@ -216,7 +217,7 @@ impl Simulation<'_> {
         }
     }
 
-    /// D5, D6: the answer is from the right cluster. D3: a change has arrived in time.
+    /// D5, D6: the response is from the right cluster. D3: a change arrived in time.
     fn check_reading(&mut self, question: &Question, number: usize, reading: &Reading) -> Checked {
         let CatalogVersion { cluster, version } =
             CatalogVersion::decode(&reading.body).expect("gateways send valid answers");
@@ -224,7 +225,7 @@ impl Simulation<'_> {
         let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
         let what = || format!("{} is answered by datacenter {cluster}", self.describe(question));
         self.demand(layout.clusters[cluster].key == layout.clusters[local].key, CLOSED, agent, what)?;
-        // Which claimant has most gateways is known only when all of them are in the pool.
+        // Which claimant has the majority of gateways is known only once all of them are in the pool.
         let claimants = layout.claimants(local, datacenter);
         let calm = latest(claimants.iter().map(|remote| self.outages.calm_since(layout, local, *remote)));
         let is_undecided = !has_settled(calm, self.world.now()) || !reading.age.is_zero();
@@ -243,7 +244,7 @@ impl Simulation<'_> {
         let made = self.clients.changes[remote][change];
         let took = self.world.now().since(made);
         let round_trip = self.layout.round_trip(self.layout.cluster_of(agent), remote);
-        // After an answer the next request takes half a round trip to arrive.
+        // After a response, the next blocking query takes half a round trip to reach the remote gateway.
         let is_reopening = answered.is_some_and(|answered| made < answered + round_trip / 2);
         let (figure, most) = match self.way(agent, remote, made) {
             Way::Calm if is_reopening => (Figure::CloseChange, Some(2 * round_trip)),
@@ -259,7 +260,7 @@ impl Simulation<'_> {
         })
     }
 
-    /// The checks of what has not happened, and of the agents' state.
+    /// Checks for overdue responses, and checks the agents' state.
     pub(super) fn inspect(&mut self) -> Checked {
         for question in self.clients.open.values() {
             if let Some((_, Some((invariant, most)))) = self.expectation(question) {
@@ -273,7 +274,7 @@ impl Simulation<'_> {
         self.layout.all_agents().try_for_each(|agent| self.check_pool(agent))
     }
 
-    /// D4: the agent has a route, and its copy has the changes that the outage held back.
+    /// D4: the agent has a route, and its cached response includes the changes that the outage delayed.
     fn check_known(&mut self, number: usize) -> Checked {
         let Watch { agent, ref datacenter, responder: Some(remote), version, .. } =
             self.clients.watches[number]
@@ -319,7 +320,8 @@ impl Simulation<'_> {
         }
     }
 
-    /// D5: a pool has members of one key. D6: members that claim our name are not asked, and are named.
+    /// D5: all members of a WAN pool have the same WAN key. D6: gateways of another cluster that claims the local
+    /// datacenter's name are never queried, and are reported by `strangers`.
     fn check_pool(&self, agent: HostId) -> Checked {
         let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
         let name = &layout.clusters[local].name;

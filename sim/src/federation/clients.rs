@@ -1,4 +1,5 @@
-//! The workload: questions at random agents, a blocking query at each agent for each other datacenter, and changes.
+//! The workload: queries at random agents, a blocking query at each agent for each remote datacenter, and catalog
+//! changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::registry::Registration;
 use crate::rng::{Purpose, SeededRng};
 use crate::script::federation::Control;
 
-/// The question of all blocking queries, of which each agent therefore has a copy.
+/// The query that all blocking queries use. Every agent therefore has its response cached.
 const WATCHED: Bytes = Bytes::from_static(SERVICE.as_bytes());
 
 #[derive(Clone, Debug)]
@@ -27,16 +28,16 @@ pub(super) struct Question {
     pub(super) kind: Kind,
 }
 
-/// Foreign questions have the number of the agent's watch of that datacenter.
+/// The kind of a query. Remote queries hold the index in `Clients::watches` of the agent's watch on that datacenter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// To this other agent at home.
+    /// A request to this other agent in the local datacenter.
     Local(HostId),
-    /// One that no agent has asked before.
+    /// A query that no agent has sent before, and so is not cached.
     First(usize),
-    /// The watched one, for an answer that is being renewed.
+    /// The watched query, accepting only a response that is being kept fresh.
     Current(usize),
-    /// The watched one, for the last answer.
+    /// The watched query, accepting the last known response.
     Last(usize),
     /// The blocking query.
     Change(usize),
@@ -47,11 +48,11 @@ pub(super) enum Kind {
 pub(super) struct Watch {
     pub(super) agent: HostId,
     pub(super) datacenter: String,
-    /// The cluster that must answer; `None`: none may.
+    /// The cluster that must respond. `None` if no cluster may respond.
     pub(super) responder: Option<ClusterId>,
-    /// The responder's last version that has arrived.
+    /// The latest version received from the responder.
     pub(super) version: usize,
-    /// When the last answer came; `None`: the agent has no copy.
+    /// When the last response arrived. `None` if the agent has no cached response.
     pub(super) answered: Option<Time>,
     index: u64,
     is_open: bool,
@@ -61,7 +62,7 @@ pub(super) struct Watch {
 pub(super) struct Clients {
     pub(super) open: BTreeMap<ReaderId, Question>,
     pub(super) watches: Vec<Watch>,
-    /// For each cluster, when the version after each one was registered.
+    /// When each change was registered, per cluster. Element `n` is the change from version `n` to `n + 1`.
     pub(super) changes: Vec<Vec<Time>>,
     asked: u64,
     draw: SeededRng,
@@ -90,7 +91,7 @@ impl Clients {
         }
     }
 
-    /// An agent's process has ended.
+    /// Drops an agent's open queries and resets its watches, because its process has stopped.
     pub(super) fn disconnect(&mut self, agent: HostId) {
         self.open.retain(|_, question| question.agent != agent);
         for watch in self.watches.iter_mut().filter(|watch| watch.agent == agent) {
@@ -98,14 +99,14 @@ impl Clients {
         }
     }
 
-    /// A random time with this mean, so that questions and changes meet all phases of the protocol.
+    /// A random duration with this mean, so that queries and changes hit every phase of the protocol.
     fn pause(&mut self, mean: Duration) -> Duration {
         self.draw.between(mean / 2, mean * 3 / 2)
     }
 }
 
 impl Simulation<'_> {
-    /// A random agent gets one question of each kind.
+    /// Sends a random agent one query of each non-blocking kind.
     pub(super) fn ask(&mut self) -> Checked {
         let next = self.world.now() + self.clients.pause(self.script.question_every);
         self.plan(next, Action::Ask);
@@ -124,7 +125,7 @@ impl Simulation<'_> {
         self.settle(agent)
     }
 
-    /// Sends the blocking queries that are not open: at first, and after an error.
+    /// Sends every blocking query that is not open, which is the case at the start and after an error.
     pub(super) fn resume_watches(&mut self) -> Checked {
         for number in 0..self.clients.watches.len() {
             let Watch { agent, is_open, .. } = self.clients.watches[number];
@@ -173,7 +174,8 @@ impl Simulation<'_> {
         Ok(())
     }
 
-    /// An agent that is no gateway registers the next version. Every other regular change is soon followed by one more.
+    /// Registers the next version at an agent that is not a gateway. Half of the regular changes, chosen at random, are
+    /// soon followed by another.
     pub(super) fn change(&mut self, cluster: ClusterId, is_regular: bool) {
         let (now, clients) = (self.world.now(), &mut self.clients);
         let owners = self.layout.gateways(cluster).end..self.layout.agents(cluster).end;

@@ -1,42 +1,43 @@
-//! What runs of several datacenters measure.
+//! The measurements of multi-datacenter runs.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// A time that is measured. Its unit is milliseconds, unless another is named.
+/// A measured duration, in milliseconds unless another unit is given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Figure {
     /// A request between two agents of one cluster.
     LocalQuestion,
-    /// A first question while gateways are down.
+    /// An uncached query while gateways are down.
     FirstWithGatewaysDown,
-    /// A repeated question for a current answer while gateways are down.
+    /// A repeated query that requires a current response, while gateways are down.
     LaterWithGatewaysDown,
-    /// From a change to a blocking query's answer while gateways are down.
+    /// From a change to a blocking query's response, while gateways are down.
     ChangeWithGatewaysDown,
-    /// A first question, in round trips of the link.
+    /// An uncached query, in round trips of the WAN link.
     FirstQuestion,
-    /// A repeated question.
+    /// A repeated query.
     LaterQuestion,
-    /// From a change to a blocking query's answer, in round trips.
+    /// From a change to a blocking query's response, in round trips.
     Change,
-    /// The same while the watch is opened again after the previous change.
+    /// Like `Change`, for a change made while the watch is being reopened after the previous change.
     CloseChange,
-    /// A first question over a link that loses packets.
+    /// An uncached query over a lossy link.
     QuestionWithLoss,
-    /// One of these that ends with an error.
+    /// An uncached query over a lossy link that ends with an error.
     ErrorWithLoss,
-    /// From the start until all agents of one cluster have routes to another and current copies, in seconds.
+    /// From the start of the run until all agents of one cluster have a route to another cluster and current cached
+    /// responses from it, in seconds.
     KnownAfterStart,
-    /// The same from the end of a cut.
+    /// Like `KnownAfterStart`, measured from the end of a WAN partition.
     KnownAfterCut,
-    /// The same from the return of a gateway that is the only one on its side.
+    /// Like `KnownAfterStart`, measured from the return of a gateway that is the only one running in its datacenter.
     KnownAfterReturn,
-    /// The refusal of a question about a datacenter with another WAN key.
+    /// Time to reject a query for a datacenter that has a different WAN key.
     OtherKey,
-    /// The refusal of a question about a name that several clusters claim.
+    /// Time to reject a query for a datacenter name that several clusters claim.
     Disputed,
 }
 
@@ -45,7 +46,7 @@ const SECONDS: &str = "s";
 const ROUND_TRIPS: &str = "round trips";
 
 impl Figure {
-    /// Its row's title, and its unit.
+    /// The title of the figure's table row, and its unit.
     const fn row(self) -> (&'static str, &'static str) {
         match self {
             Figure::LocalQuestion => ("D1 question at home", MILLISECONDS),
@@ -72,7 +73,7 @@ impl Figure {
 pub struct Figures(BTreeMap<Figure, Vec<f64>>);
 
 impl Figures {
-    /// `round_trip`: that of the link, for the figures that have it as their unit.
+    /// Adds a sample. `round_trip` is the RTT of the link, for figures that are measured in round trips.
     pub(super) fn add(&mut self, figure: Figure, time: Duration, round_trip: Option<Duration>) {
         let unit = match (figure.row().1, round_trip) {
             (ROUND_TRIPS, Some(round_trip)) => round_trip,
@@ -93,7 +94,7 @@ impl Figures {
         self.0.get(&figure).map_or(&[], Vec::as_slice)
     }
 
-    /// The largest of them, if there is one.
+    /// The largest sample of a figure, if there is one.
     #[must_use]
     pub fn max(&self, figure: Figure) -> Option<f64> {
         self.samples(figure).iter().copied().reduce(f64::max)

@@ -1,5 +1,5 @@
-//! What a gateway does beyond an agent: its tag in the pool, its announcement at home, and answers to other
-//! datacenters.
+//! What a gateway does in addition to an ordinary agent: it sets its tag in the WAN pool, announces its routes to the
+//! local cluster, and responds to remote datacenters.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ use super::layout::{ClusterId, Layout};
 use crate::net::HostId;
 use crate::script::federation::Control;
 
-/// The service that all questions are about. The highest port of its instances is its version.
+/// The service that all queries are about. The highest port among its instances serves as its version.
 pub(super) const SERVICE: &str = "web";
 
-/// The content of every answer.
+/// The content of every response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CatalogVersion {
-    /// The cluster whose catalog it is from.
+    /// The cluster whose catalog produced the response.
     pub(super) cluster: ClusterId,
     pub(super) version: usize,
 }
@@ -42,14 +42,14 @@ impl CatalogVersion {
 pub(super) struct Gateway {
     datacenter: String,
     answer: CatalogVersion,
-    /// The requests that wait for an answer with another digest.
+    /// Open blocking queries, each with the digest of the response that its sender already has.
     watches: BTreeMap<RequestId, u64>,
     policy: GatewayPolicy,
-    /// Under `NoReconnect`: whether the only join has been made.
+    /// Under `NoReconnect`: whether the single join attempt has been made.
     has_joined: bool,
     /// Under `NamesAlone`: the tag that replaces the policy's.
     tag: String,
-    /// The pool that the routes were derived from.
+    /// The view of the WAN pool that the routes were derived from.
     pool: Option<View>,
     tick: Time,
     control: Option<Control>,
@@ -75,7 +75,7 @@ impl Gateway {
         self.tick
     }
 
-    /// The members or the records at home have changed.
+    /// Handles a change to the local cluster's members or registry records.
     pub(super) fn on_catalog(&mut self, lan: &View, catalog: &Catalog, commands: &mut Commands) {
         for command in self.policy.wan_commands(lan, catalog) {
             if let Some(command) = self.apply_control(command) {
@@ -89,7 +89,7 @@ impl Gateway {
         }
     }
 
-    /// New routes, if the pool has changed or a second has passed. They are announced if they differ.
+    /// Recomputes the routes if the WAN pool has changed or a second has passed, and announces them if they differ.
     pub(super) fn poll_routes(&mut self, now: Time, wan: &Node, commands: &mut Commands) -> Option<Routes> {
         if now < self.tick && self.pool.as_ref().is_some_and(|pool| wan.shows(pool)) {
             return None;
@@ -130,7 +130,7 @@ impl Gateway {
         }
     }
 
-    /// A gateway of another datacenter asks.
+    /// Handles a request from a remote datacenter's gateway.
     pub(super) fn on_fetch(&mut self, id: RequestId, fetch: &Fetch, commands: &mut Commands) {
         match fetch.mode {
             Mode::Change(known) if known == digest(&self.answer.encode()) => {

@@ -1,6 +1,7 @@
 //! Clusters, agents and their hosts.
 //!
-//! An agent has the number of the host of its LAN node. The WAN node of a gateway has a host of its own, behind those.
+//! An agent is identified by the host ID of its LAN node. A gateway's WAN node runs on a separate host, and these hosts
+//! are numbered after all the LAN hosts.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,7 +25,7 @@ pub(super) type ClusterId = usize;
 pub(super) struct Layout {
     pub(super) clusters: Vec<Datacenter>,
     pub(super) control: Option<Control>,
-    /// The first agent of each cluster, and in the end the number of all.
+    /// The first agent of each cluster, followed by the total number of agents.
     first_agents: Vec<HostId>,
     /// The agent of each host.
     owners: Vec<HostId>,
@@ -33,7 +34,7 @@ pub(super) struct Layout {
     round_trips: BTreeMap<(ClusterId, ClusterId), Duration>,
 }
 
-/// The key of the link between two clusters.
+/// The map key for the link between two clusters.
 pub(super) fn link(a: ClusterId, b: ClusterId) -> (ClusterId, ClusterId) {
     (a.min(b), a.max(b))
 }
@@ -95,7 +96,7 @@ impl Layout {
         self.first_agents.partition_point(|first| *first <= self.agent_of(host)) - 1
     }
 
-    /// The longest round trip between two clusters; most are a little shorter.
+    /// The maximum RTT between two clusters. Most round trips are slightly shorter.
     pub(super) fn round_trip(&self, a: ClusterId, b: ClusterId) -> Duration {
         self.round_trips[&link(a, b)]
     }
@@ -106,7 +107,7 @@ impl Layout {
         first.map(|host| address(host).to_string()).collect()
     }
 
-    /// The names of the other datacenters, each once.
+    /// The names of the remote datacenters, without duplicates.
     pub(super) fn foreign_names(&self, local: ClusterId) -> Vec<&str> {
         let mut names: Vec<&str> = self.clusters.iter().map(|it| it.name.as_str()).collect();
         names.retain(|name| *name != self.clusters[local].name);
@@ -115,20 +116,20 @@ impl Layout {
         names
     }
 
-    /// The clusters of a name that have the WAN key of `local`.
+    /// The clusters called `name` that have the same WAN key as `local`.
     pub(super) fn claimants(&self, local: ClusterId, name: &str) -> Vec<ClusterId> {
         let claims = |it: &Datacenter| it.name == name && it.key == self.clusters[local].key;
         (0..self.clusters.len()).filter(|cluster| claims(&self.clusters[*cluster])).collect()
     }
 
-    /// The one of them that has most of their gateways, and so must answer.
+    /// The claimant that has a majority of all claimants' gateways, and so must respond.
     pub(super) fn responder(&self, local: ClusterId, name: &str) -> Option<ClusterId> {
         let claimants = self.claimants(local, name);
         let all: usize = claimants.iter().map(|it| self.clusters[*it].gateways).sum();
         claimants.into_iter().find(|it| 2 * self.clusters[*it].gateways > all)
     }
 
-    /// Adds all hosts, with their clocks and distances. No process runs yet.
+    /// Adds all hosts, with their clocks and latencies. No process runs yet.
     pub(super) fn populate(&self, world: &mut World<Mailbox>, hash_seed: u64) {
         for host in 0..self.owners.len() {
             let (agent, cluster) = (self.agent_of(host), self.cluster_of(host));
@@ -137,7 +138,8 @@ impl Layout {
             config.registry.durable = false;
             world.add(config);
             world.host_mut(host).clock.set_ahead(Time::ZERO, self.clusters[cluster].clock);
-            // LAN nodes share zone 0: it is an invariant, not the network, that keeps them apart.
+            // All LAN nodes share zone 0. The network does not separate their clusters, so that invariant D5 can check
+            // that they stay apart.
             world.net_mut().zone_of.push(if host == agent { 0 } else { 1 + cluster as u32 });
         }
         for (&(a, b), round_trip) in &self.round_trips {
@@ -152,7 +154,8 @@ impl Layout {
         config.registry.enabled = true;
         config.registry.reserved.push(GATEWAY_SERVICE.into());
         config.requests.enabled = true;
-        // As the agent does. With the usual limits, copies take all requests, and questions at home are refused.
+        // Raise the limits as the real agent does. With the defaults, the watches of cached responses would use up all
+        // request slots, and local queries would be rejected.
         let share = 2 * Limits::AGENT.copies_max as u16;
         config.requests.per_member_max += share;
         config.requests.open_max += if self.wan_host(agent).is_some() { 16 * share } else { 3 * share };

@@ -1,7 +1,7 @@
 //! Connects hosts to their agents.
 //!
-//! A gateway's process has two nodes, and so two hosts, but one state. So the riders only pass on what their nodes
-//! report, and the agents live beside the world.
+//! A gateway's process has two nodes, and therefore two simulated hosts, but only one state. So the agents are stored
+//! outside the world, and the riders only forward what their nodes report.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -18,7 +18,7 @@ use crate::rider::{Rider, RiderInput, RiderOutput};
 pub(super) enum Notice {
     /// The node had an input: its members or records may have changed.
     Input,
-    /// The agent's deadline has come.
+    /// The agent's deadline was reached.
     Timeout,
     Reply(Token, Result<Reply, CommandError>),
     Request(RequestId, RequestEvent),
@@ -26,14 +26,14 @@ pub(super) enum Notice {
     Failed(Vec<Member>),
 }
 
-/// The notices of all hosts, in their order.
+/// The notices of all hosts, in the order in which they occurred.
 pub(super) type Notices = Rc<RefCell<VecDeque<(HostId, Notice)>>>;
 
 #[derive(Debug)]
 pub(super) struct Mailbox {
     host: HostId,
     notices: Notices,
-    /// The agent's commands. They leave at the rider's next input.
+    /// The agent's commands. The world collects them at the rider's next input.
     pub(super) outputs: VecDeque<RiderOutput>,
     pub(super) deadline: Option<Time>,
 }

@@ -1,4 +1,4 @@
-//! Several datacenters: clusters of real nodes, a pool of their gateways, and a real
+//! Simulates several datacenters: clusters of real nodes, the WAN pool of their gateways, and a real
 //! [`Border`](tidings_core::federation::Border) at each agent. `sim/docs/datacenters.md` is the manual.
 //!
 //! ```
@@ -18,12 +18,12 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `layout` | clusters, agents and their hosts; the distances |
+//! | `layout` | clusters, agents and their hosts, and the RTTs between clusters |
 //! | `mailbox` | the rider that connects a host to its agent |
 //! | `agent`, `gateway` | what the agent's process does with its nodes and its border |
-//! | `outages` | the faults of a script, and since when each link and agent works |
+//! | `outages` | the faults of a script, and how long each link and agent has been up |
 //! | `simulation` | the event loop |
-//! | `clients`, `checks`, `figures` | questions and changes, what must hold of them, and what is measured |
+//! | `clients`, `checks`, `figures` | the workload of queries and changes, the invariants, and the measurements |
 
 mod agent;
 mod checks;

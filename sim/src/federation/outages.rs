@@ -1,4 +1,4 @@
-//! The faults of a script as single outages, and since when each link and agent is free of them.
+//! Expands a script's faults into individual outages, and tracks when each link and agent last recovered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::script::federation::WanFaultKind;
 
 #[derive(Clone, Debug)]
 pub(super) enum Outage {
-    /// The links from a cluster to these others are cut, or lose this share of their packets.
+    /// The links between `from` and each cluster in `to` are cut or, with `loss`, drop that fraction of their packets.
     Links {
         from: ClusterId,
         to: Vec<ClusterId>,
         loss: Option<f64>,
     },
-    /// A gateway's process ends, and starts again without state.
+    /// A gateway's process stops, and later restarts without its state.
     Stop {
         agent: HostId,
         powered: bool,
@@ -29,7 +29,7 @@ pub(super) enum Outage {
     },
 }
 
-/// The outages of a script, each with its start and end. A fault draws from a stream of its own.
+/// The outages of a script, each with its start and end. Each fault has its own random number stream.
 pub(super) fn plan(script: &FederationScript, layout: &Layout, seed: u64) -> Vec<(Time, Time, Outage)> {
     let mut all = Vec::new();
     for (number, fault) in script.fault.iter().enumerate() {
@@ -70,11 +70,11 @@ pub(super) fn plan(script: &FederationScript, layout: &Layout, seed: u64) -> Vec
     all
 }
 
-/// The outages of one kind of one link or agent.
+/// Tracks one kind of outage for one link or agent.
 #[derive(Clone, Copy, Debug, Default)]
 struct Record {
     active: u32,
-    /// When the last one ended; the start of the run counts as such an end.
+    /// When the last outage ended, or the start of the run if there has been none.
     ended: Time,
 }
 
@@ -92,7 +92,8 @@ enum Subject {
     Frozen(HostId),
 }
 
-/// Since when things work. `None`: they do not now.
+/// The outage history. Each `*_since` method returns the time since which its condition has held, or `None` if it does
+/// not hold now.
 #[derive(Debug, Default)]
 pub(super) struct Outages(BTreeMap<Subject, Record>);
 
@@ -133,25 +134,25 @@ impl Outages {
         self.free_since(Subject::Loss(link(a, b)))
     }
 
-    /// Since when the link is not cut, and one gateway on each side runs.
+    /// Since when the link has been up, with at least one gateway running on each side.
     pub(super) fn reachable_since(&self, layout: &Layout, a: ClusterId, b: ClusterId) -> Option<Time> {
         let oldest = |cluster| layout.gateways(cluster).filter_map(|agent| self.running_since(agent)).min();
         Some(self.uncut_since(a, b)?.max(oldest(a)?).max(oldest(b)?))
     }
 
-    /// Since when all gateways of a cluster run.
+    /// Since when all gateways of a cluster have been running.
     pub(super) fn complete_since(&self, layout: &Layout, cluster: ClusterId) -> Option<Time> {
         latest(layout.gateways(cluster).map(|agent| self.running_since(agent)))
     }
 
-    /// Since when nothing is wrong with two clusters and their link.
+    /// Since when the gateways of both clusters and the link between them have been free of faults.
     pub(super) fn calm_since(&self, layout: &Layout, a: ClusterId, b: ClusterId) -> Option<Time> {
         let [here, remote] = [a, b].map(|cluster| self.complete_since(layout, cluster));
         latest([self.uncut_since(a, b), self.lossless_since(a, b), here, remote])
     }
 }
 
-/// Since when all of these hold.
+/// Since when all of the conditions have held: the latest of the times, or `None` if any is `None`.
 pub(super) fn latest(times: impl IntoIterator<Item = Option<Time>>) -> Option<Time> {
     times.into_iter().try_fold(Time::ZERO, |latest, time| Some(latest.max(time?)))
 }

@@ -23,15 +23,15 @@ use crate::script::federation::Control;
 use crate::watch::Observation;
 use crate::world::{Start, World};
 
-/// How often routes are inspected, and clients try again after an error.
+/// How often routes are inspected and clients retry after an error.
 const POLL: Duration = Duration::from_millis(100);
-/// The run goes on for so long after the script's time, so that the last recovery is checked.
+/// How long the run continues after the script's time, so that the last recovery is checked.
 const AFTERMATH: Duration = SETTLE.saturating_add(Duration::from_secs(10));
 
 #[derive(Clone, Debug)]
 pub(super) enum Action {
     Begin(Outage, Time),
-    /// With the number of the world's fault, if it has one.
+    /// Ends an outage. Holds the ID of the corresponding fault in the world, if there is one.
     End(Outage, Option<usize>),
     Ask,
     Change(ClusterId),
@@ -47,7 +47,7 @@ pub(super) struct Simulation<'a> {
     pub(super) agents: Vec<Agent>,
     pub(super) outages: Outages,
     pub(super) clients: Clients,
-    /// By the cluster that asks, and the one that answers.
+    /// Keyed by the querying cluster and the responding cluster.
     pub(super) recoveries: BTreeMap<(ClusterId, ClusterId), Recovery>,
     pub(super) figures: Figures,
     notices: Notices,
@@ -146,7 +146,7 @@ impl<'a> Simulation<'a> {
         Ok(())
     }
 
-    /// Starts an outage; returns the number of its fault in the world, if it has one.
+    /// Starts an outage. Returns the ID of the corresponding fault in the world, if there is one.
     fn begin(&mut self, outage: &Outage) -> Option<usize> {
         let layout = &self.layout;
         let fault = match outage {

@@ -35,8 +35,8 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, report(service, status))
     }
 
-    /// Puts a host's instance (`None`: the host) into maintenance for this reason. Without a reason, ends the
-    /// maintenance.
+    /// Puts a host's instance into maintenance, or the whole host if `service` is `None`. A `reason` of `None` ends the
+    /// maintenance instead.
     pub fn maintain(&mut self, host: HostId, service: Option<&str>, reason: Option<&str>) -> Token {
         let task = RegistryTask::Maintain {
             members: Pick::These(vec![host]),

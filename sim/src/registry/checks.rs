@@ -9,15 +9,15 @@ use crate::machine::host::{Host, HostInput};
 use crate::net::HostId;
 use crate::rng::{Purpose, SeededRng};
 
-/// A probe that ends takes at most this part of its time-out.
+/// A probe that completes takes at most this fraction of its timeout.
 const QUICK: f64 = 0.5;
 
 /// Error rates of health probes, 0.0 to 1.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CheckLuck {
-    /// The share of probes that fail although the instance is healthy.
+    /// The fraction of probes that fail although the instance is healthy.
     pub failures: f64,
-    /// The share of probes that never end.
+    /// The fraction of probes that hang.
     pub losses: f64,
 }
 

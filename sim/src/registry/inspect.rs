@@ -16,7 +16,7 @@ pub struct Instance {
     pub node: String,
     /// The ID of the instance.
     pub id: String,
-    /// The worst of its checks, its node's, and its node's membership.
+    /// The worst status among the instance's checks, its node's checks, and its node's membership.
     pub health: Health,
 }
 
@@ -74,7 +74,7 @@ impl<R: Rider> World<R> {
         self.living().into_iter().filter(has_registry).collect()
     }
 
-    /// Checks that those of these hosts that run a registry have the same records of all present members.
+    /// Checks that all of `hosts` that run a registry have the same records for every live member.
     ///
     /// # Errors
     /// The first disagreement found.

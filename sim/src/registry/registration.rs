@@ -1,4 +1,4 @@
-//! An instance of a service as it is registered.
+//! Builds service registrations for simulated clusters.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tidings_core::registry::service::Service;
 /// The longest a simulated probe may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An instance of a service as it is registered: its ID is the service's name.
+/// The registration of a service instance. The instance's ID is the service's name.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Registration {
     service: Service,
@@ -23,14 +23,14 @@ impl Registration {
         Registration { service: Service { name: service.into(), ..Service::default() }, check: None }
     }
 
-    /// Its port.
+    /// Sets the port.
     #[must_use]
     pub const fn port(mut self, port: i64) -> Self {
         self.service.port = port;
         self
     }
 
-    /// Its tags.
+    /// Sets the tags.
     #[must_use]
     pub fn tags(mut self, tags: &[&str]) -> Self {
         self.service.tags = tags.iter().map(|tag| (*tag).into()).collect();
@@ -43,7 +43,7 @@ impl Registration {
         self.checked("ttl", Probe::Ttl(ttl))
     }
 
-    /// It is probed at this interval, and is critical until the first answer.
+    /// Adds a check that probes the instance at this interval. The check is critical until the first result.
     #[must_use]
     pub fn probed(self, interval: Duration) -> Self {
         let action = Action::Tcp { address: "127.0.0.1:80".into() };
@@ -86,7 +86,7 @@ impl Registration {
         self
     }
 
-    /// The request that registers it.
+    /// The command that registers the instance.
     #[must_use]
     pub fn command(&self) -> RegistryCommand {
         RegistryCommand::Register {
@@ -104,7 +104,7 @@ pub(super) fn report(service: &str, status: Health) -> RegistryCommand {
     RegistryCommand::Report { check, status, output }
 }
 
-/// The ID of an instance's check of a kind.
+/// The ID of an instance's check of the given kind (`ttl` or `probe`).
 pub(super) fn check_id(kind: &str, service: &str) -> String {
     format!("{kind}:{service}")
 }

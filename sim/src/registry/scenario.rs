@@ -1,7 +1,7 @@
 //! Services at scale: how long changes take to reach thousands of hosts with a hundred thousand instances.
 //!
-//! Every host starts with its share of the instances, registered long ago and known to all; each has a
-//! check with a TTL.
+//! Every host starts with its share of the instances already registered and known to all hosts. Each instance has a TTL
+//! check.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use crate::net::HostId;
 use crate::speed::resident_bytes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The TTL of what does not expire in a scenario.
+/// The TTL of checks that must not expire during a scenario.
 const LONG: Duration = Duration::from_secs(24 * 60 * 60);
 /// The TTL of checks that are meant to expire.
 const SHORT: Duration = Duration::from_secs(5);
@@ -26,28 +26,28 @@ const WITHIN: Duration = Duration::from_secs(600);
 /// What happens to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Story {
-    /// Instances are registered again, one a second.
+    /// Instances are re-registered one at a time, each a second after the previous change has reached all hosts.
     Spread {
-        /// Instances that are registered again.
+        /// Number of instances that are re-registered.
         changes: usize,
     },
-    /// Some hosts are cut off for a time; so many instances on either side change meanwhile.
+    /// Some hosts are partitioned from the rest for a while, and instances change on both sides meanwhile.
     Partition {
-        /// Hosts that are cut off.
+        /// Number of hosts that are cut off.
         hosts: usize,
-        /// For how long.
+        /// Duration of the partition.
         lasts: Duration,
-        /// Instances that change on either side meanwhile.
+        /// Number of instances that change on each side during the partition.
         changes: usize,
     },
-    /// The TTLs of so many instances end in the same moment.
+    /// The TTLs of many instances expire at the same moment.
     Expiry {
-        /// Instances whose TTLs end.
+        /// Number of instances whose TTLs expire.
         instances: usize,
     },
-    /// So many hosts lose their power and come back with their disks after five seconds; three times.
+    /// Some hosts lose power, and restart from their disks five seconds later. This happens three times.
     Storm {
-        /// Hosts that lose their power.
+        /// Number of hosts that lose power each time.
         hosts: usize,
     },
 }
@@ -55,9 +55,9 @@ pub enum Story {
 /// A cluster with services, and what happens to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// Hosts of the cluster.
+    /// Number of hosts in the cluster.
     pub members: usize,
-    /// Instances on all hosts together.
+    /// Total number of instances on all hosts.
     pub services: usize,
     /// What happens.
     pub story: Story,
@@ -66,20 +66,20 @@ pub struct Scenario {
 /// The measurements of a scenario.
 #[derive(Clone, Debug)]
 pub struct Measured {
-    /// Time from a change, heal or restart until half, 99 %, 99.9 % and all of the hosts knew; the maximum if
-    /// there are several.
+    /// Time from a change, heal or restart until 50%, 99%, 99.9% and all of the hosts had the current records. If the
+    /// story has several such events, this is the maximum.
     pub known: [(f64, Option<Duration>); 4],
-    /// Virtual time in all.
+    /// Total virtual time.
     pub virtual_time: Duration,
-    /// Real time it took to make the cluster.
+    /// Wall-clock time to build the cluster.
     pub start: Duration,
-    /// Real time of the rest.
+    /// Wall-clock time of the rest of the run.
     pub wall: Duration,
-    /// Bytes the process had at most.
+    /// Peak resident memory of the process, in bytes.
     pub memory: Option<u64>,
-    /// Bytes sent in datagrams a host and second.
+    /// Bytes sent in datagrams, per host per second.
     pub datagram_rate: f64,
-    /// Bytes sent on streams a host and second.
+    /// Bytes sent on streams, per host per second.
     pub stream_rate: f64,
 }
 
@@ -92,7 +92,7 @@ struct Run {
 }
 
 impl Scenario {
-    /// Runs it.
+    /// Runs the scenario.
     #[must_use]
     pub fn measure(&self, seed: u64) -> Measured {
         let started = Instant::now();
@@ -132,7 +132,7 @@ impl Run {
         cluster.have_registered(|host| {
             let services = (0..per_host).filter(|nth| host * per_host + nth < services);
             let instance = |nth: usize| {
-                // Spread over all hosts: the first of each, then the second.
+                // Spread the expiring instances over all hosts: each host's first instance, then each host's second.
                 let dies = nth * members + host < dying;
                 let service = name(nth);
                 Registration::of(&service).port(8000 + nth as i64).ttl(if dies { SHORT } else { LONG })
@@ -179,14 +179,14 @@ impl Run {
         published
     }
 
-    /// Runs until all hosts have the owners' current records; notes how long each share of them took.
+    /// Runs until all hosts have the owners' current records, and records how long each percentile of hosts took.
     fn until_known(&mut self) {
         let start = self.cluster.now();
         let published = self.published();
         let n = self.cluster.living().len();
         let mut reached = [None; 4];
-        // The hosts that do not know all yet, each with a record that it lacked: while it does, no other
-        // record is looked for.
+        // The hosts that are not up to date yet, each with one record that it was missing. While a host still lacks
+        // that record, the full diff is skipped.
         let mut lacking: Vec<(HostId, Option<Record>)> =
             self.cluster.living().into_iter().map(|host| (host, None)).collect();
         while !lacking.is_empty() && self.cluster.now().since(start) < WITHIN {
@@ -272,7 +272,7 @@ fn is_known(published: &Record, held: Option<&Record>) -> bool {
     held.is_some_and(|held| held.stamp() >= published.stamp())
 }
 
-/// The last record, in sync order, that `held` lacks: once that is known, most others are.
+/// The last record, in sync order, that `held` lacks. Once that record has arrived, most others have too.
 fn last_unknown(published: &Trie<Record>, held: &Trie<Record>) -> Option<Record> {
     let mut last = None;
     published.diff(held, |published, held| {
@@ -313,8 +313,8 @@ mod tests {
 
     #[test]
     fn restarts_by_the_dozen_lose_nothing_and_are_over_soon() {
-        // Some restarted hosts sync with others that have just restarted, and that received hundreds of
-        // records before they learned of the owners.
+        // Some restarted hosts sync with peers that have also just restarted, and that received hundreds of records
+        // before learning of the records' owners.
         assert!(all_know(&measure(Story::Storm { hosts: 15 })) < Duration::from_secs(6));
     }
 }

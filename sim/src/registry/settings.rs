@@ -12,11 +12,11 @@ use crate::faults::Pick;
 pub struct RegistrySettings {
     /// The members with a registry.
     pub members: Pick,
-    /// Registrations are written to the disk before they are confirmed.
+    /// Whether registrations are written to disk before they are confirmed.
     pub durable: bool,
-    /// The share of health probes that fail, 0.0 to 1.0.
+    /// The fraction of health probes that fail, 0.0 to 1.0.
     pub check_failures: f64,
-    /// The share of probes that never end, 0.0 to 1.0.
+    /// The fraction of probes that hang, 0.0 to 1.0.
     pub check_losses: f64,
 }
 

@@ -17,7 +17,7 @@ use crate::selector::Selector;
 use crate::util::defaults::yes;
 use crate::workload::one;
 
-/// Services that random work is about.
+/// Services in random workloads.
 const SERVICES: [&str; 4] = ["web", "db", "cache", "mail"];
 /// External nodes in random workloads.
 const EXTERNAL: [&str; 3] = ["printer", "router", "badge-reader"];
@@ -73,7 +73,7 @@ pub enum RegistryTask {
         probed: Option<Duration>,
         #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
         deregister_after: Option<Duration>,
-        /// Bytes of its meta data: above some 1,200, it does not fit a datagram.
+        /// Size of the instance's metadata in bytes. Above about 1,200, the record does not fit into a datagram.
         #[serde(default)]
         bytes: usize,
     },
@@ -108,12 +108,13 @@ pub enum RegistryTask {
         #[serde(default)]
         erase: bool,
     },
-    /// Each of the members registers or deregisters an instance of another member in the catalog. That member
-    /// decides the write.
+    /// Each of the members uses the catalog API to register or deregister an instance on another member. That other
+    /// member decides whether to apply the write.
     Catalog {
         #[serde(default = "one")]
         members: Pick,
-        /// The one it is about, whether it runs or not; of several, the first.
+        /// The target member, which need not be running. If several are selected, the first one other than the writer
+        /// is used.
         #[serde(default = "one")]
         about: Pick,
         service: String,
@@ -204,7 +205,7 @@ impl RegistryTask {
     }
 }
 
-/// What is written to a catalog about an agent.
+/// A catalog write that registers or deregisters a service on another agent's node.
 fn catalog_write(node: &str, service: &str, erase: bool, repetition: u32) -> RegistryCommand {
     let (node, id) = (node.into(), service.into());
     if erase {
@@ -227,7 +228,7 @@ fn external(node: &str, port: i64, config: &Config) -> Write {
     }
 }
 
-/// A piece of work drawn from a seed.
+/// Generates a random registry task.
 pub(crate) fn draw(rng: &mut SeededRng) -> RegistryTask {
     let secs = Duration::from_secs;
     let members = draw_members(rng);

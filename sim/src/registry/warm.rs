@@ -1,4 +1,4 @@
-//! Clusters whose services were registered long ago.
+//! Warm starts: clusters that begin with their services already registered and known to all members.
 
 use tidings_core::registry::RegistryView;
 
@@ -8,10 +8,10 @@ use crate::net::HostId;
 use crate::rider::Rider;
 
 impl<R: Rider> Cluster<R> {
-    /// Preloads the registrations of every running host, given its number, at all members. Nothing is
-    /// gossiped, and all share the memory. TTLs start now.
+    /// Preloads every running host's registrations at all members. `what` returns the registrations for a host ID.
+    /// Nothing is gossiped, and all members share the records' memory. TTLs start now.
     ///
-    /// For a cluster that has just been started with [`Plan::registry`](crate::Plan::registry).
+    /// Call this on a cluster that has just been started with [`Plan::registry`](crate::Plan::registry).
     ///
     /// # Panics
     /// If a host has no registry, or rejects a registration.

@@ -1,4 +1,4 @@
-//! One question: its last answer, its readers, and how far its renewal is.
+//! The state of one query: its last response, its readers, and the progress of its refresh.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -18,7 +18,7 @@ pub(super) struct EntryId(pub(super) u64);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reader {
     pub(super) id: ReaderId,
-    /// Another member, which is sent a response; otherwise a client of this agent.
+    /// Whether the reader is another member, which is sent a `Fetched`, rather than a client of this agent.
     pub(super) is_member: bool,
 }
 
@@ -26,17 +26,18 @@ pub(super) struct Reader {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Need {
     Client(Read),
-    /// A current answer with another digest, or the loss of contact: the member's own copy is then stale, too.
+    /// A current response with a different digest. Losing contact also ends the wait, because the member's own cached
+    /// response is then stale too.
     OtherThan(u64),
 }
 
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// The current answer is being requested.
+    /// The current response is being requested.
     Fetching(Attempt),
-    /// A request waits at this gateway for the next change.
+    /// A blocking query is waiting at this gateway for the next change.
     Watching { gateway: Text, since: Time },
-    /// Between two attempts. The error is that of the last; `None`: it had an answer.
+    /// Backing off between attempts. `error` is why the last attempt failed, or `None` if it got a response.
     Paused { until: Time, error: Option<BorderError> },
 }
 
@@ -45,7 +46,7 @@ pub(super) struct CachedResponse {
     pub(super) body: Bytes,
     pub(super) digest: u64,
     pub(super) index: u64,
-    /// The last time at which the answer is known to have been current.
+    /// The last time at which the response is known to have been current.
     pub(super) contact: Time,
 }
 
@@ -53,17 +54,17 @@ pub(super) struct CachedResponse {
 pub(super) struct Entry {
     pub(super) datacenter: Text,
     pub(super) question: Bytes,
-    /// `Current` for a copy.
+    /// Always `Current` for a cache entry.
     pub(super) mode: Mode,
     pub(super) answer: Option<CachedResponse>,
     pub(super) phase: Phase,
     pub(super) sends: Vec<SendId>,
     pub(super) readers: BTreeMap<ReaderId, (Reader, Need)>,
-    /// When it was last read.
+    /// When the entry was last read.
     pub(super) used: Time,
-    /// Its place among the border's deadlines.
+    /// The time under which the entry is stored in `Border::deadlines`.
     pub(super) deadline: Time,
-    /// Pauses since a watch last lasted.
+    /// Number of pauses since a watch last stayed open or delivered a change. Sets the backoff.
     pub(super) pauses: u32,
 }
 
@@ -83,7 +84,8 @@ impl Entry {
         }
     }
 
-    /// What it counts towards the limit. Questions that are passed on are bounded by the requests that carry them.
+    /// Bytes counted toward the size limit. Forwarded queries count as zero, because the requests that carry them
+    /// already bound their size.
     pub(super) fn bytes(&self) -> usize {
         let answer = self.answer.as_ref().map_or(0, |it| it.body.len());
         if self.mode.is_copied() { self.question.len() + answer } else { 0 }
@@ -97,7 +99,7 @@ impl Entry {
         self.answer.as_ref().filter(|_| !self.is_current()).map_or(Duration::ZERO, |it| now.since(it.contact))
     }
 
-    /// The result for a reader; `None`: it must wait.
+    /// The result for a reader, or `None` if the reader must keep waiting.
     pub(super) fn result_for(&self, now: Time, need: Need) -> Option<Result<Reading, BorderError>> {
         let answer = self.answer.as_ref()?;
         let is_met = match need {

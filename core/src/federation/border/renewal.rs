@@ -1,4 +1,4 @@
-//! Requests to gateways: the first answer, the watch for the next one, and retries.
+//! Requests to gateways: the initial fetch, the watch for the next change, and retries.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -16,7 +16,7 @@ use crate::registry::service::Text;
 use crate::requests::{REQUEST_TIME_MAX, RequestError, SILENCE_MAX};
 use crate::time::Time;
 
-/// A copy is renewed for this long after its last reader.
+/// A cached response is kept fresh for this long after its last read, and then dropped.
 const IDLE_MAX: Duration = Duration::from_secs(10 * 60);
 /// A watch is replaced after this time, before its request would time out.
 const WATCH_MAX: Duration = Duration::from_secs(10 * 60);
@@ -24,20 +24,21 @@ const _: () = assert!(WATCH_MAX.as_secs() < REQUEST_TIME_MAX.as_secs());
 /// The first pause between attempts. It doubles [`DOUBLINGS`] times, and up to half is added as jitter.
 const PAUSE: Duration = Duration::from_millis(500);
 const DOUBLINGS: u32 = 3;
-/// Watches that keep failing sooner are being refused. Fetching again at once would be a busy loop.
+/// If watches keep failing sooner than this, the gateway is rejecting them, and fetching again immediately would be a
+/// busy loop.
 const LASTING: Duration = Duration::from_secs(1);
 
-/// A request without an answer.
+/// Why a request got no usable response.
 struct Failure {
     reason: String,
-    /// How long contact may have been lost.
+    /// How long ago contact may have been lost.
     age: Duration,
-    /// The question may have been carried out.
+    /// Whether the query may have been executed anyway.
     is_uncertain: bool,
 }
 
 impl Border {
-    /// The result of a [`BorderOutput::Send`].
+    /// Handles the result of a [`BorderOutput::Send`].
     pub fn handle_response(&mut self, now: Time, send: SendId, result: Result<Bytes, RequestError>) {
         let Some((id, gateway)) = self.sends.remove(&send) else { return };
         let Some(entry) = self.entries.get_mut(&id) else { return };
@@ -75,7 +76,7 @@ impl Border {
         self.on_failure(now, id, failure);
     }
 
-    /// Asks further gateways, retries, replaces old watches, and drops the copies that are no longer read.
+    /// Hedges slow requests, retries failed ones, replaces old watches, and drops idle cache entries.
     pub fn handle_timeout(&mut self, now: Time) {
         while let Some(&(at, id)) = self.deadlines.first()
             && at <= now
@@ -100,7 +101,7 @@ impl Border {
         }
     }
 
-    /// Begins an attempt to get the current answer.
+    /// Starts an attempt to get the current response.
     pub(super) fn fetch(&mut self, now: Time, id: EntryId, is_urgent: bool) {
         self.cancel_sends(id);
         let Some(entry) = self.entries.get_mut(&id) else { return };
@@ -118,7 +119,7 @@ impl Border {
         self.schedule(id);
     }
 
-    /// Asks further gateways, if the attempt allows that.
+    /// Sends the query to additional gateways, if the attempt allows hedging.
     pub(super) fn hedge(&mut self, now: Time, id: EntryId) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let mode = entry.mode;
@@ -133,14 +134,15 @@ impl Border {
         }
     }
 
-    /// Restricts an attempt to the gateways of a new route. One that has left it may belong to another cluster.
+    /// Restricts an attempt to the gateways of a new route. A gateway that was removed from the route may belong to
+    /// another cluster.
     pub(super) fn reroute(&mut self, now: Time, id: EntryId) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let gateways = self.routes.gateways(&entry.datacenter);
         if let Phase::Fetching(attempt) = &mut entry.phase {
             attempt.restrict(gateways);
         }
-        // A write may be on its way: only its request can say what became of it.
+        // A write may be in flight, and only its own request can tell whether it was applied.
         if entry.mode == Mode::Write {
             return;
         }
@@ -158,14 +160,14 @@ impl Border {
     fn on_answer(&mut self, now: Time, id: EntryId, gateway: Text, body: Bytes) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if entry.question.len() + body.len() > self.limits.bytes_max {
-            // Dropping the other copies would not help.
+            // The entry alone exceeds the limit, so evicting other entries would not help.
             return self.evict(now, id);
         }
         let digest = digest(&body);
         let unchanged = entry.answer.as_ref().filter(|it| it.digest == digest).map(|it| it.index);
         if entry.is_current() {
             if unchanged.is_some() {
-                // The gateway does not wait as it should.
+                // The gateway ended the watch without a change. Back off to avoid a busy loop.
                 entry.answer.iter_mut().for_each(|answer| answer.contact = now);
                 return self.pause(now, id, None);
             }
@@ -181,7 +183,7 @@ impl Border {
         self.make_room(now);
     }
 
-    /// Waits at a gateway for the next change.
+    /// Sends a blocking query for the next change to `gateway`.
     fn watch(&mut self, now: Time, id: EntryId, gateway: Text) {
         self.cancel_sends(id);
         let Some(entry) = self.entries.get_mut(&id) else { return };
@@ -211,7 +213,8 @@ impl Border {
                     answer.contact = answer.contact.max(now.before(failure.age));
                 }
                 entry.phase = Phase::Paused { until: now, error: None };
-                // Each change begins a new watch, so one early failure is no sign of a refusal.
+                // Every change starts a new watch, so a single early failure does not mean that watches are being
+                // rejected.
                 if has_lasted || entry.pauses == 0 {
                     entry.pauses = u32::from(!has_lasted);
                     self.fetch(now, id, false);
@@ -223,14 +226,14 @@ impl Border {
         }
     }
 
-    /// Ends an attempt. An entry without an answer ends with it: there is nothing to renew.
+    /// Ends an attempt and backs off. An entry without a cached response is removed, because it has nothing to refresh.
     fn pause(&mut self, now: Time, id: EntryId, error: Option<BorderError>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if entry.answer.is_none() {
             return self.finish(now, id, &Err(error.unwrap_or(BorderError::NoPath)));
         }
         let pause = PAUSE * (1 << entry.pauses.min(DOUBLINGS));
-        // The time differs among agents, and the entry among the copies of one.
+        // Hashing the time spreads out different agents, and hashing the ID spreads out the entries of one agent.
         let jitter = pause / 512 * u32::from(hash::mix(now.as_nanos(), id.0) as u8);
         entry.pauses = entry.pauses.saturating_add(1);
         entry.phase = Phase::Paused { until: now + pause + jitter, error };
@@ -250,7 +253,8 @@ impl Border {
         self.outputs.push_back(BorderOutput::Send { id: send, gateway, body });
     }
 
-    /// Sets the entry's deadline. Reads do not move it; a time-out that finds the entry in use sets the next.
+    /// Sets the entry's deadline. Reads do not move the deadline. Instead, a timeout that finds the entry in use
+    /// schedules the next one.
     fn schedule(&mut self, id: EntryId) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let due = match &entry.phase {

@@ -36,7 +36,7 @@ impl Bench {
         bench
     }
 
-    /// With a copy of the answer `one` to the question `q`.
+    /// A bench that has cached the response `one` to the query `q`.
     fn with_copy() -> Bench {
         let mut bench = Bench::new(Limits::AGENT);
         bench.read("q", Read::Last).answer("one").replies.clear();
@@ -69,7 +69,7 @@ impl Bench {
         self.drain()
     }
 
-    /// A question of a client that is passed on, or that of a member about a copy.
+    /// Sends a member's request if `mode` is cached, and a client's forwarded query otherwise.
     fn fetch(&mut self, mode: Mode, is_urgent: bool) -> &mut Self {
         self.readers += 1;
         let fetch = Fetch { datacenter: "dc2".into(), question: "q".into(), mode, is_urgent };
@@ -78,7 +78,7 @@ impl Bench {
         self.drain()
     }
 
-    /// Ends the latest request.
+    /// Completes the latest request with `result`.
     fn end(&mut self, result: Result<Bytes, RequestError>) -> &mut Self {
         let (id, ..) = self.open.pop().expect("a request is open");
         self.border.handle_response(self.now, id, result);
@@ -130,8 +130,8 @@ fn lost() -> Result<Bytes, RequestError> {
 
 const NOT_REACHED: &str = "No path to datacenter: node \"g\" is unavailable: cut";
 
-/// The laws are the assertions of the fuzz target: one reply for each reader, the bounds, no gateway beside the route,
-/// no write repeated, nothing left in the end.
+/// Checks the fuzz target's assertions: each reader gets one reply, the limits hold, only gateways on the route are
+/// used, no write is repeated, and no state is left at the end.
 #[quickcheck]
 fn a_border_keeps_its_promises_in_any_script(scripts: Vec<Vec<u32>>) {
     for steps in scripts.iter().take(20) {
@@ -160,7 +160,7 @@ fn an_unknown_datacenter_has_no_path() {
 
 #[test]
 fn only_questions_that_may_be_open_twice_go_to_further_gateways() {
-    // Requests at first, just before three round trips and 500 ms have passed, and then.
+    // Expected open requests: at the start, just before the hedging delay (three round trips plus 500 ms), and at it.
     for (mode, is_urgent, expected) in [
         (Mode::Current, false, [1, 1, 3]),
         (Mode::Read, false, [1, 1, 3]),
@@ -212,7 +212,7 @@ fn a_cut_leaves_the_last_answer_with_its_age() {
     bench.end(not_reached()).end(not_reached()).end(not_reached());
     assert!(matches!(bench.responses[..], [Outcome::Unavailable { age, .. }] if age == ms(6000)));
     assert_eq!(bench.read("q", Read::Last).read("q", Read::Current).replies(), ["one 11 6s", NOT_REACHED]);
-    // The blocking query outlasts the cut, and an equal answer after it.
+    // The blocking query keeps waiting through the partition, and through an unchanged response after it.
     assert_eq!(bench.pass(ms(750)).answer("one").read("q", Read::Current).replies(), ["one 11 0ns"]);
     assert_eq!(bench.answer("two").replies(), ["two 12 0ns"]);
 }
@@ -287,7 +287,7 @@ fn what_cannot_fit_is_refused_and_evicts_no_other_copy() {
     let mut bench = Bench::new(Limits { copies_max: 2, bytes_max: 8 });
     bench.read("a", Read::Last).answer("one").replies.clear();
     bench.read("far too long", Read::Last).read("b", Read::Last).answer("far too long");
-    // Both copies have readers.
+    // Both cache entries have readers.
     bench.read("a", Read::Change(11)).read("b", Read::Last).read("c", Read::Last);
     assert_eq!(bench.replies, [const { Err(BorderError::Busy(2, 0)) }; 3]);
     assert_eq!(bench.modes(), [Mode::Change(digest(b"one")), Mode::Current]);

@@ -1,4 +1,4 @@
-//! The border by stories and laws, routes and messages by tables.
+//! Scenario and property tests for the border, and table-driven tests for routes and messages.
 
 mod border;
 mod messages;

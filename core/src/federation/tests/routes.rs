@@ -43,7 +43,7 @@ fn summary(routes: &Routes) -> Vec<String> {
 
 #[test]
 fn a_gateway_is_asked_only_if_most_of_its_name_list_it() {
-    // Each gateway is a letter, followed by those that it lists.
+    // Each gateway is a letter, followed by the gateways that its tag lists.
     for (lists, expected) in [
         ("a:", "dc up a.dc"),
         ("a:abc b:abc c:abc", "dc up a.dc b.dc c.dc"),

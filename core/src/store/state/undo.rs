@@ -53,7 +53,7 @@ mod tests {
         SessionId::from_bytes([byte; 16])
     }
 
-    /// One of all changes there are, picked by two bytes.
+    /// Makes one change to the store. The two bytes select its kind and its target.
     fn step(store: &mut Store, now: Time, (what, which): (u8, u8)) -> Option<Commit> {
         let (key, session) = ([b'a' + which % 4].to_vec().into(), id(which % 3));
         let put = |key, condition| Operation::Put { key, value: [what].to_vec().into(), flags: 0, condition };

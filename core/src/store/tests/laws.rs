@@ -1,4 +1,4 @@
-//! Properties for any requests, and agreement with the model.
+//! Property tests over arbitrary requests, and comparison with the model.
 
 use std::collections::BTreeMap;
 use std::vec::Vec;
@@ -12,7 +12,7 @@ use super::steps::{KEYS, SESSIONS, Step, aim};
 use crate::store::{Commit, Entry, Operation, SessionId, Store};
 use crate::time::Time;
 
-/// A store, the model, and a copy that only applies commits.
+/// A store, the model, and a replica that only applies the store's commits.
 #[derive(Default)]
 struct Three {
     now: Time,
@@ -93,7 +93,7 @@ fn commits_make_the_same_store(steps: Vec<Step>) {
     }
 }
 
-/// Entries by their keys, for before and after.
+/// A snapshot of the entries by key, for comparing before and after a step.
 fn entries(store: &Store) -> BTreeMap<Bytes, Entry> {
     store.with_prefix(b"").map(|entry| (entry.key.clone(), entry.clone())).collect()
 }
@@ -124,7 +124,7 @@ fn locks_change_hands_by_the_rules(steps: Vec<Step>) {
     // The end of each lock-delay, as seen from outside.
     let mut delays: BTreeMap<Bytes, Time> = BTreeMap::new();
     for step in steps {
-        // Of a transaction's single steps only the last is seen.
+        // With several operations in a transaction, only the final state is visible.
         let single = !matches!(&step, Step::Transact(operations) if operations.len() > 1);
         let (before, sessions) = (entries(&three.store), three.store.clone());
         let is_write = matches!(step, Step::Transact(_));

@@ -12,7 +12,7 @@ use crate::log::{Defect, Entry as Raw, Fault};
 use crate::store::{Behavior, Change, Commit, Condition, Entry, Operation, Session, Store, log};
 use crate::time::Time;
 
-/// A log, and a dump of the store after each commit with the length that the log had then.
+/// A log and, for each commit, the log's length and a dump of the store after it.
 struct Written {
     bytes: Vec<u8>,
     states: Vec<(usize, Commit)>,
@@ -26,7 +26,7 @@ impl Written {
         (Written { bytes, states }, Store::new())
     }
 
-    /// As a reader has it, for whom all times begin when it reads.
+    /// Appends a commit, and records the state that replaying it gives. All timers start at the time of the replay.
     fn commit(&mut self, reader: &mut Store, commit: Commit) {
         log::append(&mut self.bytes, &commit);
         reader.apply(Time::ZERO, commit);
@@ -54,7 +54,7 @@ impl Written {
         written
     }
 
-    /// Whether these bytes give back the last commit that ends before this offset, and nothing of the next.
+    /// Whether reading `bytes` recovers the last commit that ends by offset `damage`, and nothing of the next one.
     fn gives_back(&self, bytes: &[u8], damage: usize) -> bool {
         let read = log::read(bytes, Time::ZERO);
         let none = (0, Store::new().to_commit(Time::ZERO));
@@ -194,7 +194,7 @@ fn logs_of_others_are_named_and_left_alone() {
     }
 }
 
-/// The format is on disks: what is written today must be readable by every later version.
+/// Logs in this format exist on users' disks, so every later version must be able to read what is written today.
 #[test]
 fn the_format_stays_as_it_is() {
     // Written by an independent implementation from the table in `log`.

@@ -1,4 +1,4 @@
-//! The store by recorded lines, by laws, and against a model.
+//! Tests of the store: against behavior recorded from Consul, by properties, and against a model.
 
 mod laws;
 mod log;
@@ -15,7 +15,7 @@ fn id(number: u8) -> SessionId {
     SessionId::from_bytes([number; 16])
 }
 
-/// A session of no checks that lives until it is ended, with the usual lock-delay.
+/// A session without checks or a TTL, with the default lock-delay.
 fn session(number: u8) -> Session {
     Session { node: "kilo".into(), lock_delay: Duration::from_secs(15), ..Session::new(id(number)) }
 }

@@ -14,11 +14,11 @@ pub(super) struct Model {
     pub(super) index: u64,
     pub(super) sessions_index: u64,
     entries: Vec<Entry>,
-    /// Sessions with their ends.
+    /// Sessions with their expiry times.
     sessions: Vec<(Session, Option<Time>)>,
     /// Keys in lock-delay, and until when.
     delays: Vec<(Bytes, Time)>,
-    /// Each change of a key, ever.
+    /// Every change ever made to a key, with its index.
     changes: Vec<(Bytes, u64)>,
 }
 
@@ -42,7 +42,7 @@ impl Model {
         found
     }
 
-    /// What an operation on a prefix includes.
+    /// The entries that an operation on a prefix includes.
     fn tree(&self, prefix: &[u8]) -> Vec<Entry> {
         let mut found = self.below(prefix);
         found.retain(|entry| entry.key.starts_with(b"\0tidings/") == prefix.starts_with(b"\0tidings/"));
@@ -55,7 +55,7 @@ impl Model {
         found
     }
 
-    /// The newest change of all, and below a prefix.
+    /// The index of the newest change under a prefix or, if there is none, of the newest change overall.
     pub(super) fn index_below(&self, prefix: &[u8]) -> u64 {
         let newest = |prefix: &[u8]| {
             self.changes.iter().filter(|(key, _)| key.starts_with(prefix)).map(|(_, index)| *index).max()
@@ -218,7 +218,7 @@ impl Model {
         }
     }
 
-    /// Ends all sessions whose time is over, the oldest end first.
+    /// Ends all expired sessions, in order of expiry.
     pub(super) fn pass(&mut self, now: Time) {
         loop {
             let over = self.sessions.iter().filter_map(|(it, end)| end.map(|end| (end, it.id))).min();

@@ -1,5 +1,5 @@
-//! What Consul 1.8.7 was seen to do with keys, locks and sessions: request, answer, and the entry that is left, with
-//! its recorded indexes.
+//! Behavior of keys, locks and sessions recorded from Consul 1.8.7. Each case has a request, its response, and the
+//! resulting entry with the recorded indexes.
 
 use core::time::Duration;
 use std::format;
@@ -22,7 +22,7 @@ enum Request {
     Release(u8, &'static str),
     Delete,
     DeleteCas(u64),
-    /// All keys with this prefix.
+    /// Deletes all keys with this prefix.
     DeleteTree,
     /// The end of a session, for whatever reason.
     End(u8),
@@ -49,7 +49,7 @@ impl Recorded {
         it
     }
 
-    /// Consul counts requests that change nothing as well: lets the next commit have this index.
+    /// Makes the next commit get this index. Consul also uses up an index for a request that changes nothing.
     fn next_index(&mut self, index: u64) {
         self.store.apply(self.now, Commit { index: index - 1, changes: vec![] });
     }
@@ -235,7 +235,7 @@ fn a_session_ends_after_twice_its_time() {
 #[test]
 fn what_readers_wait_for() {
     let mut it = Recorded::default();
-    // Writes with their indexes, and the index of a key or, with a star, of a prefix.
+    // Each row has an optional write with its index, then a key (or, with a star, a prefix) and its expected index.
     for (name, write, read, index) in [
         ("", Some((41, "ix/a", Put("x"))), "ix/a", 41),
         ("ix-key", Some((42, "ix/b", Put("x"))), "ix/a", 41),

@@ -10,9 +10,9 @@ use quickcheck::{Arbitrary, Gen};
 use super::{id, session};
 use crate::store::{Behavior, Condition, Operation, Session, Store};
 
-/// All sessions that there may be.
+/// The sessions that a history can use.
 pub(super) const SESSIONS: [u8; 3] = [1, 2, 3];
-/// All keys and prefixes that are named.
+/// The keys and prefixes that a history can use.
 pub(super) const KEYS: [&str; 7] = ["a", "a/", "a/b", "a/b/c", "b", "\0tidings/a", ""];
 
 #[derive(Clone, Debug)]
@@ -85,7 +85,7 @@ impl Arbitrary for Operation {
     }
 }
 
-/// Replaces 1 with the key's current index, in most cases.
+/// Replaces an expected index of 1 with the key's current index, so that the check usually passes.
 pub(super) fn aim(store: &Store, operations: &mut [Operation]) {
     for operation in operations {
         let (key, index) = match operation {

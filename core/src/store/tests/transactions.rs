@@ -1,5 +1,5 @@
-//! What Consul 1.8.7 was seen to answer to transactions: results with their recorded indexes, or all that failed in
-//! its own words.
+//! Responses to transactions recorded from Consul 1.8.7: the results with their indexes, or every failure with Consul's
+//! own message.
 
 use core::time::Duration;
 use std::format;
@@ -60,7 +60,7 @@ type Result = (&'static str, &'static str, u64, u8, u64, u64);
 /// The position of an operation, and why it failed.
 type Error = (usize, &'static str);
 
-/// A recorded line: its name, its index if it changes something, the operations, and the answer.
+/// A recorded case: its name, its commit index if it changes something, the operations, and the response.
 type Line<'a> = (&'a str, u64, Vec<Operation>, core::result::Result<&'a [Result], &'a [Error]>);
 
 /// Runs the transactions in order.

@@ -1,4 +1,4 @@
-//! Changes, look-ups, ranks and differences.
+//! Updates, lookups, ranks and diffs.
 
 use core::cell::Cell;
 use quickcheck_macros::quickcheck;
@@ -140,7 +140,7 @@ fn a_difference_is_what_one_has_and_the_other_has_not(before: Script, mut after:
     }
 }
 
-/// A record that counts how often it and others are compared.
+/// A record that counts comparisons in a shared counter.
 #[derive(Clone)]
 struct Counted {
     item: Item,

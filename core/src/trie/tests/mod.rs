@@ -1,4 +1,4 @@
-//! The trie against an ordered map, under four kinds of hashes.
+//! Compares the trie with an ordered map, using four kinds of hash function.
 
 mod changes;
 mod sharing;
@@ -52,7 +52,7 @@ impl Record for Item {
 /// How keys are hashed.
 #[derive(Clone, Copy, Debug)]
 enum Hashing {
-    /// As it should be.
+    /// Uniformly, like a good hash function.
     Spread,
     /// To 64 scattered values, so that groups have equal hashes.
     Grouped,
@@ -173,7 +173,7 @@ impl Script {
     }
 }
 
-/// The shape of a trie, in a form to compare and to look at.
+/// The shape of a trie as readable text, for comparisons.
 fn shape<R>(trie: &Trie<R>) -> String {
     fn part<R>(subtree: &Subtree<R>) -> String {
         match &subtree.node {

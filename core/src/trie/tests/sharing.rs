@@ -12,7 +12,7 @@ use crate::rng::Rng;
 const MEMBERS: u32 = 5000;
 const TRIES: usize = 64;
 
-/// Bytes of some tries, what they share counted once.
+/// Total heap bytes of the tries, counting shared nodes once.
 fn bytes<'a>(tries: impl IntoIterator<Item = &'a Trie<Item>>) -> usize {
     let mut seen = HashSet::new();
     tries.into_iter().map(|trie| trie.heap_bytes(&mut |node| seen.insert(node))).sum()
@@ -36,11 +36,11 @@ fn with_a_pool_everything_is_as_without(scripts: Vec<Script>) {
     let Some(hashing) = scripts.first().map(|script| script.hashing) else { return };
     let (mut pooled, mut plain): (Vec<Trie<Item>>, Vec<Trie<Item>>) = (Vec::new(), Vec::new());
     for script in scripts.iter().take(3) {
-        // Each goes on from where an earlier one stands.
+        // Each script continues from the previous script's result.
         let mut a = pooled.last().cloned().unwrap_or_default();
         let mut b = plain.last().cloned().unwrap_or_default();
         for (step, op) in script.ops.iter().enumerate() {
-            // Now and then without the pool: it must not mind.
+            // Skip the pool on some steps, which must make no difference.
             let pool = (step % 7 != 3).then_some(&mut pool);
             assert_eq!(op.apply(hashing, &mut a, pool), op.apply(hashing, &mut b, None));
         }
@@ -78,7 +78,7 @@ fn tries_that_apply_the_same_updates_share_their_memory_again() {
     for round in 0..3 {
         let mut updates = updates(&mut rng, 200);
         for trie in &mut tries {
-            // The second round in another order each, the third one by one.
+            // In the second round, each trie gets its own order. In the third, all tries apply each update in lockstep.
             if round == 1 {
                 rng.shuffle(&mut updates);
             }
@@ -148,7 +148,8 @@ fn a_pool_forgets_what_no_trie_uses() {
 fn a_pool_does_not_mistake_depths() {
     let items = || (0..40).map(|key| Hashing::Deep.item(key, 0, true));
     let mut pool = Pool::new();
-    // With a distant record, the others lie below the root as they lie at the root without it.
+    // The distant record pushes the other records one level down, where they have the same summary as the root of a
+    // trie without it.
     let mut more = Trie::new();
     more.upsert(Item { hash: 0, ..Hashing::Deep.item(1000, 0, true) }, Some(&mut pool));
     let mut just = Trie::new();

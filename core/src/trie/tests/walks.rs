@@ -33,7 +33,7 @@ fn a_walk_goes_by_hash_xor_mask_and_key(script: Script, mask: u64) {
             assert_eq!(trie.walk_first(mask, rank), Some(item));
         }
         assert_eq!(trie.walk_first(mask, live.len()), None);
-        // Also after keys that are not there.
+        // The cursor may also be a key that is not in the trie.
         for key in 0..1100 {
             let hash = script.hashing.hash(key);
             let later = |item: &&Item| (item.hash ^ mask, item.key) > (hash ^ mask, key);
@@ -48,7 +48,7 @@ fn a_walk_goes_by_hash_xor_mask_and_key(script: Script, mask: u64) {
 fn a_pass_visits_who_stays_exactly_once_whatever_comes_and_goes(script: Script, churn: Script, mask: u64) {
     let mut trie = Trie::new();
     script.play(&mut trie, None);
-    // Keys that the churn leaves alone stay; the others come, go, and change meanwhile.
+    // Keys that the churn does not touch stay present. The others are inserted, removed and changed during the pass.
     let moving = |key: u32| key.is_multiple_of(3);
     let ops: Vec<_> = churn.ops.iter().filter(|op| moving(op.key())).collect();
     let stay: BTreeSet<u32> =
