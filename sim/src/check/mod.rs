@@ -13,7 +13,7 @@
 //! | M4 no resurrection | A member marked dead or left becomes alive again only at a higher incarnation, unless a process at another address takes over its free name. |
 //! | M5 left stays left | A member marked as left is never suspected, and never marked as failed. |
 //! | M6 self is alive | A running member that is not leaving considers itself alive, and refutes an accusation with a higher incarnation in the same step. |
-//! | M7 suspicion window | A suspicion that times out lasts between its minimum and maximum timeout, and less only if three witnesses found the port closed. Each accuser counts once, and no accuser extends the timeout. |
+//! | M7 suspicion window | A suspicion that times out lasts between its minimum and maximum timeout, and less only if three witnesses (two in a cluster of three) found the port closed. Each accuser counts once, and no accuser extends the timeout. |
 //! | M8 one probe | A member has at most one probe in progress, and never probes itself or a member it considers dead or left. |
 //! | M9 round robin | The number of probes between two probes of the same target is less than twice the number of live members, plus one per newcomer. Probes of the ring neighbor and confirmation probes do not count. |
 //! | M10 retransmit limit | An update is sent no more often than the limit for the view's size allows, and never after a newer update about the same member was sent. |

@@ -1,5 +1,5 @@
 //! The command line: `tidings-sim run`, `check`, `expand`, `trace`, `explain`, `compare`,
-//! `shrink`, `paper`, `bench`, `registry`, `spread`.
+//! `shrink`, `paper`, `bench`, `detect`, `registry`, `spread`.
 
 mod bench;
 mod check;

@@ -5,11 +5,12 @@ use tidings_core::{Cause, Decision, ProbeResult};
 use crate::rider::Rider;
 use crate::world::World;
 
-pub(super) const DECISIONS: [&str; 18] = [
+pub(super) const DECISIONS: [&str; 19] = [
     "probe-started",
     "probe-late",
     "extra-probe",
     "probe-refused",
+    "firewalled",
     "probe-ended",
     "state",
     "status",

@@ -83,7 +83,7 @@ impl Strangers {
     }
 
     /// Whether gossip may still reach a stranger: some host considers the former member alive, did so a moment ago, or
-    /// is not on the rings.
+    /// is not on the rings. A slow network, or a fault that does more than end processes, also counts.
     fn may_gossip_to<R: Rider>(&self, world: &World<R>, stranger: HostId) -> bool {
         let addr = world.host(stranger).addr();
         let mut others = world.hosts().iter().filter(|host| host.addr() != addr);
