@@ -99,6 +99,7 @@ fn a_tenth() -> f64 {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
+#[non_exhaustive]
 pub enum FaultKind {
     /// A share of the packets is lost.
     Loss {
