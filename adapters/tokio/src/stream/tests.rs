@@ -51,7 +51,7 @@ async fn a_refused_connection_fails_in_the_words_of_serf() {
     let mut streams = streams();
     streams.connect(some_id(), addr).unwrap();
     match notice(&mut streams).await {
-        StreamNotice::Failed(text) => {
+        StreamNotice::Refused(text) => {
             assert_eq!(text, format!("dial tcp {addr}: connect: connection refused"))
         }
         other => panic!("unexpected {other:?}"),
