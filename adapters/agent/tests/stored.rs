@@ -8,15 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::until;
-use crate::support::web::{request, send};
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
 use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Config, LamportTime, Node, Restored, Time};
 
-use crate::support::start_alpha;
-use crate::support::start_tidings;
+use crate::support::web::{request, send};
+use crate::support::{start_alpha, start_tidings, until};
 
 /// Written by the agent of commit da6d756. Each later release has a folder in it.
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
@@ -78,7 +76,9 @@ fn an_agent_serves_what_a_released_one_stored() {
     // A check without stored output is probed soon after the start. Nothing listens at the stored addresses.
     let checks = || serde_json::from_value::<BTreeMap<String, Value>>(get("/v1/agent/checks")).unwrap();
     let is_probed = |id: &&str| checks()[*id]["Output"] != "";
-    until("the first probes have run", || ["db-alias", "db-grpc", "web-tcp"].iter().all(is_probed));
+    until("the first probes have run", || {
+        ["db-alias", "db-grpc", "web-http", "web-tcp"].iter().all(is_probed)
+    });
     let checks = checks();
     let shown = checks.iter().map(|(id, check)| {
         let fields = ["Name", "ServiceID", "Status", "Notes", "Type"];
@@ -93,8 +93,8 @@ fn an_agent_serves_what_a_released_one_stored() {
         ("db-script", ["Replication", "db", "passing", "", "script"]),
         ("disk", ["Disk", "", "passing", "of the node", "ttl"]),
         ("service:msd:aHR0cDovLzEwLjAuMC4xOjgw:shop", ["Service 'shop' check", shop, "passing", "", "ttl"]),
-        // It takes three failures to become critical.
-        ("web-http", ["Front page", "web-1", "passing", "", "http"]),
+        // The first result after a start counts at once, whatever `failures_before_critical` says.
+        ("web-http", ["Front page", "web-1", "critical", "", "http"]),
         ("web-tcp", ["Port", "web-1", "critical", "", "tcp"]),
         ("web-ttl", ["Heartbeat", "web-1", "warning", "said by the program", "ttl"]),
     ];
