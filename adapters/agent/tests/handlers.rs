@@ -203,7 +203,9 @@ async fn changed_keys_are_written_before_the_change_is_confirmed() {
     let path = dir.path().join("keys.json");
     std::fs::write(&path, "[\"QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=\"]").unwrap();
     let flag = format!("-keyring-file={}", path.display());
-    let alpha = agent(&Spec::new("alpha", &[&flag])).await;
+    // With the fast gossip of test agents, a key command would time out after 320 ms. A busy disk can take longer.
+    let json = Some(r#"{"timings": {"queries": {"timeout_mult": 1000}}}"#);
+    let alpha = agent(&Spec { json, ..Spec::new("alpha", &[&flag]) }).await;
     let control = alpha.control();
     let new = || Bytes::from(vec![b'B'; 32]);
     for command in
