@@ -13,8 +13,7 @@ use std::thread::JoinHandle;
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Event, Input, Node, Output, Reply, Token, View};
 use tidings_test_support::conformance;
-use tidings_test_support::conformance::Delivery;
-use tidings_test_support::conformance::Peer;
+use tidings_test_support::conformance::{Delivery, Peer};
 use tidings_test_support::wait::TIMEOUT;
 
 /// A request to the thread of a node.

@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use socket2::SockRef;
 
-use crate::support::start_alpha;
 use crate::support::web::{parse, request};
-use crate::support::{own_addr, skipped};
+use crate::support::{own_addr, skipped, start_alpha};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A DNS query for the A records of `web.service.consul`.

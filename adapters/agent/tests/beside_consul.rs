@@ -7,9 +7,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings::log::Level;
 
-use crate::support::start_alpha;
 use crate::support::web::{Response, send};
-use crate::support::{Cluster, Process, Spec, cluster, own_addr};
+use crate::support::{Cluster, Process, Spec, cluster, own_addr, start_alpha};
 
 /// An agent with a store.
 async fn agent() -> (Cluster, TempDir, SocketAddr) {

@@ -10,8 +10,7 @@ use std::time::Duration;
 
 use tidings_test_support::wait::poll;
 
-use crate::support::start_alpha;
-use crate::support::{Process, own_addr, skipped};
+use crate::support::{Process, own_addr, skipped, start_alpha};
 
 /// The longest anything is awaited.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -7,12 +7,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::support::web::{Response, get, request, send};
-use crate::support::{Spec, agent, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::start_alpha;
+use crate::support::{Spec, agent, cluster, start_alpha};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

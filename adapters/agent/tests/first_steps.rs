@@ -5,8 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::start_tidings;
-use crate::support::{Process, own_ip};
+use crate::support::{Process, own_ip, start_tidings};
 
 /// The exit status, and stdout and stderr in one, as a terminal shows them.
 fn on_screen(dir: &Path, words: &str) -> (Option<i32>, String) {

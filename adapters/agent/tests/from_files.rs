@@ -8,8 +8,7 @@ use std::time::Duration;
 use crate::support::web::{Response, request};
 use serde_json::{Value, json};
 
-use crate::support::start_alpha;
-use crate::support::start_tidings;
+use crate::support::{start_alpha, start_tidings};
 
 fn put(addr: SocketAddr, path: &str, body: &str) {
     let answer = request(addr, "PUT", path, body);

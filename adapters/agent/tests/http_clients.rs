@@ -4,12 +4,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::support::web::{Response, send};
-use crate::support::{Cluster, Spec, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::start_tidings;
+use crate::support::{Cluster, Spec, cluster, start_tidings};
 
 async fn agent(flags: &[&str]) -> (Cluster, SocketAddr) {
     let flags = [&["-http-addr=127.0.0.1:0"], flags].concat();

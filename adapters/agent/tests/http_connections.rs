@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use tidings_test_support::wait::until;
 
-use crate::support::Process;
-use crate::support::start_alpha;
 use crate::support::web::{parse, request};
+use crate::support::{Process, start_alpha};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -4,12 +4,11 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{Spec, agent, is_here};
 use tidings_client::protocol::{Event, Handshake, Message as _, Request, ResponseHeader, Stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::start_alpha;
+use crate::support::{Spec, agent, is_here, start_alpha};
 
 fn encoded(requests: impl IntoIterator<Item = Request>) -> Vec<u8> {
     let mut out = Vec::new();

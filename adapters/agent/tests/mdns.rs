@@ -3,9 +3,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::support::start_alpha;
-use crate::support::start_tidings;
-use crate::support::{Process, is_here, skipped};
+use crate::support::{Process, is_here, skipped, start_alpha, start_tidings};
 
 /// Starts the agent `alpha` of one program, and once it runs `beta` of the other, on one interface of a host without
 /// other networks. The output of the second is shown.

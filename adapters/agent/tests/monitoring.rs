@@ -6,9 +6,8 @@ use std::net::SocketAddr;
 use serde_json::Value;
 use tidings_test_support::wait::poll_async;
 
-use crate::support::start_alpha;
 use crate::support::web::send;
-use crate::support::{Spec, cluster};
+use crate::support::{Spec, cluster, start_alpha};
 
 const PAGE: &str = include_str!("../docs/monitoring.md");
 const ALERTS: &str = include_str!("../packaging/monitoring/alerts.yml");

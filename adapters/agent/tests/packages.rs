@@ -6,10 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::support::own_addr;
-use crate::support::start_alpha;
-use crate::support::start_tidings;
 use crate::support::web::send;
+use crate::support::{own_addr, start_alpha, start_tidings};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
 

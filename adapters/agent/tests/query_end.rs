@@ -10,8 +10,7 @@ use tidings_test_support::wait::poll_async;
 use tidings_tokio::Notice;
 use tokio::time::{sleep, timeout};
 
-use crate::support::start_alpha;
-use crate::support::{Process, Spec, agent, own_addr};
+use crate::support::{Process, Spec, agent, own_addr, start_alpha};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Makes the default time-out of a query longer than [`LIMIT`].

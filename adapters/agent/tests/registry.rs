@@ -5,11 +5,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::support::web::{request, send};
-use crate::support::{Process, own_addr};
 use serde_json::json;
 
-use crate::support::start_alpha;
-use crate::support::start_tidings;
+use crate::support::{Process, own_addr, start_alpha, start_tidings};
 
 /// The output of an agent that exits by itself, with status 1.
 fn refused(agent: Process) -> String {

@@ -7,9 +7,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::start_alpha;
 use crate::support::web::request;
-use crate::support::{Process, own_addr};
+use crate::support::{Process, own_addr, start_alpha};
 
 /// Processor time so far, in clock ticks. Unlike elapsed time, it hardly depends on how busy the machine is.
 fn ticks(process: &Process) -> u64 {

@@ -9,10 +9,8 @@ use serde_json::{Value, json};
 use tidings_client::discovery::Discovery;
 use tidings_test_support::wait::poll_async;
 
-use crate::support::start_alpha;
-use crate::support::start_tidings;
 use crate::support::web::put;
-use crate::support::{Process, own_addr};
+use crate::support::{Process, own_addr, start_alpha, start_tidings};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -7,11 +7,8 @@ use std::process::{Command, Stdio};
 
 use tidings_test_support::wait::poll;
 
-use crate::support::own_addr;
-use crate::support::start_alpha;
-use crate::support::start_tidings;
 use crate::support::web::request;
-use crate::support::{Process, is_here};
+use crate::support::{Process, is_here, own_addr, start_alpha, start_tidings};
 
 /// Starts an agent that keeps `NAME.snap`.
 fn agent(dir: &Path, name: &str, bind: &str, flags: &[&str]) -> Process {

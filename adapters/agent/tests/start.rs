@@ -11,10 +11,9 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::support::{Process, own_ip};
 use serde_json::Value;
 
-use crate::support::start_tidings;
+use crate::support::{Process, own_ip, start_tidings};
 
 /// A recorded case, its addresses moved to unused ones.
 struct Case {

@@ -6,9 +6,7 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::own_addr;
-use crate::support::start_alpha;
-use crate::support::start_tidings;
+use crate::support::{own_addr, start_alpha, start_tidings};
 
 /// The metrics for another member's join, as in Serf.
 const EXPECTED: [&str; 2] = ["serf-agent.memberlist.msg.alive:", "serf-agent.serf.member.join:1|c"];

@@ -6,11 +6,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::support::{Process, is_here};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use serde_json::json;
 
-use crate::support::start_alpha;
+use crate::support::{Process, is_here, start_alpha};
 
 /// Writes a new self-signed certificate for the loopback, and its key.
 fn make(dir: &Path, name: &str) {

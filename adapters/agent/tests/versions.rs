@@ -8,9 +8,8 @@ use serde_json::{Value, json};
 use tidings_test_support::wait::poll;
 
 use crate::support::recordings::start;
-use crate::support::start_alpha;
 use crate::support::web::request;
-use crate::support::{Process, own_addr};
+use crate::support::{Process, own_addr, start_alpha};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMMIT: &str = env!("TIDINGS_COMMIT");

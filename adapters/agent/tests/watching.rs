@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use tidings_test_support::wait::poll;
 
-use crate::support::start_tidings;
-use crate::support::{Process, is_here};
+use crate::support::{Process, is_here, start_tidings};
 
 fn agent(dir: &Path, name: &str, flags: &[&str]) -> Process {
     let fixed =

@@ -19,9 +19,8 @@ use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::Process;
-use crate::support::start_tidings;
 use crate::support::web::{Response, parse};
+use crate::support::{Process, start_tidings};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The token that every configuration here has, and that may do everything.

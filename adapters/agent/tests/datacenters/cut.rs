@@ -3,8 +3,7 @@
 use std::process::Command;
 
 use super::{Datacenter, WAN_KEY, register, until};
-use crate::support::own_addr;
-use crate::support::start_alpha;
+use crate::support::{own_addr, start_alpha};
 
 /// Runs a command against the last agent of the cluster, and returns stdout and stderr.
 async fn run(cluster: &Datacenter, words: &[&str]) -> (String, String) {

@@ -16,9 +16,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::Process;
-use crate::support::start_tidings;
 use crate::support::web::request;
+use crate::support::{Process, start_tidings};
 
 /// Starts an agent that serves the page.
 fn agent(dir: &Path, name: &str, flags: &[&str]) -> (Process, SocketAddr) {

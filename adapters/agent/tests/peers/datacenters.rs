@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use tidings_test_support::process::Process;
-use tidings_test_support::skip::is_here;
-use tidings_test_support::skip::skipped;
+use tidings_test_support::skip::{is_here, skipped};
 
 use crate::harness::wait_until;
 use crate::network::succeeds;

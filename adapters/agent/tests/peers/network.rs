@@ -5,8 +5,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use tidings_test_support::process::Process;
-use tidings_test_support::skip::is_here;
-use tidings_test_support::skip::skipped;
+use tidings_test_support::skip::{is_here, skipped};
 
 use crate::harness::wait_until;
 

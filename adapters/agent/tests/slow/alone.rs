@@ -6,7 +6,6 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::support::Process;
 use crate::support::recordings::{self, done, start};
 use crate::support::store::Indexes;
 use crate::support::web::{get, put, send};
@@ -14,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::start_tidings;
+use crate::support::{Process, start_tidings};
 
 #[tokio::test]
 async fn keys_sessions_and_transactions_go_as_recorded() {

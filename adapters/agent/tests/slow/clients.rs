@@ -11,8 +11,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::start_alpha;
-use crate::support::{Process, own_ip, skipped};
+use crate::support::{Process, own_ip, skipped, start_alpha};
 
 /// The value of a variable, if there is one. Reports the skip if not.
 fn given(variable: &str) -> Option<PathBuf> {

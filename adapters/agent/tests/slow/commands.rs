@@ -10,12 +10,11 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use crate::support::web::request;
-use crate::support::{Process, own_addr};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_test_support::wait::until;
 
-use crate::support::start_alpha;
+use crate::support::{Process, own_addr, start_alpha};
 
 /// The flags of locks, with one holder and with several.
 const FLAGS: [u64; 2] = [3_304_740_253_564_472_344, 16_210_313_421_097_356_768];

@@ -3,8 +3,7 @@
 use std::fs;
 
 use super::host::{self, assert_has};
-use crate::support::start_alpha;
-use crate::support::start_tidings;
+use crate::support::{start_alpha, start_tidings};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = "ZWlnaHQgYW5kIGVpZ2h0IQ==";

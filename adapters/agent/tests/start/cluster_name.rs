@@ -3,8 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use crate::support::start_alpha;
-use crate::support::{Spec, agent, cluster, web};
+use crate::support::{Spec, agent, cluster, start_alpha, web};
 
 #[tokio::test]
 async fn only_agents_with_the_same_cluster_name_can_join() {

@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Reply, View};
-use tidings_test_support::conformance::Delivery;
-use tidings_test_support::conformance::Peer;
+use tidings_test_support::conformance::{Delivery, Peer};
 use tidings_tokio::{Error, Events, Handle, Notice, Options};
 
 /// A runtime to test on.

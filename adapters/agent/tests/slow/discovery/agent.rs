@@ -11,9 +11,8 @@ use tidings_test_support::wait::until_async;
 use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
-use crate::support::start_alpha;
 use crate::support::web::{get, put};
-use crate::support::{Process, Spec, agent as start, own_addr};
+use crate::support::{Process, Spec, agent as start, own_addr, start_alpha};
 
 /// The longest anything is awaited.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -9,9 +9,8 @@ use tidings_test_support::wait::poll_async;
 
 use super::server::{Etcd, is_installed};
 use super::{http, log, on};
-use crate::support::start_alpha;
 use crate::support::web::{get, put};
-use crate::support::{Spec, cluster};
+use crate::support::{Spec, cluster, start_alpha};
 
 async fn begin(addr: SocketAddr, body: Value) -> String {
     let answer = put(addr, "/v1/session/create", &body.to_string()).await;

@@ -10,9 +10,8 @@ use tidings_client::discovery::Discovery;
 use tidings_test_support::wait::until;
 
 use super::server::{Etcd, is_installed, leader};
-use crate::support::Process;
-use crate::support::start_alpha;
 use crate::support::web::request;
+use crate::support::{Process, start_alpha};
 
 /// A command that takes 1.5 s to exit.
 const SLOW_EXIT: &str =
