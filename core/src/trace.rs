@@ -132,11 +132,6 @@ pub enum Decision {
         /// The accuser.
         from: Arc<str>,
     },
-    /// A firewall rejects connections to the suspect, so its closed port no longer counts as evidence.
-    Firewalled {
-        /// The suspected member.
-        member: Arc<str>,
-    },
     /// Fast detection has ceased to apply to a suspicion, which lasts longer for it.
     SuspicionExtended {
         /// The suspected member.
@@ -208,5 +203,10 @@ pub enum Decision {
     KeyQueryFailed {
         /// The error in the response.
         reason: Arc<str>,
+    },
+    /// A firewall rejects connections to the suspect, so its closed port no longer counts as evidence.
+    Firewalled {
+        /// The suspected member.
+        member: Arc<str>,
     },
 }
