@@ -31,7 +31,7 @@ pub trait Peer: Sized {
     fn view(&self) -> View;
     /// What the registry knows now.
     fn registry(&self) -> RegistryView;
-    /// Waits for the next event, at most [`TIMEOUT`].
+    /// Waits for the next event, at most [`TIMEOUT`](crate::wait::TIMEOUT).
     fn next(&mut self) -> Delivery;
     /// Stops it at once, without a word to the others. Its sockets are closed on return.
     fn stop(self);
