@@ -65,11 +65,17 @@ pub(crate) async fn all(place: impl Place) {
     }
     let (place, _) = suffer(place, Trouble::GoOn).await;
     is_back(&place, &early, &mut listener).await;
+    if is_done {
+        // A store that has just resumed can still list a registration that it is about to expire. The checks after the
+        // kill below need one that has outlived a TTL since the pause.
+        sleep(SHORT).await;
+    }
 
     let leadership = match place.seat_ttl() {
         Some(ttl) => Some(place.discovery().election("early").ttl(ttl).lead().await.unwrap()),
         None => None,
     };
+    is_back(&place, &early, &mut listener).await;
     let (place, is_done) = suffer(place, Trouble::Kill).await;
     if !is_done {
         return;
