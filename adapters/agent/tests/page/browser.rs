@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use tidings_test_support::loopback::own_port;
 
 use crate::support::{Process, is_here};
 
@@ -49,16 +50,10 @@ impl Browser {
         if !is_here("chromedriver", "--version", "chromium-driver") {
             return None;
         }
-        const STARTED: &str = "started successfully on port ";
-        let driver = Process::spawn(Command::new("chromedriver").arg("--port=0"));
-        driver.wait_for(STARTED, 1);
-        let port = loop {
-            let printed = driver.printed();
-            if let Some((port, _)) = printed.split_once(STARTED).unwrap().1.split_once('.') {
-                break port.parse().unwrap();
-            }
-        };
-        let addr = SocketAddr::from(([127, 0, 0, 1], port));
+        // With `--port=0`, the driver picks a port that is free on `::1` and exits if it is in use on 127.0.0.1.
+        let addr = own_port([127, 0, 0, 1]);
+        let driver = Process::spawn(Command::new("chromedriver").arg(format!("--port={}", addr.port())));
+        driver.wait_for("started successfully", 1);
         let mut args = vec![
             "--headless",
             "--disable-gpu",
