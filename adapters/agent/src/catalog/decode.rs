@@ -41,7 +41,7 @@ impl DecodeError {
                 format!("'{}' must be {}, not {found}", key(names), type_name(expected_type))
             }
             DecodeError::Duration { names, error } => {
-                format!("'{}': {error}; a duration is a number with a unit, such as 10s or 1m30s", key(names))
+                format!("'{}': {error}; {}", key(names), duration::SYNTAX)
             }
             DecodeError::Unknown { field, known } => {
                 let mut known: Vec<String> = known.iter().map(|names| key(names)).collect();

@@ -4,6 +4,9 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+/// Printed below Serf's error text for an invalid duration.
+pub(super) const DURATION_HINT: &str = "A duration is a number with a unit, such as 5s or 1m30s";
+
 /// A configuration error, with its location.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
@@ -23,7 +26,7 @@ pub enum ConfigError {
         path: PathBuf,
         /// All problems found in the file.
         reason: String,
-        /// Advice for its unknown keys, if it has any.
+        /// How to fix it, if there is advice.
         hint: Option<String>,
     },
     /// A service or check of a file cannot be registered as it is written.
@@ -79,7 +82,6 @@ impl ConfigError {
             ConfigError::Decode { hint: Some(hint), .. } | ConfigError::Interface { hint, .. } => {
                 hint.as_str()
             }
-            ConfigError::Decode { reason, .. } => return hint_of(reason),
             _ if *self == ConfigError::key_with_keyring() => "Leave out one of -encrypt and -keyring-file",
             ConfigError::Setting { key: "encrypt_key", .. } => {
                 "A key is the base64 of 16, 24 or 32 bytes: `tidings keygen` prints one for -encrypt"
@@ -97,11 +99,6 @@ impl ConfigError {
         };
         Some(hint.to_owned())
     }
-}
-
-/// A hint for an invalid value, chosen by the error text.
-pub(crate) fn hint_of(problem: &str) -> Option<String> {
-    problem.contains("time: ").then(|| "A duration is a number with a unit, such as 5s or 1m30s".to_owned())
 }
 
 /// Errors were texts in earlier versions.

@@ -248,8 +248,9 @@ impl Fields {
 
     fn duration(&mut self, key: &str) -> Result<Option<Duration>, String> {
         let Some(value) = self.take(key) else { return Ok(None) };
-        let nanos =
-            duration::from_json(&value).unwrap_or(Ok(0)).map_err(|error| format!("'{key}': {error}"))?;
+        let nanos = duration::from_json(&value)
+            .unwrap_or(Ok(0))
+            .map_err(|error| format!("'{key}': {error}; {}", duration::SYNTAX))?;
         match u64::try_from(nanos) {
             Ok(nanos @ 1..) => Ok(Some(Duration::from_nanos(nanos))),
             _ => Err(format!("'{key}' is {value}, but must be a duration above zero, such as \"30s\"")),
@@ -301,7 +302,10 @@ mod tests {
             (r#"{"script": "a", "http": "http://h"}"#, "a handler has one of 'script', 'http' and 'socket'"),
             (r#"{"script": 5}"#, "'script' is 5, but must be a text"),
             (r#"{"http": "ftp://h"}"#, "'http': unsupported protocol scheme \"ftp\""),
-            (r#"{"script": "a", "timeout": "5"}"#, "'timeout': time: missing unit in duration \"5\""),
+            (
+                r#"{"script": "a", "timeout": "5"}"#,
+                "'timeout': time: missing unit in duration \"5\"; a duration is a number with a unit, such as 10s or 1m30s",
+            ),
             (
                 r#"{"script": "a", "timeout": "0s"}"#,
                 "'timeout' is \"0s\", but must be a duration above zero, such as \"30s\"",

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
-use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, SeedList, Settings, hint_of, resolve};
+use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, RejectedFlags, SeedList, Settings, resolve};
 use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
@@ -50,7 +50,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
         return 1;
     }
     let words = words.iter().map(|word| word.to_string_lossy());
-    let flags = match Flags::parse(words) {
+    let flags = match Flags::parse_with_hint(words) {
         Ok(flags) => flags,
         Err(error) => return refuse(outputs, &error),
     };
@@ -87,8 +87,8 @@ fn report(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
     }
 }
 
-fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
-    match error {
+fn refuse(outputs: &Outputs, rejected: &RejectedFlags) -> u8 {
+    match &rejected.error {
         FlagError::Help => {
             outputs.errors.plain(Flags::usage().trim_end());
             0
@@ -98,7 +98,7 @@ fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
             1
         }
         FlagError::Value(problem) => {
-            report(outputs, problem, hint_of(problem));
+            report(outputs, problem, rejected.hint.map(str::to_owned));
             1
         }
     }

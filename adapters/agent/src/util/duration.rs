@@ -7,6 +7,9 @@ use serde_json::Value;
 
 use super::quote::Quoted;
 
+/// Advice to append to a parse error.
+pub(crate) const SYNTAX: &str = "a duration is a number with a unit, such as 10s or 1m30s";
+
 /// The units, by name, in nanoseconds.
 const UNITS: [(&str, u64); 8] = [
     ("ns", 1),

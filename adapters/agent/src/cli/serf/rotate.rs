@@ -230,6 +230,7 @@ impl std::fmt::Display for RotationError {
         };
         match self {
             RotationError::Agent(error) => f.write_str(error),
+            // Serf's key responses carry only text.
             RotationError::Refused(messages)
                 if messages.values().any(|it| it.contains("encryption not enabled")) =>
             {

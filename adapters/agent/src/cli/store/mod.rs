@@ -289,6 +289,7 @@ impl Store {
 
     /// Carries out one operation; false: its condition does not hold.
     async fn holds(&self, operation: Value) -> Result<bool, RequestError> {
+        // Consul's API reports why an operation failed only as text, and this command also runs against Consul.
         const UNMET: [&str; 4] = ["index is stale", "already held", "lock delay", "lock isn't held"];
         match self.transact(&[operation]).await? {
             Ok(_) => Ok(true),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use serde_json::Value;
+use thiserror::Error;
 
 use super::hcl;
 use crate::config::definitions::{Definition, DefinitionKind};
@@ -49,12 +50,22 @@ pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
 }
 
 pub(crate) fn decode(text: &str) -> Result<Settings, String> {
-    settings_of(&parse(text)?)
+    settings_of(&parse(text)?).map_err(|error| error.to_string())
 }
 
-pub(crate) fn settings_of(value: &Value) -> Result<Settings, String> {
+/// Why a file's keys or values were rejected. It displays as Serf's error text.
+#[derive(Debug, Error)]
+pub(crate) enum SettingsError {
+    #[error("{text}")]
+    Fields { text: String, unknown_keys: Vec<String> },
+    #[error("{0}")]
+    Duration(String),
+}
+
+pub(crate) fn settings_of(value: &Value) -> Result<Settings, SettingsError> {
     if !value.is_object() {
-        return Err(problems(vec![format!("'' expected a map, got '{}'", kind(value))]));
+        let text = problems(vec![format!("'' expected a map, got '{}'", kind(value))]);
+        return Err(SettingsError::Fields { text, unknown_keys: Vec::new() });
     }
     let mut settings = Settings::default();
     let mut errors = Vec::new();
@@ -67,7 +78,7 @@ pub(crate) fn settings_of(value: &Value) -> Result<Settings, String> {
             errors.push(format!("'{other}' and '{name}' are one key: the first would be lost"));
         }
         match settings.slot(&key) {
-            None => unknown.push(name.as_str()),
+            None => unknown.push(name.clone()),
             // As in Serf, durations are parsed after all types are checked.
             Some(slot) => fill(&key, slot, value, &mut errors),
         }
@@ -76,7 +87,7 @@ pub(crate) fn settings_of(value: &Value) -> Result<Settings, String> {
         errors.push(format!("'' has invalid keys: {}", unknown.join(", ")));
     }
     if !errors.is_empty() {
-        return Err(problems(errors));
+        return Err(SettingsError::Fields { text: problems(errors), unknown_keys: unknown });
     }
     for (name, value) in &entries {
         if let Some(Slot::Duration(field)) = settings.slot(&name.to_ascii_lowercase())
@@ -84,8 +95,8 @@ pub(crate) fn settings_of(value: &Value) -> Result<Settings, String> {
         {
             // Serf has only top-level durations, and its error omits the key.
             let nanos = nanos.map_err(|error| match name.contains('.') || value.is_number() {
-                true => format!("'{name}': {error}"),
-                false => error.to_string(),
+                true => SettingsError::Duration(format!("'{name}': {error}")),
+                false => SettingsError::Duration(error.to_string()),
             })?;
             *field = Duration::from_nanos(u64::try_from(nanos).unwrap_or(0));
         }
@@ -323,7 +334,7 @@ mod tests {
             (r#"{"dns_config": 5}"#, "1 error(s) decoding:\n\n* 'dns_config' expected a map, got 'float64'"),
             (
                 r#"{"event_handlers": ["a", {"filter": "user", "script": "b", "timeout": "5"}]}"#,
-                "1 error(s) decoding:\n\n* 'event_handlers[1]': 'timeout': time: missing unit in duration \"5\"",
+                "1 error(s) decoding:\n\n* 'event_handlers[1]': 'timeout': time: missing unit in duration \"5\"; a duration is a number with a unit, such as 10s or 1m30s",
             ),
             (
                 r#"{"event_handlers": {"filter": "users", "http": "http://h"}}"#,

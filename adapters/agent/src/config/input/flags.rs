@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use super::sources::{self, Source};
 use super::unknown;
 use crate::config::error::ConfigError;
+use crate::config::error::DURATION_HINT;
 use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
 use crate::config::tags::parse_tag;
@@ -61,6 +62,18 @@ pub enum FlagError {
     Value(String),
 }
 
+/// A [`FlagError`], and advice to print below it.
+pub(crate) struct RejectedFlags {
+    pub(crate) error: FlagError,
+    pub(crate) hint: Option<&'static str>,
+}
+
+impl From<FlagError> for RejectedFlags {
+    fn from(error: FlagError) -> Self {
+        RejectedFlags { error, hint: None }
+    }
+}
+
 /// The error for a positional argument. Serf silently ignores all flags after one. `previous` is the flag before it, and
 /// whether that is a switch without a value.
 fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
@@ -110,6 +123,12 @@ impl Flags {
     /// # Errors
     /// The first invalid argument.
     pub fn parse<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> Result<Flags, FlagError> {
+        Flags::parse_with_hint(words).map_err(|rejected| rejected.error)
+    }
+
+    pub(crate) fn parse_with_hint<S: AsRef<str>>(
+        words: impl IntoIterator<Item = S>,
+    ) -> Result<Flags, RejectedFlags> {
         let (mut flags, known) = (Flags::default(), Flags::all());
         let mut words = words.into_iter();
         let mut previous = None;
@@ -128,16 +147,16 @@ impl Flags {
                     flags.set(flag, value.unwrap_or_else(|| "true".to_owned()))?;
                 }
                 Argument::EndOfFlags => match words.find(|word| !word.as_ref().is_empty()) {
-                    Some(word) => return Err(surplus(word.as_ref(), None)),
+                    Some(word) => return Err(surplus(word.as_ref(), None).into()),
                     None => break,
                 },
-                Argument::Positional => return Err(surplus(word, previous)),
+                Argument::Positional => return Err(surplus(word, previous).into()),
             }
         }
         Ok(flags)
     }
 
-    fn set(&mut self, flag: &Flag, value: String) -> Result<(), FlagError> {
+    fn set(&mut self, flag: &Flag, value: String) -> Result<(), RejectedFlags> {
         let name = flag.name;
         let wrong = |kind: &str, value: &str| {
             FlagError::Usage(format!("invalid {kind}value {} for flag -{name}: parse error", Quoted(value)))
@@ -157,8 +176,10 @@ impl Flags {
             Some(Slot::Switch(field)) => *field = Some(boolean()?),
             Some(Slot::Int(field)) => *field = go::parse_int(&value).map_err(|_| wrong("", &value))?,
             Some(Slot::Duration(field)) => {
-                *field =
-                    duration::parse(&value).map_err(|error| FlagError::Value(format!("Error: {error}")))?;
+                *field = duration::parse(&value).map_err(|error| RejectedFlags {
+                    error: FlagError::Value(format!("Error: {error}")),
+                    hint: Some(DURATION_HINT),
+                })?;
             }
             Some(Slot::Map(field)) => {
                 let (key, value) = parse_tag(&value).map_err(|error| {

@@ -5,9 +5,11 @@ use std::{fs, io};
 
 use serde_json::Value;
 
+use super::file::SettingsError;
 use super::file::{self, has_extension};
 use super::unknown::keys_hint;
 use crate::config::error::ConfigError;
+use crate::config::error::DURATION_HINT;
 use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
 use crate::util::errors::FileError;
@@ -113,13 +115,18 @@ fn empty_protections(row: &Setting, empty: &[&Assignment], merged: &mut Settings
 
 fn read_file(path: &Path, assignments: &mut Vec<Assignment>) -> Result<Settings, ConfigError> {
     let text = file::read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
-    let invalid = |reason: String| {
-        let empty = || "The file is empty; one without settings holds {}".to_owned();
-        let hint = text.trim().is_empty().then(empty).or_else(|| keys_hint(&reason));
-        ConfigError::Decode { path: path.to_owned(), reason, hint }
-    };
-    let value = file::parse_as(path, &text).map_err(invalid)?;
-    let mut settings = file::settings_of(&value).map_err(invalid)?;
+    let invalid = |reason, hint| ConfigError::Decode { path: path.to_owned(), reason, hint };
+    let value = file::parse_as(path, &text).map_err(|reason| {
+        let hint = "The file is empty; one without settings holds {}";
+        invalid(reason, text.trim().is_empty().then(|| hint.to_owned()))
+    })?;
+    let mut settings = file::settings_of(&value).map_err(|error| {
+        let hint = match &error {
+            SettingsError::Fields { unknown_keys, .. } => keys_hint(unknown_keys),
+            SettingsError::Duration(_) => Some(DURATION_HINT.to_owned()),
+        };
+        invalid(error.to_string(), hint)
+    })?;
     settings.access.set_source(path, &text);
     for definition in &mut settings.definitions {
         definition.file = path.to_owned();

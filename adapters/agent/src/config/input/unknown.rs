@@ -9,15 +9,14 @@ use crate::util::spelling::{did_you_mean, nearest};
 /// Unknown keys of a file that get a line of advice.
 const ADVISED_MAX: usize = 200;
 
-/// A line for each unknown key of a decoding error that is Consul's or mistyped. If there are others, the keys that are
-/// allowed in their objects follow.
-pub(crate) fn keys_hint(error: &str) -> Option<String> {
-    let (_, rest) = error.split_once("' has invalid keys: ")?;
+/// A line for each unknown key that is Consul's or mistyped. If there are others, the keys that are allowed in their objects
+/// follow.
+pub(crate) fn keys_hint(unknown_keys: &[String]) -> Option<String> {
     let mut known: Vec<&str> = row::keys().chain(row::groups()).collect();
     known.sort_unstable();
     known.dedup();
     let (mut lines, mut objects) = (Vec::new(), Vec::new());
-    for name in rest.lines().next()?.split(", ").take(ADVISED_MAX) {
+    for name in unknown_keys.iter().take(ADVISED_MAX) {
         let key = name.to_ascii_lowercase();
         match key_advice(&key, &known) {
             Some(advice) => lines.push(format!("`{}`: {advice}", EscapedText(name))),
@@ -59,7 +58,7 @@ pub(crate) fn flag_error(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::file;
+    use super::super::file::{SettingsError, settings_of};
     use super::*;
 
     #[test]
@@ -80,7 +79,9 @@ mod tests {
                 "`bind_addr`: use `bind`\nAllowed keys are mdns.disable_ipv4, mdns.disable_ipv6, mdns.interface",
             ),
         ] {
-            assert_eq!(keys_hint(&file::decode(text).unwrap_err()).unwrap(), expected);
+            let error = settings_of(&serde_json::from_str(text).unwrap()).unwrap_err();
+            let SettingsError::Fields { unknown_keys, .. } = error else { panic!("{error}") };
+            assert_eq!(keys_hint(&unknown_keys).unwrap(), expected);
         }
     }
 

@@ -307,7 +307,8 @@ impl Timing {
         let amount = match self.min {
             Amount::Time(_) => {
                 let nanos = duration::from_json(value).ok_or(TimingError::Type("string"))?;
-                let nanos = nanos.map_err(|error| TimingError::Value(format!("'{key}': {error}")))?;
+                let nanos = nanos
+                    .map_err(|error| TimingError::Value(format!("'{key}': {error}; {}", duration::SYNTAX)))?;
                 u64::try_from(nanos).ok().map(|nanos| Amount::Time(Duration::from_nanos(nanos)))
             }
             Amount::Count(_) => {
@@ -417,7 +418,7 @@ mod tests {
             (r#"{"probe": {"interval": "-1s"}}"#, "'timings.probe.interval' is \"-1s\", but must be from"),
             (
                 r#"{"probe": {"interval": "5"}}"#,
-                "'timings.probe.interval': time: missing unit in duration \"5\"",
+                "'timings.probe.interval': time: missing unit in duration \"5\"; a duration is a number with a unit, such as 10s or 1m30s",
             ),
             (r#"{"probe": {"interval": true}}"#, "'timings.probe.interval' expected type 'string', got"),
             (r#"{"gossip": {"nodes": 2.5}}"#, "'timings.gossip.nodes' expected type 'int', got"),
