@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use clap::Parser;
 use http::Method;
-use serde_json::{Map, Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use tidings_client::consul::{Session, SessionCheck};
 
 use super::Store;
@@ -40,27 +41,50 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
     let format = flags.web.format()?;
     let path = if flags.node.is_empty() { "list".to_owned() } else { format!("node/{}", part(&flags.node)) };
     let store = Store::new(flags.web.client(terminal)?);
-    let mut sessions = store.wait(terminal, store.sessions(Method::GET, &path)).await?;
-    let mut locks = if sessions.is_empty() { BTreeMap::new() } else { read_locks(&store, terminal).await };
-    let mut rows = Vec::new();
-    for json in &mut sessions {
-        let Session { id, node, ttl, behavior, name, .. } = typed(json)?;
-        let mut holds = None;
-        if let Some(held) = locks.remove(&id) {
-            // Agents up to 0.2.0 ignore `detailed`, and send only the keys.
-            let held =
-                held.into_iter().map(|it| if it.is_string() { json!({ "Key": it }) } else { it }).collect();
-            holds = Some(describe_locks(&node, &typed::<Vec<LockInfo>>(&held)?));
-            json["Locks"] = held;
-        }
+    let sessions = store.wait(terminal, store.sessions(Method::GET, &path)).await?;
+    let mut held = if sessions.is_empty() { BTreeMap::new() } else { read_locks(&store, terminal).await };
+    let (mut listed, mut rows) = (Vec::new(), Vec::new());
+    for session in sessions {
+        let Session { id, node, ttl, behavior, name, .. } = typed(&session)?;
+        let locks: Vec<LockInfo> = held.remove(&id).into_iter().flatten().map(LockInfo::from).collect();
+        let holds = (!locks.is_empty()).then(|| describe_locks(&node, &locks));
         let ttl = if ttl.is_empty() { "-".to_owned() } else { ttl };
         rows.push([id, node, ttl, behavior, name].into_iter().chain(holds).collect());
+        listed.push(ListedSession { session, locks });
     }
-    format.list(terminal, &sessions, &rows)
+    format.list(terminal, &listed, &rows)
+}
+
+/// An item of `session list -format=json`.
+#[derive(Serialize)]
+struct ListedSession {
+    /// Exactly as the agent sent it.
+    #[serde(flatten)]
+    session: Value,
+    #[serde(rename = "Locks", skip_serializing_if = "Vec::is_empty")]
+    locks: Vec<LockInfo>,
+}
+
+/// A lock in the response to `/v1/session/locks?detailed`.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum ReportedLock {
+    /// Agents up to 0.2.0 ignore `detailed`.
+    Key(String),
+    Detailed(LockInfo),
+}
+
+impl From<ReportedLock> for LockInfo {
+    fn from(lock: ReportedLock) -> Self {
+        match lock {
+            ReportedLock::Key(key) => LockInfo { key, ..LockInfo::default() },
+            ReportedLock::Detailed(info) => info,
+        }
+    }
 }
 
 /// The locks of each session that holds any. The list of sessions is still useful without them, so a failure only warns.
-async fn read_locks(store: &Store, terminal: &mut Terminal<'_>) -> BTreeMap<String, Vec<Value>> {
+async fn read_locks(store: &Store, terminal: &mut Terminal<'_>) -> BTreeMap<String, Vec<ReportedLock>> {
     let reply = store.wait(terminal, store.session(Method::GET, "locks?detailed", String::new())).await;
     // Consul has no such endpoint.
     if reply.as_ref().is_ok_and(|reply| reply.status == http::StatusCode::NOT_FOUND) {
