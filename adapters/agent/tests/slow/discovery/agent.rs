@@ -7,45 +7,36 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Registration};
+use tidings_test_support::server::{Host, Server};
 use tidings_test_support::wait::until_async;
 use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
 use crate::support::web::{get, put};
-use crate::support::{Process, Spec, agent as start, own_addr, start_alpha};
+use crate::support::{Process, Spec, agent as start, own_addr};
 
 /// The longest anything is awaited.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// TTL of registrations that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);
 
-/// An agent with a store for keys, as a process.
+/// An agent that hosts the store.
 struct Alpha {
+    server: Server,
     dir: TempDir,
     http: SocketAddr,
-    process: Option<Process>,
-    /// How often it was started without what it knew.
-    lives: usize,
 }
 
 impl Alpha {
     fn start() -> Alpha {
-        let mut alpha =
-            Alpha { dir: tempfile::tempdir().unwrap(), http: own_addr(), process: None, lives: 0 };
-        alpha.come_back();
-        alpha
-    }
-
-    /// Starts it (again) where it was.
-    fn come_back(&mut self) {
-        let (http, data) = (format!("-http-addr={}", self.http), format!("-data-dir=data{}", self.lives));
-        let process = start_alpha(self.dir.path(), &[&http, &data, "-store"]);
-        process.shown::<SocketAddr>("HTTP addr");
-        self.process = Some(process);
-    }
-
-    fn signal(&self, name: &str) {
-        self.process.as_ref().unwrap().signal(name);
+        let (dir, http) = (tempfile::tempdir().unwrap(), own_addr());
+        let words = format!(
+            "agent -node=alpha -bind=127.0.0.1:0 -rpc-addr=127.0.0.1:0 -profile=local -http-addr={http} -data-dir=data -store"
+        );
+        let words = words.split(' ').map(str::to_owned).collect();
+        let mut server = Server::new(Host::local(), dir.path(), env!("CARGO_BIN_EXE_tidings"), words);
+        server.start_agent();
+        Alpha { server, dir, http }
     }
 
     async fn get(&self, path: &str) -> Value {
@@ -80,13 +71,13 @@ impl Place for Alpha {
 
     fn suffer(&mut self, trouble: Trouble) -> bool {
         match trouble {
-            Trouble::Stop => self.signal("STOP"),
-            Trouble::GoOn => self.signal("CONT"),
-            Trouble::Kill => self.process = None,
-            Trouble::Start => self.come_back(),
+            Trouble::Stop => self.server.process().signal("STOP"),
+            Trouble::GoOn => self.server.process().signal("CONT"),
+            Trouble::Kill => self.server.kill(),
+            Trouble::Start => self.server.start_agent(),
             Trouble::StartEmpty => {
-                self.lives += 1;
-                self.come_back();
+                std::fs::remove_dir_all(self.dir.path().join("data")).unwrap();
+                self.server.start_agent();
             }
         }
         true

@@ -3,13 +3,14 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use tidings_test_support::server::{self, Host};
 use tidings_test_support::wait::poll;
 
-use crate::support::{Process, is_here, own_ip, skipped};
+use crate::support::{is_here, own_ip, skipped};
 
 /// Where Debian has the classes.
 const JARS: &str = "/usr/share/java";
@@ -18,8 +19,8 @@ const JARS: &str = "/usr/share/java";
 pub(crate) struct Server {
     /// `host:port` for clients.
     pub(crate) addr: String,
+    jvm: server::Server,
     dir: TempDir,
-    process: Option<Process>,
 }
 
 /// Whether there is a ZooKeeper to test with. If not, the test is skipped with a message.
@@ -76,7 +77,11 @@ impl Server {
                  admin.enableServer=false\n4lw.commands.whitelist=*\n{peers}"
             );
             std::fs::write(dir.path().join("zoo.cfg"), config).unwrap();
-            let mut server = Server { addr: format!("{ip}:2181"), dir, process: None };
+            let mut command = java("java", &["zookeeper"], dir.path());
+            command.args(["org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"]);
+            let words = command.get_args().map(|word| word.to_str().unwrap().to_owned()).collect();
+            let jvm = server::Server::new(Host::local(), dir.path(), "java", words);
+            let mut server = Server { addr: format!("{ip}:2181"), jvm, dir };
             server.start(n);
             server
         };
@@ -90,9 +95,7 @@ impl Server {
         let data = self.dir.path().join("data");
         std::fs::create_dir_all(&data).unwrap();
         std::fs::write(data.join("myid"), number.to_string()).unwrap();
-        let mut command = java("java", &["zookeeper"], self.dir.path());
-        command.args(["org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"]);
-        self.process = Some(Process::spawn(command.current_dir(self.dir.path()).stderr(Stdio::null())));
+        self.jvm.start();
     }
 
     /// Starts one that is alone again.
@@ -132,14 +135,11 @@ impl Server {
     }
 
     pub(crate) fn kill(&mut self) {
-        if let Some(process) = self.process.take() {
-            process.signal("KILL");
-            process.end();
-        }
+        self.jvm.kill();
     }
 
     /// `STOP` and `CONT` make it slow.
     pub(crate) fn signal(&self, name: &str) {
-        self.process.as_ref().expect("it runs").signal(name);
+        self.jvm.process().signal(name);
     }
 }
