@@ -1,15 +1,11 @@
 //! The driver conformance tests on async-std.
 
-#[path = "../../tokio/tests/actors/mod.rs"]
-mod actors;
-#[path = "../../tokio/tests/hosted/mod.rs"]
-mod hosted;
-
-use hosted::{Host, Hosted};
-use tidings_async_std::{Events, Handle, Options, spawn_actor, spawn_with_events};
-use tidings_core::Config;
-use tidings_test_support::conformance;
+use tidings_async_std::{ActorHandle, Events, Handle, Options, SpawnError, spawn_actor, spawn_with_events};
+use tidings_core::{Actor, Config};
+use tidings_test_support::driver::actors::ActorHost;
+use tidings_test_support::driver::{Host, Hosted};
 use tidings_test_support::wait::TIMEOUT;
+use tidings_test_support::{actor_conformance, conformance};
 
 struct Tested;
 
@@ -24,4 +20,15 @@ impl Host for Tested {
     }
 }
 
+impl ActorHost for Tested {
+    fn spawn_actor<A: Actor>(
+        config: Config,
+        options: Options,
+        actor: A,
+    ) -> Result<ActorHandle<A>, SpawnError> {
+        spawn_actor(config, options, actor)
+    }
+}
+
 conformance!(Hosted<Tested>);
+actor_conformance!(Tested);

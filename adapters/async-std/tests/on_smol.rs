@@ -1,15 +1,12 @@
 //! The driver conformance tests on smol's executor.
 
-#[path = "../../tokio/tests/hosted/mod.rs"]
-mod hosted;
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hosted::{Host, Hosted};
 use tidings_async_std::{Error, Events, Handle, Notice, Options, node};
 use tidings_core::{Config, Event};
 use tidings_test_support::conformance;
+use tidings_test_support::driver::{Host, Hosted};
 use tidings_test_support::loopback;
 use tidings_test_support::wait::TIMEOUT;
 

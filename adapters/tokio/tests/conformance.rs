@@ -1,25 +1,18 @@
 //! The driver conformance tests on tokio.
 
-mod actors;
-mod hosted;
-
 use std::sync::LazyLock;
 
-use hosted::{Host, Hosted};
 use tidings_core::{Actor, Config};
-use tidings_test_support::conformance;
+use tidings_test_support::driver::actors::ActorHost;
+use tidings_test_support::driver::{Host, Hosted};
 use tidings_test_support::wait::TIMEOUT;
+use tidings_test_support::{actor_conformance, conformance};
 use tidings_tokio::{ActorHandle, Events, Handle, Options, SpawnError, spawn_with_events};
 use tokio::runtime::Runtime;
 
 static TOKIO: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
 struct Tested;
-
-fn spawn_actor<A: Actor>(config: Config, options: Options, actor: A) -> Result<ActorHandle<A>, SpawnError> {
-    let _inside = TOKIO.enter();
-    tidings_tokio::spawn_actor(config, options, actor)
-}
 
 impl Host for Tested {
     fn start(config: Config, options: Options) -> (Handle, Events) {
@@ -32,4 +25,16 @@ impl Host for Tested {
     }
 }
 
+impl ActorHost for Tested {
+    fn spawn_actor<A: Actor>(
+        config: Config,
+        options: Options,
+        actor: A,
+    ) -> Result<ActorHandle<A>, SpawnError> {
+        let _inside = TOKIO.enter();
+        tidings_tokio::spawn_actor(config, options, actor)
+    }
+}
+
 conformance!(Hosted<Tested>);
+actor_conformance!(Tested);

@@ -1,6 +1,8 @@
 //! Helpers that the tests of several crates share. This crate is not published.
 
 pub mod conformance;
+#[cfg(feature = "driver")]
+pub mod driver;
 pub mod linear;
 pub mod loopback;
 #[cfg(feature = "process")]

@@ -1,11 +1,5 @@
 //! Members on a network in memory, with tokio's clock paused.
 
-#[path = "../../docs/hits.rs"]
-#[allow(unreachable_pub, reason = "it is written as a library")]
-mod hits;
-#[path = "../actors/scripted.rs"]
-mod scripted;
-
 use std::io::ErrorKind;
 use std::pin::pin;
 use std::time::Duration;
@@ -13,13 +7,13 @@ use std::time::Duration;
 use futures_lite::future::poll_once;
 use tidings_core::actor::Timer;
 use tidings_core::{Actor, Command, Config, Event, Status, Time};
+use tidings_test_support::driver::hits::Hits;
+use tidings_test_support::driver::scripted::{Scripted, Step, eval, step};
 use tidings_tokio::memory::{Network, Pipe};
 use tidings_tokio::{ActorHandle, Handle, Options, SpawnError, actor, node};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
 
-use self::hits::Hits;
-use self::scripted::{Scripted, Step, eval, step};
 use crate::until;
 
 const fn secs(count: u64) -> Duration {

@@ -1,22 +1,28 @@
-//! A node behind a [`Handle`], as the conformance tests see it; the runtime is the test file's.
+//! Tests that the driver must pass on every async runtime.
+
+pub mod actors;
+#[path = "../../../../adapters/tokio/docs/hits.rs"]
+pub mod hits;
+pub mod scripted;
 
 use std::future::Future;
 use std::net::SocketAddr;
 
+use crate::conformance::{Delivery, Peer};
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Reply, View};
-use tidings_test_support::conformance::{Delivery, Peer};
 use tidings_tokio::{Error, Events, Handle, Notice, Options};
 
 /// A runtime to test on.
-pub(crate) trait Host {
+pub trait Host {
     /// Starts a node on it.
     fn start(config: Config, options: Options) -> (Handle, Events);
-    /// Runs a future to completion, within the tests' time-out.
+    /// Runs a future to completion, within the tests' timeout.
     fn wait<T>(future: impl Future<Output = T>) -> T;
 }
 
-pub(crate) struct Hosted<H> {
+/// A node behind a [`Handle`], as the conformance tests see it.
+pub struct Hosted<H> {
     handle: Handle,
     events: Events,
     host: std::marker::PhantomData<H>,

@@ -1,5 +1,4 @@
 //! An actor that runs the closures of a test.
-#![allow(dead_code, reason = "each test binary uses a part")]
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,17 +8,17 @@ use tidings_core::{Command, CommandError, Reply};
 
 /// Its timers reply to the call with their number. It responds to a request `N` with `N` bytes, and never to `wait`.
 #[derive(Debug, Default)]
-pub(crate) struct Scripted {
+pub struct Scripted {
     /// Calls that get the outcome of a request.
-    pub(crate) requests: BTreeMap<Token, CallId>,
+    pub requests: BTreeMap<Token, CallId>,
     /// It gives this command again after each reply.
-    pub(crate) repeats: Option<Command>,
-    pub(crate) replies: usize,
+    pub repeats: Option<Command>,
+    pub replies: usize,
 }
 
 type Script = dyn FnOnce(&mut Scripted, &mut Context<'_, Scripted>, CallId) + Send;
 
-pub(crate) struct Step(Box<Script>);
+pub struct Step(Box<Script>);
 
 impl fmt::Debug for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -28,16 +27,12 @@ impl fmt::Debug for Step {
 }
 
 /// A call that replies later, or never.
-pub(crate) fn step(
-    run: impl FnOnce(&mut Scripted, &mut Context<'_, Scripted>, CallId) + Send + 'static,
-) -> Step {
+pub fn step(run: impl FnOnce(&mut Scripted, &mut Context<'_, Scripted>, CallId) + Send + 'static) -> Step {
     Step(Box::new(run))
 }
 
 /// A call that replies with the closure's result, as `Debug` prints it.
-pub(crate) fn eval<T: fmt::Debug>(
-    run: impl FnOnce(&mut Context<'_, Scripted>) -> T + Send + 'static,
-) -> Step {
+pub fn eval<T: fmt::Debug>(run: impl FnOnce(&mut Context<'_, Scripted>) -> T + Send + 'static) -> Step {
     step(|_, cx, id| {
         let result = run(cx);
         cx.reply(id, format!("{result:?}"));
