@@ -17,8 +17,9 @@ const NAMES_MAX: usize = 8;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Diagnoses cluster problems, and names the members at fault. All members probe each other over\n  \
-             UDP and TCP, and report their recent observations. Exits with status 1 if there is a problem.",
+    about = "Diagnoses cluster problems and identifies the members that cause them. All members probe each\n  \
+             other over UDP and TCP and report what they have seen recently. Exits with status 1 if it finds\n  \
+             an ongoing problem.",
     override_usage = "tidings doctor [options]"
 )]
 pub(crate) struct Flags {
@@ -49,7 +50,7 @@ pub(super) async fn examine(client: &Client) -> Result<DoctorReport, String> {
 fn text(answer: &DoctorReport) -> String {
     let mut text = String::new();
     for Finding { trouble, members, seen, by, advice, past } in &answer.findings {
-        let when = if *past { ", lately" } else { "" };
+        let when = if *past { ", recently resolved" } else { "" };
         let _ = writeln!(text, "{} ({trouble}{when}): {}", listed(members), EscapedText(seen));
         if !by.is_empty() {
             let _ = writeln!(text, "  seen by {}", listed(by));
@@ -57,23 +58,24 @@ fn text(answer: &DoctorReport) -> String {
         let _ = writeln!(text, "  {}\n", EscapedText(advice));
     }
     if answer.more > 0 {
-        let _ = writeln!(text, "There are {} more findings.\n", answer.more);
+        let noun = if answer.more == 1 { "finding" } else { "findings" };
+        let _ = writeln!(text, "{} more {noun} not shown.\n", answer.more);
     }
     let present = answer.findings.iter().filter(|finding| !finding.past).count() + answer.more;
     let (members, witnesses) = (answer.members, answer.witnesses);
     let verdict = match present {
-        0 => "Nothing is wrong".to_owned(),
-        1 => "1 thing is wrong".to_owned(),
-        n => format!("{n} things are wrong"),
+        0 => "No problems found".to_owned(),
+        1 => "Found 1 problem".to_owned(),
+        n => format!("Found {n} problems"),
     };
-    let _ = write!(text, "{verdict}: {witnesses} of {members} members reported how they reach the others.");
+    let _ = write!(text, "{verdict} ({witnesses} of {members} members responded).");
     for (who, why) in [
-        (&answer.silent, "did not answer in time, though others reach them"),
-        (&answer.mute, "sent no report (Serf agents never do); others reach them"),
-        (&answer.untried, "were not tried this time"),
+        (&answer.silent, "reachable, but did not respond in time"),
+        (&answer.mute, "reachable, but sent no report (Serf agents never send one)"),
+        (&answer.untried, "not probed in this run"),
     ] {
         if !who.is_empty() {
-            let _ = write!(text, "\nNot all is known of {}: they {why}.", listed(who));
+            let _ = write!(text, "\nIncomplete results for {}: {why}.", listed(who));
         }
     }
     text
@@ -104,7 +106,7 @@ mod tests {
     #[test]
     fn a_healthy_cluster_takes_one_line() {
         let answer = DoctorReport { members: 3, witnesses: 3, ..DoctorReport::default() };
-        assert_eq!(text(&answer), "Nothing is wrong: 3 of 3 members reported how they reach the others.");
+        assert_eq!(text(&answer), "No problems found (3 of 3 members responded).");
     }
 
     #[test]
@@ -129,12 +131,12 @@ b\\x1b[2J (udp): No datagram to it is answered.
   seen by a and c
   Let UDP in.
 
-b\\x1b[2J (udp, lately): No datagram to it is answered.
+b\\x1b[2J (udp, recently resolved): No datagram to it is answered.
   seen by a and c
   Let UDP in.
 
-1 thing is wrong: 2 of 4 members reported how they reach the others.
-Not all is known of serf: they sent no report (Serf agents never do); others reach them.";
+Found 1 problem (2 of 4 members responded).
+Incomplete results for serf: reachable, but sent no report (Serf agents never send one).";
         assert_eq!(text(&answer), expected);
     }
 

@@ -70,7 +70,7 @@ fn configure(command: Command) -> Command {
         .disable_help_flag(true)
         .disable_version_flag(true)
         .args_override_self(true)
-        .help_template("Usage: {usage}\n\n  {about}\n\nOptions, with one dash or two:\n\n{options}")
+        .help_template("Usage: {usage}\n\n  {about}\n\nOptions (accepted with one or two dashes):\n\n{options}")
         .term_width(100)
 }
 
@@ -97,7 +97,7 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
             Argument::Positional => {
                 if let Some(meant) = mistyped(command, word) {
                     return Err(error(format!(
-                        "{text:?} begins with a typographic dash; the flag is written {meant}"
+                        "{text:?} begins with a typographic dash; retype it with a plain hyphen: {meant}"
                     )));
                 }
                 rest.push(word.clone());
@@ -188,7 +188,7 @@ pub(crate) fn integer(text: &str) -> Result<i64, &'static str> {
 
 /// Reads the number of a port; 0 stands for none.
 pub(crate) fn port(text: &str) -> Result<u16, &'static str> {
-    u16::try_from(integer(text)?).map_err(|_| "a port is a number from 1 to 65535")
+    u16::try_from(integer(text)?).map_err(|_| "the port must be a number from 1 to 65535")
 }
 
 /// A flag as packages show it: in manual pages and shell completions.
@@ -327,7 +327,7 @@ mod tests {
     fn a_flag_with_a_typographic_dash_is_no_word() {
         for word in ["\u{2013}count=1", "\u{2014}count=1", "\u{2212}count=1"] {
             let FlagError(text) = parse_words(&[word, "a"]).unwrap_err();
-            assert!(text.unwrap().ends_with("the flag is written -count=1"));
+            assert!(text.unwrap().ends_with("retype it with a plain hyphen: -count=1"));
         }
         assert_eq!(parse_words(&["\u{2013}nope"]).unwrap().words, ["\u{2013}nope"]);
         assert_eq!(

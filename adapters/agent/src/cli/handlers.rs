@@ -36,22 +36,23 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Adds an event handler until the agent exits: a script, a webhook URL or a Unix socket\n  \
-             (unix:PATH). Give it as one argument, as for the agent's -event-handler. Scripts and sockets\n  \
-             need an agent with -enable-script-checks.",
+    about = "Adds an event handler to the running agent. The handler can be a script, a webhook URL or a Unix\n  \
+             socket (unix:PATH), and lasts until the agent exits. Pass it as a single argument, in the same\n  \
+             format as the agent's -event-handler flag. To add a script or a socket, the agent must be\n  \
+             running with -enable-script-checks.",
     override_usage = "tidings handlers add [options] [EVENT,...=]SCRIPT"
 )]
 pub(crate) struct AddFlags {
-    /// Time-out of a run; by default none for scripts, 30s for others
+    /// Timeout for each invocation [default: none for scripts, 30s for webhooks and sockets]
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     timeout: String,
-    /// Events handled concurrently; 1 preserves their order
+    /// Number of events to handle concurrently; use 1 to handle them in order
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     concurrency: usize,
-    /// Retries after a failure, with a back-off of 1s, 2s, 4s and so on
+    /// Number of times to retry after a failure, with exponential backoff (1s, 2s, 4s, ...)
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     retry: usize,
-    /// Queue size in events; on overflow the oldest are dropped
+    /// Maximum number of queued events; when the queue is full, the oldest are dropped
     #[arg(long, value_name = "NUMBER", default_value = "4096")]
     queue: usize,
     #[command(flatten)]
@@ -80,9 +81,10 @@ pub(crate) async fn add(flags: AddFlags, terminal: &mut Terminal<'_>) -> Result<
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Removes event handlers; a run in progress continues. Give the script as `tidings handlers` shows\n  \
-             it, as one argument, optionally limited to some events. A reload restores handlers from the\n  \
-             configuration. The exit status is 2 if none matches.",
+    about = "Removes event handlers. Pass the script as a single argument, as shown by `tidings handlers`.\n  \
+             Prefix it with EVENT,...= to remove it for those events only. An invocation that is already\n  \
+             running is not interrupted. Handlers defined in the configuration come back on the next reload.\n  \
+             Exits with status 2 if no handler matches.",
     override_usage = "tidings handlers remove [options] [EVENT,...=]SCRIPT"
 )]
 pub(crate) struct RemoveFlags {
@@ -96,7 +98,7 @@ pub(crate) async fn remove(flags: RemoveFlags, terminal: &mut Terminal<'_>) -> R
     let handler = named(&flags.words)?;
     let removed = call(&flags.rpc, terminal, "remove-handler", handler).await?.handlers;
     if removed.is_empty() {
-        return Err(Failure::Nothing(format!("No handler {}", Quoted(&flags.words[0]))));
+        return Err(Failure::Nothing(format!("No handler matches {}", Quoted(&flags.words[0]))));
     }
     for report in removed {
         terminal.line(format_args!("Handler removed: {}", spec(&report)))?;
@@ -107,7 +109,7 @@ pub(crate) async fn remove(flags: RemoveFlags, terminal: &mut Terminal<'_>) -> R
 /// Parses the handler argument into a request object.
 fn named(words: &[String]) -> Result<Map<String, Value>, Failure> {
     let [word] = words else {
-        return Err(Failure::Usage(Some("The handler must be given as one word: put it in quotes.")));
+        return Err(Failure::Usage(Some("Specify the handler as a single argument, quoted if it has spaces.")));
     };
     let (filter, plan) = read(word).map_err(Failure::Line)?;
     let mut object = plan.object();

@@ -21,7 +21,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Events and queries", "event query handlers"),
     ("Troubleshooting", "doctor top monitor info reachability rtt"),
     ("Configuration and security", "reload keygen keys token"),
-    ("Apps of Blued's interface", "apps routers sync"),
+    ("Blued-compatible apps", "apps routers sync"),
 ];
 const OTHERS: &str = "Other";
 
@@ -116,7 +116,7 @@ fn usage() -> String {
     for (heading, commands) in grouped() {
         let _ = write!(text, "\n  {heading}\n{}", rows(&commands, width));
     }
-    text + "\n`tidings help COMMAND` explains a command and its flags.\n"
+    text + "\nRun `tidings help COMMAND` for details on a command and its flags.\n"
 }
 
 /// The usage of the commands whose names begin with `family`, such as `kv `.

@@ -14,7 +14,7 @@ pub(crate) struct Interrupt(Signals);
 
 impl Interrupt {
     pub(crate) fn catch() -> Result<Interrupt, Failure> {
-        signals().map(Interrupt).context("Cannot catch signals")
+        signals().map(Interrupt).context("Cannot install a signal handler")
     }
 
     /// Waits for the next signal. Cancel safe.

@@ -94,12 +94,12 @@ const COMMANDS: &[Command] = &[
         flags: flags::of_agent,
         run: |words, _| crate::start::run(words),
     },
-    client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered at the agent"),
-    client!(Own, backup::BackupFlags, backup::backup, "backup", "Saves the store to a file"),
-    client!(Own, datacenters, "datacenters", "Lists the datacenters, and the way to each"),
+    client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered with the agent"),
+    client!(Own, backup::BackupFlags, backup::backup, "backup", "Saves a backup of the KV store to a file"),
+    client!(Own, datacenters, "datacenters", "Lists datacenters with their status and gateways"),
     client!(Own, deregister, "deregister", "Removes service instances from the agent"),
-    client!(Own, doctor, "doctor", "Diagnoses cluster problems, and names the members at fault"),
-    client!(Verbatim, elect, "elect", "Runs a command on one host at a time, by leader election"),
+    client!(Own, doctor, "doctor", "Diagnoses cluster problems and their causes"),
+    client!(Verbatim, elect, "elect", "Elects a leader and runs a command only on that host"),
     client!(Serf, event, "event", "Send a custom event through the cluster"),
     client!(Own, check::FailFlags, check::fail, "fail", "Marks TTL checks as critical"),
     client!(Serf, force_leave, "force-leave", "Forces a member of the cluster to enter the \"left\" state"),
@@ -118,18 +118,18 @@ const COMMANDS: &[Command] = &[
         flags: Vec::new,
         run: keygen::run,
     },
-    client!(Serf, keys, "keys", "Manipulate the encryption keys of the cluster"),
-    client!(Own, kv::delete::Flags, kv::delete::run, "kv delete", "Deletes keys of the store"),
+    client!(Serf, keys, "keys", "Manages the cluster's gossip encryption keys"),
+    client!(Own, kv::delete::Flags, kv::delete::run, "kv delete", "Deletes keys from the KV store"),
     client!(Own, kv::export::Flags, kv::export::run, "kv export", "Exports keys and values as JSON"),
-    client!(Own, kv::get::Flags, kv::get::run, "kv get", "Shows values of the store"),
+    client!(Own, kv::get::Flags, kv::get::run, "kv get", "Reads values from the KV store"),
     client!(Own, kv::import::Flags, kv::import::run, "kv import", "Imports keys and values from a file"),
-    client!(Own, kv::list::Flags, kv::list::run, "kv list", "Lists keys of the store"),
-    client!(Verbatim, kv::put::Flags, kv::put::run, "kv put", "Writes a value to the store"),
+    client!(Own, kv::list::Flags, kv::list::run, "kv list", "Lists keys in the KV store"),
+    client!(Verbatim, kv::put::Flags, kv::put::run, "kv put", "Writes a value to the KV store"),
     client!(Serf, leave, "leave", "Gracefully leaves the cluster and shuts the agent down"),
     client!(Verbatim, lock, "lock", "Runs a command under a distributed lock"),
     client!(Serf, members, "members", "Lists the members of a cluster"),
     client!(Serf, monitor, "monitor", "Stream logs and events from an agent"),
-    client!(Own, nodes, "nodes", "Lists the nodes of the catalog"),
+    client!(Own, nodes, "nodes", "Lists the nodes in the catalog"),
     client!(Own, check::PassFlags, check::pass, "pass", "Marks TTL checks as passing"),
     client!(Serf, query, "query", "Send a query to the cluster"),
     client!(Serf, reachability, "reachability", "Test network reachability"),
@@ -138,14 +138,14 @@ const COMMANDS: &[Command] = &[
         register::Flags,
         register::run,
         "register",
-        "Registers service instances at the agent"
+        "Registers service instances with the agent"
     ),
     client!(Own, reload, "reload", "Reloads the agent's configuration"),
-    client!(Own, backup::RestoreFlags, backup::restore, "restore", "Restores the store from a backup"),
+    client!(Own, backup::RestoreFlags, backup::restore, "restore", "Restores the KV store from a backup"),
     client!(Own, blued::RoutersFlags, blued::routers, "routers", "Lists the addresses of services"),
     client!(Serf, rtt, "rtt", "Estimates network round trip time between nodes"),
     client!(Own, service, "service", "Shows the instances of a service"),
-    client!(Own, services, "services", "Lists the services of the cluster"),
+    client!(Own, services, "services", "Lists the services in the cluster"),
     client!(
         Own,
         session::CreateFlags,
@@ -154,16 +154,16 @@ const COMMANDS: &[Command] = &[
         "Creates a session, which can hold locks"
     ),
     client!(Own, session::DestroyFlags, session::destroy, "session destroy", "Destroys sessions"),
-    client!(Own, session::InfoFlags, session::info, "session info", "Shows a session"),
-    client!(Own, session::ListFlags, session::list, "session list", "Lists the sessions of the store"),
+    client!(Own, session::InfoFlags, session::info, "session info", "Shows the details of a session"),
+    client!(Own, session::ListFlags, session::list, "session list", "Lists active sessions"),
     client!(Own, session::RenewFlags, session::renew, "session renew", "Renews sessions"),
-    client!(Own, sync, "sync", "Copies the service addresses that another agent knows"),
+    client!(Own, sync, "sync", "Copies service addresses from another agent"),
     client!(Serf, tags, "tags", "Modify tags of a running agent"),
-    client!(Own, token::CreateFlags, token::create, "token create", "Makes a token for the configuration"),
-    client!(Own, token::ListFlags, token::list, "token list", "Lists the tokens in force"),
-    client!(Own, token::MayFlags, token::may, "token may", "Shows whether a token has a right, and why"),
-    client!(Own, token::SelfFlags, token::itself, "token self", "Shows the token in use, and its rules"),
-    client!(Own, top, "top", "Shows members, health and traffic live"),
+    client!(Own, token::CreateFlags, token::create, "token create", "Generates an ACL token for the configuration"),
+    client!(Own, token::ListFlags, token::list, "token list", "Lists the agent's ACL tokens"),
+    client!(Own, token::MayFlags, token::may, "token may", "Checks whether the current token has a permission"),
+    client!(Own, token::SelfFlags, token::itself, "token self", "Shows the current token and its rules"),
+    client!(Own, top, "top", "Shows a live view of members, health and traffic"),
     Command {
         name: "version",
         synopsis: "Prints the version of Tidings",
@@ -179,7 +179,7 @@ const COMMANDS: &[Command] = &[
         watch::Flags,
         watch::run,
         "watch",
-        "Prints each change of a service, or runs a command on it"
+        "Watches a service and prints changes or runs a command"
     ),
 ];
 
@@ -319,7 +319,7 @@ fn warn_of_late_flags(command: clap::Command, words: &[OsString], terminal: &mut
 
 fn block_on(command: Pin<&mut dyn Future<Output = Result<u8, Failure>>>) -> Result<u8, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Failure::because("Cannot start", error))?.block_on(command)
+    runtime.map_err(|error| Failure::because("Cannot start the async runtime", error))?.block_on(command)
 }
 
 /// Prints why a command failed, and returns the exit status.
@@ -360,6 +360,6 @@ fn hint_for_rpc_key(failure: &str) -> Option<&'static str> {
     let needs_key = [error_text::AUTHENTICATION_REQUIRED, error_text::INVALID_AUTHENTICATION_TOKEN];
     let needs_key = needs_key.iter().any(|end| failure.ends_with(end));
     needs_key.then_some(
-        "the agent has a key for its RPC ('rpc_auth'): give it with -rpc-auth, or a token with -token-file",
+        "the agent requires authentication; pass its 'rpc_auth' key with -rpc-auth, or an ACL token with -token-file",
     )
 }

@@ -13,10 +13,10 @@ use crate::config;
     override_usage = "tidings reload [options]"
 )]
 pub(crate) struct Flags {
-    /// Configuration file of the agent, to read the RPC address and key from; repeatable
+    /// Agent configuration file to read the RPC address and auth key from; repeatable
     #[arg(long, value_name = "FILE")]
     config_file: Vec<String>,
-    /// Directory with such files; repeatable
+    /// Agent configuration directory to read the RPC address and auth key from; repeatable
     #[arg(long, value_name = "DIR")]
     config_dir: Vec<String>,
     #[command(flatten)]

@@ -68,7 +68,7 @@ impl Signals {
 }
 
 fn catch(name: Signal) -> Result<unix::Signal, Failure> {
-    signal(SignalKind::from_raw(name as i32)).context("Cannot catch signals")
+    signal(SignalKind::from_raw(name as i32)).context("Cannot install a signal handler")
 }
 
 /// Suspends this process until SIGCONT.

@@ -7,7 +7,7 @@ use crate::util::text;
 
 /// Like [`pairs`], for patterns that must all match.
 pub(crate) fn patterns(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
-    collect(texts, "tag", "; to match one of several values, join them: -tag='KEY=(A|B)'")
+    collect(texts, "tag", "; to match any of several values, use a single pattern: -tag='KEY=(A|B)'")
 }
 
 /// Splits each text at its first `=`. Fails if there is none, or a key has two values; `what` names the pairs.

@@ -69,7 +69,7 @@ impl Terminal<'_> {
     /// Warns of positional arguments to a read-only command. Serf ignores them.
     pub(crate) fn warn_of_words(&mut self, words: &[String]) {
         if let Some(word) = words.first() {
-            self.warn(format_args!("{} has no effect: this command takes flags alone", Quoted(word)));
+            self.warn(format_args!("ignoring {}: this command takes no positional arguments", Quoted(word)));
         }
     }
 

@@ -23,32 +23,33 @@ use crate::util::{duration, uuid};
 /// Characters of a secret that was not made here. Its hash is fast, so it must not be guessable.
 const SECRET_MIN: usize = 20;
 const LIFETIME_MIN: Duration = Duration::from_secs(60);
-/// The exit status of `may` for a right that is lacking.
+/// The exit status of `may` when the token lacks the permission.
 const NO: u8 = 2;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Makes a secret, and prints the token's entry for the configuration, which has only its hash. The\n  \
-             secret is shown once, on stderr. No agent is contacted: the token is valid once they have reloaded.",
+    about = "Generates an ACL token and prints a block to add to your agents' configuration. The block holds\n  \
+             only a hash of the secret; the secret itself is printed once, on stderr. This command does not\n  \
+             contact an agent, so the token only works after you add the block and reload the agents.",
     override_usage = "tidings token create [options] NAME"
 )]
 pub(crate) struct CreateFlags {
-    /// Policy of the token; repeatable. global-management allows everything
+    /// Policy to attach to the token (global-management allows everything); repeatable
     #[arg(long, value_name = "NAME")]
     policy: Vec<String>,
-    /// Service that it may register; it may look up all. Repeatable
+    /// Allow the token to register this service and discover all services; repeatable
     #[arg(long, value_name = "NAME")]
     service: Vec<String>,
-    /// Node that it may change; repeatable
+    /// Give the token write access to this node; repeatable
     #[arg(long, value_name = "NAME")]
     node: Vec<String>,
-    /// Time until it expires, from 1m to ten years, such as 12h or 90d; by default it never does
+    /// Lifetime of the token, from 1 minute to 10 years, such as 12h or 90d [default: never expires]
     #[arg(long, value_name = "TIME")]
     ttl: Option<String>,
-    /// Write the secret to this new file, which only its owner may read, instead of showing it
+    /// Write the secret to a new file, readable only by its owner, instead of printing it
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
-    /// Read an existing secret from stdin, of 20 characters or more
+    /// Read an existing secret (at least 20 characters) from stdin instead of generating one
     #[arg(long, switch = false)]
     stdin: bool,
     #[arg(hide = true)]
@@ -56,10 +57,10 @@ pub(crate) struct CreateFlags {
 }
 
 pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    let [name] = &flags.words[..] else { return Err(Failure::Usage(Some("Give the name of the token."))) };
+    let [name] = &flags.words[..] else { return Err(Failure::Usage(Some("Specify exactly one token name."))) };
     flags.policy.iter().chain([name]).try_for_each(|name| check_name(name)).context("Invalid name")?;
     if WITHOUT_SECRET.contains(&&**name) || [HTTP_TOKEN, "rpc_auth"].contains(&&**name) {
-        return Err(Failure::because("Invalid name", format!("{} has a meaning of its own", Quoted(name))));
+        return Err(Failure::because("Invalid name", format!("{} is reserved; choose another name", Quoted(name))));
     }
     if flags.service.iter().chain(&flags.node).any(String::is_empty) {
         return Err(Failure::because("Invalid name", "-service and -node must not be empty"));
@@ -68,7 +69,7 @@ pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> R
     let secret = if flags.stdin {
         read_secret().context("Invalid secret")?
     } else {
-        uuid::random().context("Error")?
+        uuid::random().context("Error generating the secret")?
     };
     let mut fields = vec![("hash", quote(&Proof::of(&secret).hash().render()))];
     for (key, names) in [("policies", &flags.policy), ("services", &flags.service), ("nodes", &flags.node)] {
@@ -94,7 +95,9 @@ fn lifetime(text: &str) -> Result<Duration, String> {
     let days = days.map(|days| Duration::from_secs(u64::from(days) * 24 * 3600));
     let time =
         days.or_else(|| duration::parse(text).ok()).filter(|it| (LIFETIME_MIN..=LIFETIME_MAX).contains(it));
-    time.ok_or_else(|| format!("{} is no time from 1m to ten years, such as 12h or 90d", Quoted(text)))
+    time.ok_or_else(|| {
+        format!("expected a duration from 1 minute to 10 years, such as 12h or 90d, but got {}", Quoted(text))
+    })
 }
 
 fn read_secret() -> Result<String, String> {
@@ -102,7 +105,9 @@ fn read_secret() -> Result<String, String> {
     io::stdin().take(4096).read_to_string(&mut input).map_err(|error| error.to_string())?;
     let secret = crate::util::text::trimmed(&input);
     if secret.chars().count() < SECRET_MIN || secret.len() > SECRET_MAX || secret.contains(char::is_control) {
-        return Err(format!("it must be one line of {SECRET_MIN} characters to {SECRET_MAX} bytes"));
+        return Err(format!(
+            "it must be a single line of at least {SECRET_MIN} characters and at most {SECRET_MAX} bytes"
+        ));
     }
     Ok(secret.to_owned())
 }
@@ -119,7 +124,7 @@ fn write_secret(path: &Path, secret: &str) -> Result<(), FileError> {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows the name of the token in use, when it expires, and its rules.",
+    about = "Shows the current token's name, expiration time and rules.",
     override_usage = "tidings token self [options]"
 )]
 pub(crate) struct SelfFlags {
@@ -134,7 +139,7 @@ pub(crate) async fn itself(flags: SelfFlags, terminal: &mut Terminal<'_>) -> Res
     let format = flags.web.format()?;
     if flags.web.token(terminal)?.is_none() {
         return Err(Failure::Nothing(
-            "No token is given, so this client is anonymous: set -token-file".to_owned(),
+            "No token provided, so requests are anonymous. Pass a token with -token-file.".to_owned(),
         ));
     }
     let json: Value =
@@ -186,12 +191,12 @@ impl Question {
         match self.decision(&other) {
             Some(remote) if remote == local => {}
             Some(remote) => terminal.warn(format_args!(
-                "the store host {host:?} decides differently: {}. Its ACLs apply to keys and sessions; `tidings \
-                 doctor` lists the agents whose ACLs differ",
+                "the store host {host:?} decides differently: {}. Its ACLs are the ones that apply to KV keys and \
+                 sessions; run `tidings doctor` to list the agents whose ACLs differ",
                 EscapedText(&remote.describe())
             )),
             None => terminal.warn(format_args!(
-                "cannot check this with the store host {host:?}, whose ACLs apply to keys and sessions: {}",
+                "cannot check this with the store host {host:?}, whose ACLs apply to KV keys and sessions: {}",
                 EscapedText(String::from_utf8_lossy(&other.body).trim_end())
             )),
         }
@@ -223,7 +228,7 @@ impl Question {
 impl Decision {
     fn describe(&self) -> String {
         match self {
-            Decision::NoAcls => "it has no ACLs".to_owned(),
+            Decision::NoAcls => "it does not have ACLs enabled".to_owned(),
             Decision::Rejected => "it does not accept this token".to_owned(),
             Decision::Accepted { name, expiry, rules } => {
                 let rules =
@@ -242,8 +247,8 @@ fn expiry(token: &TokenInfo) -> String {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows whether the token in use has a right, such as key:write, and which rule decides. The exit\n  \
-             status is 0 for yes, and 2 for no.",
+    about = "Checks whether the current token has a permission, such as key:write, and shows the rule that\n  \
+             applies. Exits with status 0 if it has the permission, or 2 if it does not.",
     override_usage = "tidings token may [options] KIND:LEVEL [NAME]"
 )]
 pub(crate) struct MayFlags {
@@ -260,14 +265,15 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
     let Some((resource, level)) = right.and_then(|(kind, level)| Some((Resource::parse(kind)?, level)))
     else {
         return Err(Failure::Usage(Some(
-            "Give a right: key, node, service, session, event, agent, query, acl, operator or keyring, then :read or :write.",
+            "Specify a permission as KIND:read or KIND:write, where KIND is key, node, service, session, event, \
+             agent, query, acl, operator or keyring.",
         )));
     };
     let name = match (&flags.words[1..], resource.has_names()) {
         ([name], true) => name,
         ([], false) => "",
-        (_, true) => return Err(Failure::Usage(Some("Give one name after this right."))),
-        (_, false) => return Err(Failure::Usage(Some("This right takes no name."))),
+        (_, true) => return Err(Failure::Usage(Some("This permission requires exactly one resource name."))),
+        (_, false) => return Err(Failure::Usage(Some("This permission does not take a resource name."))),
     };
     let question = json!([{ "Resource": resource.as_str(), "Segment": name, "Access": level }]).to_string();
     let client = flags.web.client(terminal)?;
@@ -276,7 +282,10 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
         matches!((resource, level), (Resource::Key | Resource::Session, _) | (Resource::Acl, "write"));
     let reply = Question::Permission(question).ask(&client, is_for_store, terminal).await?;
     if reply.status == StatusCode::NOT_FOUND {
-        return Err(Failure::because("Error querying agent", "it has no 'access' block, and so no rules"));
+        return Err(Failure::because(
+            "Error querying agent",
+            "ACLs are not enabled (the agent's configuration has no 'access' block)",
+        ));
     }
     let [json]: [Value; 1] = reply.success()?.json()?;
     let Permission { allow: is_allowed, rule, .. } = typed(&json)?;
@@ -287,7 +296,7 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the tokens in force at the agent: name, policies and expiry. It needs the right acl:read.",
+    about = "Lists the agent's ACL tokens with their policies and expiration times. Requires acl:read.",
     override_usage = "tidings token list [options]"
 )]
 pub(crate) struct ListFlags {

@@ -25,17 +25,17 @@ pub(crate) async fn is_port_closed(addr: &str) -> bool {
 pub(crate) async fn for_rpc(error: &DialError) -> Option<&'static str> {
     match error {
         DialError::Connect { addr, .. } if is_port_closed(addr).await => {
-            Some("start an agent there (`tidings agent`), or give the address of another with -rpc-addr")
+            Some("start an agent with `tidings agent`, or point -rpc-addr at a running agent")
         }
         DialError::Unix { path, .. } => match UnixStream::connect(path).await.err()?.kind() {
             ErrorKind::ConnectionRefused => {
-                Some("the agent that made this socket has exited: start it again")
+                Some("the agent that created this socket is no longer running; restart it")
             }
             ErrorKind::NotFound => {
-                Some("no agent has its RPC there: `tidings agent -rpc-addr=unix:///PATH` does")
+                Some("check the socket path, or start an agent with `tidings agent -rpc-addr=unix:///PATH`")
             }
             ErrorKind::PermissionDenied => {
-                Some("the socket is its owner's: 'rpc_socket_mode' of the agent lets others use it")
+                Some("run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users")
             }
             _ => None,
         },

@@ -13,17 +13,17 @@ use crate::cli::terminal::{Context as _, Failure, Terminal};
 /// Where the agent is, and its key.
 #[derive(Debug, Args)]
 pub(crate) struct RpcFlags {
-    /// Address of the agent's RPC, or its socket file: unix:///run/tidings.sock
+    /// RPC address of the agent: HOST:PORT, or a Unix socket such as unix:///run/tidings.sock
     /// [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]
     #[arg(long, value_name = "ADDR")]
     rpc_addr: Option<String>,
 
-    /// Key of the agent's RPC
+    /// RPC auth key of the agent
     /// [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]
     #[arg(long, value_name = "KEY")]
     rpc_auth: Option<String>,
 
-    /// File with a token, in place of that key
+    /// File containing an ACL token to use instead of the RPC auth key
     /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -88,7 +88,7 @@ pub(crate) async fn operate<Answer: DeserializeOwned>(
     match client.call(operation, body).await {
         Ok(answer) => serde_json::from_slice(&answer).map_err(|error| error.to_string()),
         Err(Error::Closed) => {
-            Err("the agent does not know this command: it is one of Serf's, or an older one of Tidings"
+            Err("the agent does not support this command; it is running Serf or an older version of Tidings"
                 .to_owned())
         }
         Err(error) => Err(error.to_string()),

@@ -29,6 +29,6 @@ pub(crate) fn read(path: &Path) -> Result<String, Failure> {
         secret if is_short && !secret.is_empty() && !secret.contains(char::is_control) => {
             Ok(secret.to_owned())
         }
-        _ => Err(failed(format!("{} must have one line, with the secret", path.display()))),
+        _ => Err(failed(format!("{} must contain only the token, on a single line", path.display()))),
     }
 }

@@ -40,21 +40,22 @@ const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 /// The address and credentials of the agent's HTTP API.
 #[derive(Debug, Args)]
 pub(crate) struct HttpFlags {
-    /// Address of the agent's HTTP interface, port 8500 if none; https://ADDR if it is served over TLS
-    /// (or set $CONSUL_HTTP_SSL to true)
+    /// Address of the agent's HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set
+    /// $CONSUL_HTTP_SSL to true
     /// [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]
     #[arg(long, value_name = "ADDR")]
     http_addr: Option<String>,
 
-    /// PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system's]
+    /// PEM file of CA certificates to trust for TLS
+    /// [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]
     #[arg(long, value_name = "FILE")]
     http_ca_file: Option<PathBuf>,
 
-    /// Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]
+    /// ACL token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]
     #[arg(long, value_name = "TOKEN")]
     token: Option<String>,
 
-    /// File with that token, which no process list shows
+    /// File containing the ACL token; unlike -token, this keeps the token out of the process list
     /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -86,7 +87,9 @@ impl HttpFlags {
         match token.map(|token| HeaderValue::from_str(&token)) {
             None => Ok(HttpClient::new(client)),
             Some(Ok(token)) => Ok(HttpClient::new(client.with_header(TOKEN, token))),
-            Some(Err(_)) => Err(Failure::Line("The token has characters that no header can hold".to_owned())),
+            Some(Err(_)) => Err(Failure::Line(
+                "The token contains characters that are not allowed in an HTTP header".to_owned(),
+            )),
         }
     }
 
@@ -165,7 +168,7 @@ impl HttpFlags {
 /// The flag of commands that can ask another datacenter.
 #[derive(Debug, Args)]
 pub(crate) struct DatacenterFlag {
-    /// Ask this datacenter instead of the agent's own
+    /// Datacenter to query [default: the agent's datacenter]
     #[arg(long, value_name = "NAME")]
     datacenter: Option<String>,
 }
@@ -231,7 +234,7 @@ impl Reply {
     pub(crate) fn error_text(&self) -> String {
         // A longer message has its own advice.
         let advice = if self.finds_no_leader() && self.body.trim_ascii_end() == b"No cluster leader" {
-            "; the store is back once its agent, or the etcd behind it, is started again"
+            "; the KV store is unavailable until the agent that hosts it, or its etcd backend, is running again"
         } else {
             ""
         };
@@ -255,7 +258,7 @@ impl Reply {
 
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, RequestError> {
         serde_json::from_slice(&self.body)
-            .map_err(|error| RequestError::Refused(format!("it answers no JSON: {error}")))
+            .map_err(|error| RequestError::Refused(format!("invalid JSON in the response: {error}")))
     }
 }
 
@@ -373,10 +376,10 @@ impl HttpClient {
         let reply = response.map_err(|error| {
             let advice = match &error {
                 HttpError::Dial(error) if error.has_kind(ConnectionRefused) || error.has_kind(NotFound) => {
-                    "; an agent serves this if it is started with -http-addr or -dev"
+                    "; check that the agent is running and was started with -http-addr or -dev"
                 }
                 HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
-                    "; the socket is its owner's: 'rpc_socket_mode' of the agent lets others use it"
+                    "; run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users"
                 }
                 _ => "",
             };
@@ -388,13 +391,13 @@ impl HttpClient {
         let warning =
             reply.headers.get("x-tidings-warning").map(|text| String::from_utf8_lossy(text.as_bytes()));
         let warning =
-            warning.or(is_partial.then_some("the rules of this token may hide some of these keys".into()));
+            warning.or(is_partial.then_some("results may be incomplete: ACLs can hide keys from this token".into()));
         // It is printed at once, since the command may go on for ever.
         if let Some(warning) = warning.filter(|_| reads) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
         }
         if let Some(age) = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
-            self.warn_of_cache(&format!("last confirmed {age} s ago"));
+            self.warn_of_cache(&format!("last confirmed {age}s ago"));
         }
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use super::super::Command;
 use super::{Values, groups, last_word, offered, takes_files, takes_names};
 
-const HEAD: &str = r#"# Completions of tidings for bash. Made from the program's own flags; put it, as "tidings", into
-# /usr/share/bash-completion/completions, or source it.
+const HEAD: &str = r#"# Bash completions for tidings, generated from its flag definitions. Install this file as
+# /usr/share/bash-completion/completions/tidings, or source it.
 
 # Flags of a command; those that take a value end in "=".
 _tidings_flags() {
@@ -24,7 +24,7 @@ _tidings_values() {
 const SECOND: &str = r#"    esac
 }
 
-# Second words of the commands that begin with this one, if they have two.
+# Subcommands of a command such as "kv", if it has any.
 _tidings_second() {
     case $1 in
 "#;
@@ -76,7 +76,7 @@ _tidings() {
         fi
         command+=" ${COMP_WORDS[2]}"
     fi
-    # An equals sign is a word of its own here.
+    # Bash treats an equals sign as a separate word.
     if [[ $cur == '=' ]]; then
         flag=${COMP_WORDS[at]} cur=''
     elif [[ ${COMP_WORDS[at]} == '=' ]]; then

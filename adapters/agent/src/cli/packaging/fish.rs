@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::super::Command;
 use super::{Values, groups, last_word, offered, takes_files, takes_names};
 
-const HEAD: &str = r#"# Completions of tidings for fish. Made from the program's own flags; put it into
+const HEAD: &str = r#"# Fish completions for tidings, generated from its flag definitions. Install this file in
 # /usr/share/fish/vendor_completions.d.
 
 function __tidings_is
@@ -14,7 +14,7 @@ function __tidings_is
     test (count $words) -ge $last; and test "$words[2..$last]" = "$argv"
 end
 
-# What follows is the second word of a command.
+# True if the next word is a subcommand of the given command.
 function __tidings_second
     test (count (commandline -opc)) -eq 2; and __tidings_is $argv
 end
@@ -31,7 +31,7 @@ function __tidings_names
 end
 
 complete -c tidings -f
-complete -c tidings -n __tidings_first -a help -d 'Explains a command'
+complete -c tidings -n __tidings_first -a help -d 'Shows help for a command'
 complete -c tidings -n '__tidings_second help' -a '(complete -C "tidings ")'
 "#;
 
@@ -62,7 +62,7 @@ pub(super) fn script(commands: &[Command]) -> String {
             };
             let _ = writeln!(text, "{condition} -o {}{values} -d {}", flag.name, quoted(&flag.help));
         }
-        let _ = writeln!(text, "{condition} -o help -d 'Show what the command does'");
+        let _ = writeln!(text, "{condition} -o help -d 'Show help for this command'");
         if takes_files(command) {
             let _ = writeln!(text, "{condition} -F");
         }

@@ -8,46 +8,45 @@ use super::super::help::grouped;
 use super::super::version::VERSION;
 
 /// How flags are written, on every page that has some.
-const GRAMMAR: &str = "Flags have one dash or two, and their value after an equals sign or in the next word; \
-    a switch takes one only after an equals sign (\\fB\\-x=false\\fR). They end at the first other word or at \
-    \\fB\\-\\-\\fR.";
+const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value after an equals sign or as \
+    the next argument. Boolean flags accept a value only after an equals sign (\\fB\\-x=false\\fR). Flag parsing \
+    stops at \\fB\\-\\-\\fR and, for some commands, at the first positional argument, so put flags first.";
 
 const ENVIRONMENT: [(&str, &str); 9] = [
-    ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "Address of the agent's RPC, where -rpc-addr does not give it."),
-    ("TIDINGS_RPC_AUTH, SERF_RPC_AUTH", "Key of the agent's RPC, where -rpc-auth does not give it."),
+    ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "RPC address of the agent. Overridden by -rpc-addr."),
+    ("TIDINGS_RPC_AUTH, SERF_RPC_AUTH", "RPC auth key of the agent. Overridden by -rpc-auth."),
     (
         "TIDINGS_HTTP_ADDR, CONSUL_HTTP_ADDR",
-        "Address of the agent's HTTP interface, where -http-addr does not give it.",
+        "Address of the agent's HTTP API. Overridden by -http-addr.",
     ),
     (
         "TIDINGS_HTTP_TOKEN, CONSUL_HTTP_TOKEN",
-        "Token for the agent's HTTP interface, where -token does not give it.",
+        "ACL token for the agent's HTTP API. Overridden by -token.",
     ),
     (
         "TIDINGS_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE",
-        "File with a token for HTTP and RPC, where no flag and no other variable gives one.",
+        "File containing an ACL token for HTTP and RPC. Used only if no flag or other variable provides one.",
     ),
     (
         "TIDINGS_HTTP_CA_FILE, CONSUL_CACERT",
-        "PEM file of the CAs to trust for the agent's HTTP interface, where -http-ca-file does not \
-         give it.",
+        "PEM file of CA certificates to trust for the agent's HTTP API. Overridden by -http-ca-file.",
     ),
     (
         "CONSUL_HTTP_SSL",
-        "If it is true, the HTTP interface is served over TLS, unless its address begins with http://.",
+        "If true, connect to the HTTP API over TLS, unless its address begins with http://.",
     ),
     (
         "TIDINGS_DISCOVERY",
-        "URL of the store for elect, register -keep and watch, where -store does not give it.",
+        "URL of the store used by elect, register -keep and watch. Overridden by -store.",
     ),
-    ("SSL_CERT_FILE", "PEM file of the authorities that are trusted instead of the system's."),
+    ("SSL_CERT_FILE", "PEM file of CA certificates to trust instead of the system CAs."),
 ];
 
 const SIGNALS: [(&str, &str); 4] = [
-    ("SIGINT", "Leave the cluster and exit; a second one exits at once."),
-    ("SIGTERM", "Exit without leaving; with leave_on_terminate, leave."),
-    ("SIGHUP", "Read the configuration files again."),
-    ("SIGUSR1", "Write all metrics to the standard error."),
+    ("SIGINT", "Gracefully leave the cluster and exit. A second SIGINT exits immediately."),
+    ("SIGTERM", "Exit without leaving the cluster. If leave_on_terminate is set, leave gracefully first."),
+    ("SIGHUP", "Reload the configuration files."),
+    ("SIGUSR1", "Write all metrics to standard error."),
 ];
 
 /// The page of the whole program.
@@ -57,11 +56,12 @@ pub(super) fn program() -> String {
         ".SH SYNOPSIS\n\\fBtidings\\fR [\\-\\-version] [\\-\\-help] \\fIcommand\\fR [\\fIargs\\fR]\n",
     );
     page.push_str(
-        ".SH DESCRIPTION\nThe agent of a cluster without servers, and the commands that talk to one.\n",
+        ".SH DESCRIPTION\nTidings provides cluster membership, failure detection and service discovery without \
+         dedicated servers. This program is both the agent and its command\\-line client.\n",
     );
     let _ = writeln!(page, ".PP\n{GRAMMAR}");
     page.push_str(".SH COMMANDS\n");
-    page.push_str("\\fBtidings help\\fR \\fIcommand\\fR explains a command and its flags.\n");
+    page.push_str("Run \\fBtidings help\\fR \\fIcommand\\fR for details on a command and its flags.\n");
     for (heading, commands) in grouped() {
         let _ = writeln!(page, ".SS {}", line(heading));
         for command in commands {
@@ -71,8 +71,8 @@ pub(super) fn program() -> String {
     }
     section(&mut page, "ENVIRONMENT", &ENVIRONMENT);
     page.push_str(
-        ".SH EXIT STATUS\n0: done. 1: an error, which is printed. 2: the agent has nothing of that name, \
-         or a condition does not hold. 127: there is no such command.\n",
+        ".SH EXIT STATUS\n0: success. 1: an error occurred. 2: the requested item was not found, \
+         or a condition was not met. 127: unknown command.\n",
     );
     page
 }

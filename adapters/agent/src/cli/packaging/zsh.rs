@@ -7,9 +7,9 @@ use super::super::flags::FlagHelp;
 use super::{Values, groups, last_word, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"#compdef tidings
-# Completions of tidings for zsh. Made from the program's own flags; put it into a folder of $fpath.
+# Zsh completions for tidings, generated from its flag definitions. Install this file in a directory on $fpath.
 
-# The members, services or keys that the agent knows. No space follows a folder of keys.
+# The members, services or keys that the agent knows. No space is added after a key prefix that ends in "/".
 _tidings_names() {
     local -a names=(${(f)"$($before[1] __complete "${(@)before[2,-1]}" "${(Q)IPREFIX}${(Q)PREFIX}" 2>/dev/null)"})
     local result=1
@@ -42,7 +42,7 @@ const COMMANDS: &str = r#"        help)
 
 _tidings_commands() {
     local -a commands=(
-        'help:Explains a command'
+        'help:Shows help for a command'
 "#;
 
 const SECOND: &str = r#"            )
@@ -88,7 +88,7 @@ pub(super) fn script(commands: &[Command]) -> String {
             name if takes_names(name, None) => "*:name:_tidings_names",
             _ => "*: :",
         };
-        let _ = writeln!(text, "                '-help[Show what the command does]' \\");
+        let _ = writeln!(text, "                '-help[Show help for this command]' \\");
         let _ = writeln!(text, "                '{words}'\n            ;;");
     }
     text.push_str(COMMANDS);

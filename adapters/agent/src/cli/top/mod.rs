@@ -23,8 +23,8 @@ use crate::util::duration;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows members, health, queues, traffic and recent events live, until q is pressed. If the output\n  \
-             is not a terminal, prints them once.",
+    about = "Shows a live view of members, health, queues, traffic and recent events. Press q to quit. If\n  \
+             stdout is not a terminal, prints a single snapshot and exits.",
     override_usage = "tidings top [options]"
 )]
 pub(crate) struct Flags {

@@ -72,13 +72,13 @@ fn head(board: &Board) -> Vec<Line> {
         (Style::Faint, keys),
     ]];
     if let Some(why) = &board.outage {
-        lines.push(vec![(Style::Bad, format!("{}; retrying until it answers", EscapedText(why)))]);
+        lines.push(vec![(Style::Bad, format!("{}; retrying until the agent responds", EscapedText(why)))]);
     }
     let serf = |key: &str| board.stat("serf", key).to_owned();
     let Some(traffic) = &board.traffic else {
         let queues =
             ["intent", "event", "query"].map(|name| format!("{name} {}", serf(&format!("{name}_queue"))));
-        let text = format!("health {}   queues: {}", serf("health_score"), queues.join(", "));
+        let text = format!("health score {}   queues: {}", serf("health_score"), queues.join(", "));
         lines.push(vec![(Style::Plain, text)]);
         return lines;
     };
@@ -86,9 +86,9 @@ fn head(board: &Board) -> Vec<Line> {
     let style = if *health > 0 { Style::Bad } else { Style::Good };
     let waiting: Vec<String> = queues.iter().map(|(name, waiting)| format!("{name} {waiting}")).collect();
     lines.push(vec![
-        (Style::Plain, "health ".to_owned()),
-        (style, format!("{health} of {health_max}")),
-        (Style::Plain, format!("   queues (at most {queue_max}): {}", waiting.join(", "))),
+        (Style::Plain, "health score ".to_owned()),
+        (style, format!("{health} (0 best, {health_max} worst)")),
+        (Style::Plain, format!("   queues (limit {queue_max}): {}", waiting.join(", "))),
         (Style::Plain, format!("   encrypted: {}", serf("encrypted"))),
     ]);
     let counted = |name| rate(board, |it| &it.counters, name);
@@ -96,7 +96,7 @@ fn head(board: &Board) -> Vec<Line> {
     lines.push(vec![(
         Style::Plain,
         format!(
-            "each second: UDP in {} ({} bytes), out {} ({} bytes); streams {}; probes {}, failed {}; refused {}",
+            "per second: UDP in {} ({} bytes), out {} ({} bytes); TCP streams {}; probes {} ({} failed); rejected {}",
             counted("memberlist.udp.received"),
             bytes("memberlist.udp.received"),
             counted("memberlist.udp.sent"),
