@@ -1,5 +1,5 @@
-# Alerts for Tidings, as a rules file of Prometheus (adapters/agent/docs/monitoring.md).
-# Each cluster is one scrape job. Every agent knows the complete cluster, so the rules combine the agents of a job.
+# Prometheus alerting rules for Tidings (see adapters/agent/docs/monitoring.md).
+# Use one scrape job per cluster. Every agent reports on the whole cluster, so the rules aggregate by job.
 groups:
   - name: tidings
     rules:
@@ -9,10 +9,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} members of {{ $labels.job }} have failed"
+          summary: "{{ $value }} member(s) of cluster {{ $labels.job }} failed"
           description: >-
-            `tidings members -status=failed` names them. Start their agents again, or remove a host that is lost with
-            `tidings force-leave NAME`.
+            Run `tidings members -status=failed` to list the failed members, then restart their agents. If a host is
+            permanently gone, remove it with `tidings force-leave NAME`.
 
       - alert: TidingsClusterSplit
         expr: >-
@@ -24,10 +24,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The agents of {{ $labels.job }} do not all see each other"
+          summary: "Some agents in cluster {{ $labels.job }} cannot see each other"
           description: >-
-            The network is partitioned, or an agent has not joined or has another gossip key. Run `tidings doctor`, and
-            compare `tidings members` on several hosts.
+            The network is partitioned, or an agent has not joined or is using a different gossip key. Run
+            `tidings doctor`, and compare the output of `tidings members` on several hosts.
 
       - alert: TidingsStoreUnavailable
         expr: >-
@@ -37,10 +37,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Keys, sessions and locks of {{ $labels.job }} are unavailable"
+          summary: "The store (KV, sessions and locks) is unavailable in cluster {{ $labels.job }}"
           description: >-
-            The store host is down or has left, a new store has taken its place, or several agents have one.
-            `tidings kv list` prints the reason and what to do.
+            The store host is down or has left, the store was replaced by a new one, or more than one agent is hosting
+            a store. Run `tidings kv list` to see the cause and how to fix it.
 
       - alert: TidingsServiceUnavailable
         expr: min by (job) (tidings_catalog_services_unavailable) > 0
@@ -48,9 +48,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} services of {{ $labels.job }} have no usable instance"
+          summary: "All instances of {{ $value }} service(s) in cluster {{ $labels.job }} are critical"
           description: >-
-            `tidings health -state=critical` lists the checks that fail.
+            Run `tidings health -state=critical` to list the failing checks.
 
       - alert: TidingsAgentDegraded
         expr: avg_over_time(tidings_memberlist_health_score[5m]) > 1
@@ -58,7 +58,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The agent at {{ $labels.instance }} keeps missing acks"
+          summary: "The agent at {{ $labels.instance }} keeps missing probe acks"
           description: >-
-            Its host is overloaded or loses packets, and may be declared failed although it runs. Run `tidings doctor`
-            there.
+            The host is overloaded or is dropping packets, so the agent may be marked as failed even though it is
+            running. Run `tidings doctor` on that host.

@@ -15,7 +15,7 @@ export const warnings = new Set();
 /** A response with an error status. */
 export class ApiError extends Error {
   constructor(status, message) {
-    super(message || `status ${status}`);
+    super(message || `HTTP status ${status}`);
     this.status = status;
   }
 }
@@ -95,7 +95,7 @@ async function send(path, { method, body, signal, timeout, atHome }) {
     const url = urlOf(path, atHome);
     return await fetch(url, { method, body, headers, cache: "no-store", signal: AbortSignal.any(signals) });
   } catch (error) {
-    throw signal?.aborted ? error : new Error("the agent does not respond");
+    throw signal?.aborted ? error : new Error("the agent is not responding");
   } finally {
     clearTimeout(timer);
   }

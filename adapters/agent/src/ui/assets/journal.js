@@ -23,39 +23,39 @@ function refutation(entry) {
 function ofMember(entry) {
   const by = (verb) => entry.By.length > 0 && detail(verb, accusers(entry.By));
   if (entry.Kind === "join") {
-    return entry.To === "alive" ? " joined" : ` became known as ${entry.To}`;
+    return entry.To === "alive" ? " joined" : ` was discovered (state: ${entry.To})`;
   }
   switch (entry.To) {
     case "alive":
-      return entry.From === "suspected" ? refutation(entry) : " is back";
+      return entry.From === "suspected" ? refutation(entry) : " is alive again";
     case "suspected":
-      return [" was suspected", by("by ")];
+      return [" was suspected of failing", by("reported by ")];
     case "failed":
-      return [" failed", by("noticed by ")];
+      return [" failed", by("detected by ")];
     case "leaving":
-      return " began to leave";
+      return " started leaving";
     case "left":
       return " left";
     default:
-      return " was removed from the members";
+      return " was removed from the member list";
   }
 }
 
 function ofCheck({ Node, ServiceName, Name, CheckID, From, To, Output }) {
   const subject = ServiceName ? [serviceLink(ServiceName), " on ", nodeLink(Node)] : nodeLink(Node);
   if (To === "maintenance") {
-    return [subject, " is in maintenance", detail(Output)];
+    return [subject, " entered maintenance", detail(Output)];
   }
   if (From === "maintenance") {
-    return [subject, " is out of maintenance"];
+    return [subject, " exited maintenance"];
   }
-  const change = To === null ? "was removed" : From === null ? `appeared as ${To}` : `became ${To}`;
+  const change = To === null ? "was removed" : From === null ? `was added (${To})` : `became ${To}`;
   return [subject, `: “${Name || CheckID}” ${change}`, To && To !== "passing" && Output && detail(Output)];
 }
 
 function ofMessage({ Kind, Name, Node, Payload, Base64, Bytes }) {
   const shown = Base64 ? atob(Payload).length : new TextEncoder().encode(Payload).length;
-  const notes = [Base64 && "in base64", shown < Bytes && `the first ${shown} of ${count(Bytes, "byte")}`].filter(
+  const notes = [Base64 && "base64-encoded", shown < Bytes && `first ${shown} of ${count(Bytes, "byte")}`].filter(
     Boolean,
   );
   return [

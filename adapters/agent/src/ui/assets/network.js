@@ -151,14 +151,14 @@ function map(nodes) {
     "div.chart",
     h(
       "svg.map",
-      { role: "img", "aria-label": "Nodes by round-trip time. The list of nodes has the figures." },
+      { role: "img", "aria-label": "Map of nodes by round-trip time. See the node list for the values." },
       places.toReversed().map(circle),
       labels(labelled.slice(0, LABELS_MAX)),
     ),
     h(
       "p.scale",
       h("i", { style: { width: percent(unit * zoom, WIDTH) } }),
-      `adds ${Number((unit * 1000).toPrecision(1))}\u00a0ms to a round trip`,
+      `${Number((unit * 1000).toPrecision(1))}\u00a0ms of round-trip time`,
     ),
   );
 }
@@ -176,7 +176,7 @@ export function networkCard(kind) {
       emptyUnlessHidden(
         cluster.nodes.size === 0 && cluster.hidden.node,
         "nodes",
-        coordinates ? "The map appears when this agent has measured the round trip to another member." : "Loading…",
+        coordinates ? "The map appears once this agent has measured its latency to another member." : "Loading…",
       ),
     );
   }
@@ -184,7 +184,7 @@ export function networkCard(kind) {
   return card(
     kind,
     "Network",
-    `estimated from probes${scope}`,
+    `latency estimated from probes${scope}`,
     memo("map", inputs, () => map(nodes)),
   );
 }

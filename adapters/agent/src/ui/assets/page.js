@@ -91,7 +91,7 @@ function tokenForm() {
     required: true,
     mounted: (it) => it.focus(),
   });
-  const refusal = `The agent ${token.refusedBy ? `“${token.refusedBy}” ` : ""}has refused that token.`;
+  const refusal = `The agent ${token.refusedBy ? `“${token.refusedBy}” ` : ""}rejected that token.`;
   const cancel = () => {
     token.isOffered = false;
   };
@@ -101,9 +101,9 @@ function tokenForm() {
     h("h2", token.isRequired() ? "This agent requires a token" : "Sign in with a token"),
     h(
       "p.soft",
-      "It is the secret of a token, or the value of ",
+      "Enter the secret of an ACL token, or the value of ",
       h("code.word", "-http-token"),
-      ". It stays in this tab, and is sent to this agent only.",
+      ". The token is stored only in this browser tab and sent only to this agent.",
     ),
     token.isRequired() && token.get() !== null && failure(refusal),
     field("Token", input),
@@ -113,12 +113,12 @@ function tokenForm() {
 }
 
 function outage() {
-  const shown = connection.updated ? `This page shows the state of ${clock(connection.updated)}, and` : "This page";
+  const shown = connection.updated ? ` Showing data from ${clock(connection.updated)}.` : "";
   return h(
     "p.outage",
     { role: "alert" },
     h("b", `Not up to date: ${connection.error.message}.`),
-    ` ${shown} keeps trying.`,
+    `${shown} Retrying…`,
   );
 }
 
@@ -133,7 +133,7 @@ function hidden() {
   return h(
     "p.outage.hidden-by-rules",
     { role: "status" },
-    h("b", "Not everything is shown: "),
+    h("b", "Some data is hidden: "),
     token.get() === null ? "you are not signed in. Use “Sign in” in the top bar." : `${[...warnings].join("; ")}.`,
   );
 }

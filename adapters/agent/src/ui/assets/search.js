@@ -124,9 +124,9 @@ export function searchBox() {
       it.state && badge(it.state),
     );
   const notes = [
-    !shown.length && (token.wouldHelp ? "Nothing that is visible to you matches." : "Nothing matches."),
+    !shown.length && (token.wouldHelp ? "No matches in the data visible to you." : "No matches."),
     more > 0 && `${count(more, "more match", "more matches")}.`,
-    search.keysError && `Keys are not searched: ${search.keysError.message}`,
+    search.keysError && `Could not search keys: ${search.keysError.message}`,
   ].filter(Boolean);
   return h(
     "div.search",

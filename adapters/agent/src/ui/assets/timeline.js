@@ -57,7 +57,7 @@ function track(scale, all) {
     return h("i", { class: period.state, style, title: described(period) });
   };
   const incidents = all.filter(isIncident);
-  const label = incidents.length ? incidents.slice(-5).map(described).join("; ") : "no incident";
+  const label = incidents.length ? incidents.slice(-5).map(described).join("; ") : "no incidents";
   // The worst is drawn last, on top.
   const layer = (period) => (isIncident(period) ? rank(period.state) : Infinity);
   return h(
@@ -71,7 +71,8 @@ function marks(scale) {
   const events = record.entries.filter((it) => it.Kind === "event" && it.Time >= scale.end - scale.length);
   const mark = (some) => {
     const last = some.at(-1);
-    const title = `${some.length > 1 ? `${count(some.length, "event")}, the last: ` : ""}${last.Name} at ${clock(last.Time)}`;
+    const prefix = some.length > 1 ? `${count(some.length, "event")}, latest: ` : "";
+    const title = `${prefix}${last.Name} at ${clock(last.Time)}`;
     return h("i", { title, style: { left: `${scale.at(last.Time).toFixed(2)}%` } });
   };
   const groups = Map.groupBy(events, (it) => Math.floor((it.Time / scale.length) * MARKS));
@@ -101,7 +102,7 @@ function chart(kind, title, start, rows, base) {
   return card(
     `${kind}.history`,
     title,
-    `as ${cluster.agent.Name} saw it${isYoung ? `; its record begins at ${clock(start)}` : ""}`,
+    `as seen by ${cluster.agent.Name}${isYoung ? `; history starts at ${clock(start)}` : ""}`,
     h(
       "div.timeline",
       events,
@@ -120,7 +121,7 @@ function chart(kind, title, start, rows, base) {
           h("li", h("i", { class: state }), state),
         ),
         events && h("li", h("i.event"), "event"),
-        h("li", h("i.unknown"), "no record"),
+        h("li", h("i.unknown"), "no data"),
       ),
     ),
   );

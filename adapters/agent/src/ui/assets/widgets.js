@@ -51,13 +51,13 @@ export function emptyUnlessHidden(hidden, things, claim) {
  * Qualifies the counts of a list that may be incomplete.
  * @param {import("./api.js").Hidden} hidden
  */
-export const visibleOnly = (hidden) => hidden && "only those visible to you";
+export const visibleOnly = (hidden) => hidden && "showing only what you have access to";
 
 export const time = (at) => h("time", { datetime: new Date(at).toISOString() }, clock(at));
 
 /** How long a state has lasted. */
 export function lasting({ time: at, isExact }) {
-  const title = isExact ? `since ${clock(at)}` : `this agent has no record of it before ${clock(at)}`;
+  const title = isExact ? `since ${clock(at)}` : `since ${clock(at)} or earlier; the exact start time is unknown`;
   return h("span.lasting", { title }, `for ${isExact ? "" : "at least "}${duration(now() - at)}`);
 }
 
@@ -184,7 +184,7 @@ export function chooser(name) {
 
 export function noMatch(what) {
   return empty(
-    `No ${what} matches. `,
+    `No ${what} match the filters. `,
     button("Clear filters", () => ["q", "tag", "state", "kind"].forEach((it) => setFilter(it, ""))),
   );
 }

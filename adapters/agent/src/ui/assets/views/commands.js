@@ -22,12 +22,12 @@ function addressFlag() {
 const step = (text, line) => [h("p.step", text), command(line)];
 
 const tokenNote = () =>
-  token.get() !== null && h("p.soft.small", "Set ", h("code.word", "TIDINGS_HTTP_TOKEN"), " to the token first.");
+  token.get() !== null && h("p.soft.small", "Set ", h("code.word", "TIDINGS_HTTP_TOKEN"), " to your token first.");
 
 export const registerStep = () =>
   !elsewhere &&
   step(
-    "Register a service, with a check of its port:",
+    "Register a service with a TCP health check:",
     `tidings register${addressFlag()} -name=web -port=8080 -tcp=127.0.0.1:8080`,
   );
 
@@ -36,23 +36,24 @@ function joinStep() {
   if (/^(127\.|::1$)/.test(own.host)) {
     const line = `tidings agent -node=second -bind=127.0.0.1:0 -rpc-addr=127.0.0.1:0 -join=${shellWord(own.address)}`;
     return step(
-      "Start a second agent on this host. This one gossips on the loopback, which other hosts cannot reach:",
+      "Start a second agent on this host. Other hosts cannot join, because this agent uses a loopback address:",
       line,
     );
   }
   return step(
-    "Start an agent on another host, with the same key if gossip is encrypted:",
+    "Start an agent on another host. If gossip is encrypted, use the same gossip key:",
     `tidings agent -join=${shellWord(own.address)}`,
   );
 }
 
 export const storeStep = () =>
   step(
-    "Start one agent of the cluster with a store:",
+    "To add one, start exactly one agent in the cluster with -store:",
     "tidings agent -store -data-dir=data -http-addr=127.0.0.1:8500 -ui",
   );
 
-export const lockStep = () => step("Run a command under a lock:", `tidings lock${addressFlag()} jobs/backup sleep 60`);
+export const lockStep = () =>
+  step("Run a command while holding a lock:", `tidings lock${addressFlag()} jobs/backup sleep 60`);
 
 /** Nothing once the cluster has a service, or may have one that is hidden. */
 export function nextSteps() {
@@ -60,7 +61,7 @@ export function nextSteps() {
   return (
     cluster.services.size === 0 &&
     !cluster.hidden.service &&
-    card(".steps", "Next steps", "this page follows as you go", isAlone && joinStep(), registerStep(), tokenNote())
+    card(".steps", "Next steps", "this page updates automatically", isAlone && joinStep(), registerStep(), tokenNote())
   );
 }
 
@@ -71,7 +72,7 @@ export function lookUpCard(kind, name) {
   const follow = elsewhere ? `service -datacenter=${shellWord(elsewhere)}` : "watch";
   return card(
     kind,
-    "Find it from a program",
+    "Look up this service",
     null,
     hasDnsName &&
       command(
@@ -80,6 +81,8 @@ export function lookUpCard(kind, name) {
     command(curl(`/v1/health/service/${encodeURIComponent(name)}?passing`)),
     command(`tidings ${follow}${addressFlag()} ${name.startsWith("-") ? "-- " : ""}${shellWord(name)}`),
     tokenNote(),
-    !elsewhere && !DNSPort && h("p.soft.small", "This agent serves no DNS: ", h("code.word", "-dns-addr"), " turns it on."),
+    !elsewhere &&
+      !DNSPort &&
+      h("p.soft.small", "DNS is disabled on this agent. Enable it with ", h("code.word", "-dns-addr"), "."),
   );
 }

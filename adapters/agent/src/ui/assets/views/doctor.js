@@ -3,7 +3,7 @@
 import { get } from "../api.js";
 import { cluster } from "../cluster.js";
 import { h, redraw } from "../dom.js";
-import { clock, count, listed, share } from "../format.js";
+import { clock, count, listed, shareOf } from "../format.js";
 import { now } from "../history.js";
 import { badge, button, card, failure, nodeLink, word } from "../widgets.js";
 
@@ -32,10 +32,10 @@ const members = (names) =>
 function finding({ trouble, members: names, seen, by, advice, past }) {
   return h(
     "li",
-    badge(past ? "left" : "critical", past ? `${trouble}, past` : trouble),
+    badge(past ? "left" : "critical", past ? `${trouble} (resolved)` : trouble),
     h(
       "div",
-      h("p", members(names), ": ", seen, by.length > 0 && h("span.soft", " Seen by ", members(by), ".")),
+      h("p", members(names), ": ", seen, by.length > 0 && h("span.soft", " Reported by ", members(by), ".")),
       h("p.advice", advice),
     ),
   );
@@ -54,25 +54,25 @@ export function findingItem({ key, state, finding: { trouble, members: names, se
 }
 
 function report({ findings, more, members: all, witnesses, silent, mute, untried }) {
-  const gap = (names, why) => names.length > 0 && [" Not all is known of ", members(names), `: ${why}.`];
+  const gap = (names, why) => names.length > 0 && [" Incomplete results for ", members(names), `: ${why}.`];
   return [
     findings.length
       ? h("ul.findings", findings.map(finding))
-      : h("p", badge("passing", "The doctor found nothing wrong.")),
+      : h("p", badge("passing", "Doctor found no problems.")),
     h(
       "p.soft.small",
-      more > 0 && `There are ${count(more, "more finding")}. `,
-      `${share(witnesses, all)} members reported how they reach the others.`,
-      gap(silent, "no report in time"),
-      gap(mute, "no report (Serf agents never send one)"),
-      gap(untried, "not probed this time"),
+      more > 0 && `${count(more, "more finding")} not shown. `,
+      `${shareOf(witnesses, all, "member")} responded.`,
+      gap(silent, "timed out"),
+      gap(mute, "diagnostics not supported (as on Serf agents)"),
+      gap(untried, "not probed in this run"),
     ),
   ];
 }
 
 export function doctorButton() {
-  const title = "All members probe each other over UDP and TCP, and report what they see";
-  return button(examination?.isRunning ? "Examining…" : "Run doctor", examine, {
+  const title = "Ask all members to probe each other over UDP and TCP and report any problems";
+  return button(examination?.isRunning ? "Running…" : "Run doctor", examine, {
     title,
     "aria-disabled": examination?.isRunning && "true",
   });
@@ -80,7 +80,7 @@ export function doctorButton() {
 
 export function doctorCard() {
   const aside = examination?.time && [
-    `examined at ${clock(examination.time)} `,
+    `last run at ${clock(examination.time)} `,
     button("Close", () => {
       examination = null;
     }),
@@ -94,8 +94,8 @@ export function doctorCard() {
       h(
         "div",
         { role: "status" },
-        examination.isRunning && h("p.soft", "The members are probing each other. This takes a few seconds."),
-        examination.error && failure(`The examination failed: ${examination.error.message}`),
+        examination.isRunning && h("p.soft", "Members are probing each other. This takes a few seconds."),
+        examination.error && failure(`Could not run doctor: ${examination.error.message}`),
         examination.report && report(examination.report),
       ),
     )

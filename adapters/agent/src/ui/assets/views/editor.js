@@ -75,7 +75,7 @@ export class Editor {
         this.conflict = { entry: await readKey(this.key) };
       }
     } catch (error) {
-      this.message = failure(`That failed: ${error.message}`);
+      this.message = failure(`Could not update the key: ${error.message}`);
     }
     this.isBusy = false;
     redraw();
@@ -110,7 +110,7 @@ export class Editor {
       Object.assign(this, {
         index: indexOf(entry),
         conflict: null,
-        message: h("p", "Save again to write what stands above."),
+        message: h("p", "Click Save again to write your version."),
       });
     };
     const takeTheirs = () => {
@@ -120,10 +120,10 @@ export class Editor {
     return h(
       "div.conflict",
       failure(
-        entry ? "Another client has written this key. Now its value is:" : "Another client has deleted this key.",
+        entry ? "Another client changed this key. Its current value is:" : "Another client deleted this key.",
       ),
       entry && h("pre", editable(entry).text),
-      h("p.actions", button("Keep mine", keepMine), button("Take theirs", takeTheirs)),
+      h("p.actions", button("Keep mine", keepMine), button("Use theirs", takeTheirs)),
     );
   }
 
@@ -140,7 +140,7 @@ export class Editor {
       { onsubmit: (event) => this.save(event) },
       this.isNew && field("Key", h("input", { ...bound("key"), required: true })),
       field(
-        this.encoding === "base64" ? "Value, in base64 since it is not plain text" : "Value",
+        this.encoding === "base64" ? "Value (base64-encoded because it is not plain text)" : "Value",
         h("textarea", { ...bound("text"), rows: 14 }),
       ),
       field(

@@ -29,7 +29,7 @@ function coverage() {
   const parts = Array.from(times, ([time, choices]) =>
     times.size > 1 ? `${choices.join(", ")} since ${time}` : `since ${time}`,
   );
-  return `What ${cluster.agent.Name} has seen${times.size > 1 ? ":" : ""} ${parts.join("; ")}`;
+  return `Activity seen by ${cluster.agent.Name}${times.size > 1 ? ":" : ""} ${parts.join("; ")}`;
 }
 
 export function eventsView(_, signal) {
@@ -46,8 +46,8 @@ export function eventsView(_, signal) {
     const known = Object.keys(CHOICES).filter((choice) => groups.has(choice) || !hidden[choice]);
     const counts = new Map(known.map((choice) => [choice, groups.get(choice)?.length ?? 0]));
     const { shown, more } = paged(found.filter((it) => hasKind(choiceOf(it))).reverse());
-    const claim = "Nothing yet. Events, queries and changes appear here as they pass.";
-    const none = record.entries.length ? noMatch("entry") : emptyUnlessHidden(hiddenHistory(), "activity", claim);
+    const claim = "No activity yet. Events, queries, and member and check changes appear here as they happen.";
+    const none = record.entries.length ? noMatch("entries") : emptyUnlessHidden(hiddenHistory(), "activity", claim);
     return [
       heading("Events", [coverage(), event && [". ", h("b", hiddenText(event, "events and queries"))]]),
       h(
@@ -55,8 +55,8 @@ export function eventsView(_, signal) {
         !elsewhere && h("div.stack.c5.aside", sendEvent(), sendQuery()),
         h(
           elsewhere ? "section.card" : "section.card.c7",
-          { "aria-label": "Record" },
-          h("div.filters", textFilter("Filter entries", "Name, node or payload"), choiceFilter("kind", "Kind", counts)),
+          { "aria-label": "Activity" },
+          h("div.filters", textFilter("Filter entries", "Name, node or payload"), choiceFilter("kind", "Type", counts)),
           shown.length ? journal(shown) : none,
           more,
         ),

@@ -32,7 +32,7 @@ export function checkItem(node, check, isInherited) {
   const full = expanded.get(check);
   const { Output, Notes } = full?.CheckID ? full : check;
   const isMaintenance = check.State === "maintenance";
-  const notes = [isInherited && "of the node", !isMaintenance && check.Type, sinceText(checkSince(node, check))].filter(
+  const notes = [isInherited && "node check", !isMaintenance && check.Type, sinceText(checkSince(node, check))].filter(
     Boolean,
   );
   return h(
@@ -51,7 +51,7 @@ export function checkItem(node, check, isInherited) {
         Output.trim(),
         check.Truncated && !full?.CheckID && "…",
       ),
-    check.Truncated && !full?.CheckID && button("Show all output", () => expand(node, check)),
+    check.Truncated && !full?.CheckID && button("Show full output", () => expand(node, check)),
     full?.error && failure(full.error.message),
   );
 }
@@ -60,15 +60,15 @@ export function checkItem(node, check, isInherited) {
 function maintenanceButton({ name, ownChecks }) {
   const isOn = ownChecks.some((check) => check.State === "maintenance");
   const toggle = async () => {
-    const reason = isOn ? "" : prompt(`Take ${name} out of service. Reason:`);
+    const reason = isOn ? "" : prompt(`Put ${name} into maintenance mode, which takes it out of service. Reason:`);
     if (reason !== null) {
       const path = `/v1/agent/service/maintenance/${encodeURIComponent(name)}?${new URLSearchParams({ enable: !isOn, reason })}`;
       await request(path, { method: "PUT" }).catch((error) =>
-        alert(`Maintenance of ${name} is unchanged: ${error.message}`),
+        alert(`Could not change maintenance mode for ${name}: ${error.message}`),
       );
     }
   };
-  return button(isOn ? "End maintenance" : "Maintenance…", toggle);
+  return button(isOn ? "End maintenance" : "Start maintenance…", toggle);
 }
 
 function instanceRow(instance, ofNode) {

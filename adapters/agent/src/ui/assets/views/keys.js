@@ -27,7 +27,7 @@ export function fromStore({ value, error }, content) {
     return h("section.card", empty("This cluster has no store for keys, sessions and locks."), storeStep());
   }
   return [
-    error && failure(`${value === undefined ? "The store cannot be read" : "Not up to date"}: ${error.message}`),
+    error && failure(`${value === undefined ? "Could not read from the store" : "Not up to date"}: ${error.message}`),
     value === undefined ? !error && empty("Loading…") : content(value),
   ];
 }
@@ -60,19 +60,19 @@ function folderView(prefix, signal) {
       "section.card",
       h(
         "div.filters",
-        textFilter("Filter keys", "Name in this folder"),
+        textFilter("Filter keys", "Filter this folder"),
         h("a.button.primary", { href: href.newKey(prefix) }, "Add a key"),
       ),
       shown.length
-        ? table(".keys", ["name", "kind"], shown.map(nameRow))
+        ? table(".keys", ["name", "type"], shown.map(nameRow))
         : names.length
-          ? noMatch("key")
+          ? noMatch("keys")
           : emptyUnlessHidden(hidden, "keys", "There are no keys here."),
       more,
     );
   };
   const facts = ({ names, hidden }) =>
-    (names.length > 0 || !hidden) && dotted(`${count(names.length, "name")} here`, visibleOnly(hidden));
+    (names.length > 0 || !hidden) && dotted(count(names.length, "entry", "entries"), visibleOnly(hidden));
   return () => [keyHeading(prefix, data.value && facts(data.value)), fromStore(data, content)];
 }
 
@@ -82,12 +82,12 @@ function entryView(key, signal) {
   const facts = (entry) =>
     dotted(
       count(fromBase64(entry.Value ?? "").length, "byte"),
-      `last changed at index ${entry.ModifyIndex}`,
+      `last modified at index ${entry.ModifyIndex}`,
       entry.Session && ["locked by session ", link(href.session(entry.Session), entry.Session)],
     );
   const content = (entry) => {
     editor.follow(entry);
-    return entry || editor.isDirty ? editor.describe() : h("section.card", empty("There is no such key."));
+    return entry || editor.isDirty ? editor.describe() : h("section.card", empty("This key does not exist."));
   };
   return () => [keyHeading(key, data.value && facts(data.value)), fromStore(data, content)];
 }

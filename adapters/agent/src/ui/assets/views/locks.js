@@ -26,9 +26,9 @@ import { fromStore } from "./keys.js";
 
 async function end(session, keysHidden, data) {
   const fate = session.Behavior === "delete" ? "deleted" : "released";
-  const known = session.locks.length ? `${count(session.locks.length, "key")} will be ${fate}.` : "It holds no key.";
+  const known = session.locks.length ? `${count(session.locks.length, "key")} will be ${fate}.` : "It holds no locks.";
   if (confirm(`End this session? ${keysHidden ? `Its keys will be ${fate}, including any you cannot see.` : known}`)) {
-    await endSession(session.ID).then(data.reload, (error) => alert(`Ending the session failed: ${error.message}`));
+    await endSession(session.ID).then(data.reload, (error) => alert(`Could not end the session: ${error.message}`));
   }
 }
 
@@ -57,11 +57,11 @@ function sessionRow(session, keysHidden, data) {
     ID,
     locks.length
       ? locks.map((lock) => h("div", link(href.key(lock.Key), lock.Key), heldSince(lock)))
-      : h("span.soft", keysHidden ? "none visible to you" : "no lock"),
+      : h("span.soft", keysHidden ? "none visible to you" : "no locks"),
     [h("b", word(Name || "unnamed")), h("div", h("code.word.soft", ID))],
     [
       host ? nodeLink(host) : locks.length > 0 && h("span.soft", "unknown"),
-      h("div.soft.small", TTL && `TTL of ${TTL}`),
+      h("div.soft.small", TTL && `TTL: ${TTL}`),
     ],
     button("End", () => end(session, keysHidden, data), { class: "danger", "aria-label": `End session ${Name || ID}` }),
   );
@@ -94,9 +94,9 @@ export function locksView(id, signal) {
     const none = id
       ? emptyUnlessHidden(hidden.session, "sessions", "This session has ended.")
       : sessions.length
-        ? noMatch("session")
+        ? noMatch("sessions")
         : [
-            emptyUnlessHidden(hidden.session, "locks", "No session is open, so no lock is held."),
+            emptyUnlessHidden(hidden.session, "locks", "There are no active sessions, so no locks are held."),
             !hidden.session && lockStep(),
           ];
     return h(

@@ -81,7 +81,7 @@ export function nodesView(_, signal) {
   return () => {
     const all = sortedNodes();
     if (!all.length) {
-      const none = emptyUnlessHidden(cluster.hidden.node, "nodes", "No node is known.");
+      const none = emptyUnlessHidden(cluster.hidden.node, "nodes", "No nodes found.");
       return [heading("Nodes"), h("section.card", none)];
     }
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
@@ -91,7 +91,7 @@ export function nodesView(_, signal) {
       memo(it.node.name, [it.node, it.state, roundTripText(it.node.name)], () => nodeRow(it)),
     );
     return [
-      heading("Nodes", dotted(count(all.length, "node"), visibleOnly(cluster.hidden.node), "worst first")),
+      heading("Nodes", dotted(count(all.length, "node"), visibleOnly(cluster.hidden.node), "least healthy first")),
       h(
         "div.cards",
         memberTimeline(".c7", "Nodes over time"),
@@ -106,7 +106,7 @@ export function nodesView(_, signal) {
           ),
           rows.length
             ? table(".nodes", ["name", "state", "address", "version", "tags", "instances", "round trip"], rows)
-            : noMatch("node"),
+            : noMatch("nodes"),
           more,
         ),
       ),
@@ -137,11 +137,11 @@ function journalCard(name) {
     .reverse();
   return card(
     ".c5",
-    "Latest",
-    entries.length > 0 && link(href.view("events", { q: name }), "all"),
+    "Recent activity",
+    entries.length > 0 && link(href.view("events", { q: name }), "View all"),
     entries.length
       ? journal(entries, ".brief")
-      : emptyUnlessHidden(hiddenHistory(), "activity", "This agent's record has nothing about it."),
+      : emptyUnlessHidden(hiddenHistory(), "activity", "No recent activity for this node."),
   );
 }
 
@@ -152,11 +152,11 @@ export function nodeView(name, signal) {
     const node = nodeNamed(name);
     if (!node && cluster.hidden.node) {
       const reason = hiddenText(cluster.hidden.node, "nodes");
-      return heading(name, `No node of this name is visible to you. ${reason}`, parent);
+      return heading(name, `No node with this name is visible to you. ${reason}`, parent);
     }
     if (!node) {
       return [
-        heading(name, "This node is neither a member nor in the catalog.", parent),
+        heading(name, "This node is not a cluster member and is not in the catalog.", parent),
         h("div.cards", memberTimeline(".c7", "Membership over time", name), journalCard(name)),
       ];
     }
@@ -173,9 +173,9 @@ export function nodeView(name, signal) {
           node.membership !== "external" && memberTimeline("", "Membership over time", node.name),
           card(
             "",
-            "Checks of the node",
-            "they count for all its instances",
-            checks.length ? h("ul.checks", checks) : empty("None is registered."),
+            "Node checks",
+            "apply to every instance on this node",
+            checks.length ? h("ul.checks", checks) : empty("No node checks are registered."),
           ),
         ),
         journalCard(node.name),
@@ -185,7 +185,7 @@ export function nodeView(name, signal) {
           null,
           shown.length
             ? instanceTable(shown, true)
-            : emptyUnlessHidden(cluster.hidden.service, "services", "No service is registered on this node."),
+            : emptyUnlessHidden(cluster.hidden.service, "services", "No services are registered on this node."),
           more,
         ),
       ),

@@ -24,7 +24,7 @@ const tile = (view, label, value, note) =>
 const hiddenTile = (view, label, hidden, things = label) => tile(view, label, "unknown", hiddenText(hidden, things));
 
 /** Marks a count that may leave out hidden things. */
-const visible = (hidden, label) => (hidden ? `visible ${label}` : label);
+const visible = (hidden, label) => (hidden ? `${label} (visible to you)` : label);
 
 /** The counts of all states but these, as a text. */
 const exceptions = (counts, ...normal) =>
@@ -53,14 +53,14 @@ function servicesTile(services) {
   if (!services.length) {
     return cluster.hidden.service
       ? hiddenTile("services", "services", cluster.hidden.service)
-      : tile("services", "services", "none", "nothing is registered");
+      : tile("services", "services", "none", "no services registered");
   }
   const healthy = services.filter((it) => it.state === "passing").length;
   return tile(
     "services",
     visible(cluster.hidden.service, "services fully passing"),
     share(healthy, services.length),
-    shareOf(passing, instances.length, "instance"),
+    `${shareOf(passing, instances.length, "instance")} passing`,
   );
 }
 
@@ -69,16 +69,16 @@ function roundTripTile() {
     .filter((it) => it !== null)
     .sort((a, b) => a - b);
   if (cluster.hidden.node && !times.length) {
-    return hiddenTile("nodes", "round trip", cluster.hidden.node, "nodes");
+    return hiddenTile("nodes", "round-trip time", cluster.hidden.node, "nodes");
   }
   return times.length
     ? tile(
         "nodes",
-        "round trip, median",
+        "median round-trip time",
         milliseconds(times[times.length >> 1]),
-        `the longest: ${milliseconds(times.at(-1))}`,
+        `max: ${milliseconds(times.at(-1))}`,
       )
-    : tile("nodes", "round trip", "unknown", "no other member measured");
+    : tile("nodes", "round-trip time", "unknown", "no measurements yet");
 }
 
 function eventsTile() {
@@ -89,7 +89,7 @@ function eventsTile() {
   }
   return tile(
     "events",
-    visible(cluster.hidden.event, `events in ${duration(now() - completeSince("event"))}`),
+    visible(cluster.hidden.event, `events in the last ${duration(now() - completeSince("event"))}`),
     number(events.length),
     last ? ["last: ", word(last.Name), `, ${duration(now() - last.Time)}\u00a0ago`] : "none received",
   );
@@ -97,7 +97,7 @@ function eventsTile() {
 
 function storeTile() {
   const hosts = [...cluster.nodes.values()].filter((node) => node.hostsStore);
-  const own = { memory: ["in memory", "for this agent only"], etcd: ["in etcd", "keys, sessions and locks"] }[
+  const own = { memory: ["in memory", "local to this agent"], etcd: ["in etcd", "keys, sessions and locks"] }[
     cluster.agent.Store
   ];
   if (!own && !hosts.length && cluster.hidden.node) {
@@ -108,7 +108,7 @@ function storeTile() {
       "kv",
       "store",
       ...(own ??
-        (hosts.length ? [count(hosts.length, "host"), "only one agent may have it"] : ["none", "no agent hosts one"])),
+        (hosts.length ? [count(hosts.length, "host"), "only one is allowed"] : ["none", "no agent hosts a store"])),
     );
   }
   return tile(
@@ -130,11 +130,11 @@ function latestCard() {
   const entries = newest.sort((a, b) => b.Index - a.Index).slice(0, LATEST_ENTRIES);
   return card(
     ".c5",
-    "Latest of each kind",
-    link(href.view("events"), "all"),
+    "Recent activity",
+    link(href.view("events"), "View all"),
     entries.length
       ? journal(entries, ".brief")
-      : emptyUnlessHidden(hiddenHistory(), "activity", "Nothing has happened since this agent's record began."),
+      : emptyUnlessHidden(hiddenHistory(), "activity", "No recent activity."),
   );
 }
 
@@ -144,10 +144,10 @@ function servicesCard(services) {
   return card(
     ".c7",
     "Services",
-    "worst first",
+    "least healthy first",
     services.length
       ? serviceTable(services.slice(0, SERVICE_ROWS))
-      : emptyUnlessHidden(cluster.hidden.service, "services", "No service is registered."),
+      : emptyUnlessHidden(cluster.hidden.service, "services", "No services are registered."),
     rest.length > 0 && h("p.rest", link(href.view("services"), `${number(rest.length)} more${allPassing}`)),
   );
 }

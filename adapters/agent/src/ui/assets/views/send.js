@@ -3,7 +3,7 @@
 import { operate, records } from "../api.js";
 import { cluster } from "../cluster.js";
 import { h, memo, redraw } from "../dom.js";
-import { byName, count, milliseconds, share } from "../format.js";
+import { byName, count, milliseconds, shareOf } from "../format.js";
 import { badge, card, failure, field, nodeLink, nodeLinks } from "../widgets.js";
 
 /** How long receipts are collected. */
@@ -41,7 +41,7 @@ function sender({ title, aside, verb, fields, send, show }) {
       h(
         "div.outcome",
         { role: "status" },
-        outcome?.error ? failure(`That failed: ${outcome.error.message}`) : outcome && show(outcome),
+        outcome?.error ? failure(`Request failed: ${outcome.error.message}`) : outcome && show(outcome),
       ),
     );
 }
@@ -56,7 +56,7 @@ function receivers({ have, lack, silent, cannot_say: serf }) {
 
 function receipts({ report, names }) {
   if (!report) {
-    return h("p.soft", "Collecting receipts…");
+    return h("p.soft", "Waiting for delivery receipts…");
   }
   const line = (text, some) => some.length > 0 && h("p.small", h("span.soft", text), nodeLinks(some, NAMES_MAX));
   return [
@@ -64,13 +64,13 @@ function receipts({ report, names }) {
       "p",
       badge(
         report.have === report.members ? "passing" : "warning",
-        `Received by ${share(report.have, report.members)} members`,
+        `Received by ${shareOf(report.have, report.members, "member")}`,
       ),
     ),
-    line("Received: ", names),
-    line("Not yet received: ", report.lack),
-    line("No receipt: ", report.silent),
-    line("Cannot send receipts (Serf): ", report.cannot_say),
+    line("Received by: ", names),
+    line("Not yet received by: ", report.lack),
+    line("No response from: ", report.silent),
+    line("Unconfirmed (Serf agents do not send receipts): ", report.cannot_say),
   ];
 }
 
@@ -94,7 +94,7 @@ function tagFilters(text) {
     .filter(Boolean)
     .map((it) => it.match(/^([^=]+)=(.*)$/)?.slice(1));
   if (pairs.includes(undefined)) {
-    throw new Error("write each tag as name=expression, such as role=web");
+    throw new Error("tag filters must have the form name=regex, such as role=web");
   }
   return Object.fromEntries(pairs);
 }
@@ -105,12 +105,12 @@ function responses({ isRunning, isDone, acks = [], replies = [], missed }) {
       "li",
       nodeLink(it.from),
       " ",
-      h("span.soft.small", `after ${milliseconds(it.after)}`, it.payload_base64 && ", in base64"),
+      h("span.soft.small", `after ${milliseconds(it.after)}`, it.payload_base64 && ", base64-encoded"),
       h("pre", it.payload ?? it.payload_base64),
     );
   const responders = new Set(replies.map((it) => it.from));
   const silent = acks.filter((name) => !responders.has(name)).sort(byName);
-  const state = isRunning ? "Waiting" : isDone ? "Ended" : "Interrupted";
+  const state = isRunning ? "Waiting" : isDone ? "Finished" : "Interrupted";
   return [
     h(
       "p",
@@ -123,20 +123,20 @@ function responses({ isRunning, isDone, acks = [], replies = [], missed }) {
       replies.map((it) => memo(it.from, [it], () => reply(it))),
     ),
     silent.length > 0 &&
-      h("p.small", h("span.soft", "Acknowledged without a response: "), nodeLinks(silent, NAMES_MAX)),
+      h("p.small", h("span.soft", "Acknowledged but did not respond: "), nodeLinks(silent, NAMES_MAX)),
   ];
 }
 
 export const queryForm = (signal) =>
   sender({
     title: "Send a query",
-    aside: "event handlers respond",
+    aside: "answered by event handlers",
     verb: "Send query",
     fields: [
       field("Name", input("name", { required: true })),
       field("Payload", input("payload")),
-      field("Only members with tags", input("tags", { placeholder: "role=web" })),
-      field("Time-out", input("timeout", { value: "5s", required: true })),
+      field("Filter by tags", input("tags", { placeholder: "role=web" })),
+      field("Timeout", input("timeout", { value: "5s", required: true })),
     ],
     show: responses,
     async send({ name, payload, tags, timeout }, outcome) {

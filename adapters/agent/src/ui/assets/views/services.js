@@ -62,7 +62,7 @@ export function servicesView(_, signal) {
   return () => {
     const all = sortedServices();
     if (!all.length) {
-      const none = emptyUnlessHidden(cluster.hidden.service, "services", "No service is registered.");
+      const none = emptyUnlessHidden(cluster.hidden.service, "services", "No services are registered.");
       return [heading("Services"), h("section.card", none, !cluster.hidden.service && registerStep())];
     }
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
@@ -76,7 +76,7 @@ export function servicesView(_, signal) {
           count(all.length, "service"),
           count(instances, "instance"),
           visibleOnly(cluster.hidden.service),
-          "worst first; a node's checks count for its instances",
+          "least healthy first; instance health includes node checks",
         ),
       ),
       h(
@@ -87,7 +87,7 @@ export function servicesView(_, signal) {
           tagFilter([...new Set(all.flatMap((it) => it.tags))].sort(byName)),
           choiceFilter("state", "State", countStates(found)),
         ),
-        shown.length ? serviceTable(shown) : noMatch("service"),
+        shown.length ? serviceTable(shown) : noMatch("services"),
         more,
       ),
     ];
@@ -100,7 +100,7 @@ export function serviceView(name, signal) {
   return () => {
     const service = serviceNamed(name);
     if (!service) {
-      const claim = "No instance of this service is registered. It appears here as soon as one is.";
+      const claim = "No instances of this service are registered. New instances appear here automatically.";
       const none = emptyUnlessHidden(cluster.hidden.service, "services", claim);
       return [heading(name, null, parent), h("section.card", none)];
     }
@@ -117,14 +117,14 @@ export function serviceView(name, signal) {
     const list = card(
       "",
       "Instances",
-      "worst first",
+      "least healthy first",
       h(
         "div.filters",
         textFilter("Filter instances", "Node, address or tag"),
         tagFilter(service.tags),
         choiceFilter("state", "State", countStates(found)),
       ),
-      shown.length ? instanceTable(shown, false) : noMatch("instance"),
+      shown.length ? instanceTable(shown, false) : noMatch("instances"),
       more,
     );
     const others = [instanceTimeline(".c7", "Health over time", service.instances), lookUpCard(".c5", service.name)];

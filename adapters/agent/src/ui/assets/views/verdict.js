@@ -22,12 +22,12 @@ export function verdictText(wrong) {
   }
   // This is also set if nodes are hidden.
   if (!wrong && cluster.hidden.service) {
-    return `No problems ${connection.error ? "were" : "are"} visible to you`;
+    return connection.error ? "No problems were visible to you at the last update" : "No problems are visible to you";
   }
   if (connection.error) {
-    return wrong ? `${count(wrong, "thing was", "things were")} wrong` : "Nothing was wrong";
+    return `${wrong ? count(wrong, "problem") : "No problems"} at the last update`;
   }
-  return wrong ? `${count(wrong, "thing is", "things are")} wrong` : "Nothing is wrong";
+  return `${wrong ? count(wrong, "problem") : "No problems"} found`;
 }
 
 const servicesOn = (node) => listed([...new Set(node.instances.map((it) => it.service))].map(serviceLink));
@@ -36,16 +36,17 @@ export function memberExplanation({ state, node, entries }) {
   const by = [...new Set(entries.flatMap((it) => it.By))];
   if (state === "unsteady") {
     return [
-      `It refuted ${count(entries.length, "suspicion")} within ${duration(UNSTEADY.time)}`,
-      by.length > 0 && [", raised by ", accusers(by)],
-      ". Look at its load and its network.",
+      `This node was wrongly suspected of failing ${count(entries.length, "time")}`,
+      ` in the last ${duration(UNSTEADY.time)}`,
+      by.length > 0 && [" (by ", accusers(by), ")"],
+      ". Check its load and network connection.",
     ];
   }
   return [
-    by.length ? ["Noticed by ", accusers(by), ". "] : state === "failed" && "It does not answer probes. ",
-    entries.some((it) => it.PortClosed) && "Its host answered, but its gossip port was closed. ",
-    state === "suspected" && "It is declared failed unless it refutes that soon.",
-    state === "failed" && node.instances.length > 0 && ["Unavailable there: ", servicesOn(node), "."],
+    by.length ? ["Detected by ", accusers(by), ". "] : state === "failed" && "The node is not responding to probes. ",
+    entries.some((it) => it.PortClosed) && "The host responded, but its gossip port was closed. ",
+    state === "suspected" && "The node will be marked as failed unless it responds soon.",
+    state === "failed" && node.instances.length > 0 && ["Services unavailable on this node: ", servicesOn(node), "."],
   ];
 }
 
@@ -66,7 +67,7 @@ function checksExplanation({ node, instance, checks }) {
     checks.length > 2 && `${count(checks.length - 2, "more check")} failing. `,
     service
       ? `${shareOf(service.passing, service.instances.length, "instance")} passing.`
-      : node.instances.length > 0 && ["It affects ", servicesOn(node), "."],
+      : node.instances.length > 0 && ["Affected services: ", servicesOn(node), "."],
   ];
 }
 
