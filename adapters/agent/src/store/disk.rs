@@ -207,7 +207,7 @@ fn length_of(store: &Store) -> u64 {
 
 fn unreadable(fault: &Fault) -> String {
     match fault.defect {
-        Defect::Foreign => format!("byte {}: this is no log of keys and sessions", fault.at),
+        Defect::Foreign => format!("byte {}: not a Tidings store log", fault.at),
         _ => fault.to_string(),
     }
 }
@@ -345,7 +345,9 @@ mod tests {
         assert_eq!(keys(&opened), ["a"]);
         assert_eq!(fs::read(dir.path().join("store.damaged")).unwrap(), bytes);
         drop(opened);
-        for (text, expected) in [(&b"tdg-log\x02"[..], "version 2"), (b"hello, world", "no log")] {
+        for (text, expected) in
+            [(&b"tdg-log\x02"[..], "version 2"), (b"hello, world", "not a Tidings store log")]
+        {
             fs::write(&path, text).unwrap();
             let error = open(dir.path()).err().unwrap().to_string();
             assert!(error.contains(expected) && error.contains("store.log"), "{error}");

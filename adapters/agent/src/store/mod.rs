@@ -143,7 +143,12 @@ impl StoreBackend {
         if let StoreBackend::Etcd(it) = self
             && let Err(error) = it.leave().await
         {
-            log.warn("store", format_args!("Sessions of this node remain until they expire: {error}"));
+            log.warn(
+                "store",
+                format_args!(
+                    "Failed to destroy this node's sessions, so they will remain until they expire: {error}"
+                ),
+            );
         }
     }
 }

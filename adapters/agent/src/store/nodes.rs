@@ -79,7 +79,7 @@ impl Nodes {
     pub(super) fn invalid_sessions(&self, catalog: &Catalog, name: &str) -> Vec<(SessionId, String)> {
         let Some(on) = self.on.get(name) else { return Vec::new() };
         let Some(node) = catalog.node(name) else {
-            return on.all.iter().map(|id| (*id, format!("node {name} is deregistered"))).collect();
+            return on.all.iter().map(|id| (*id, format!("node {name} was deregistered"))).collect();
         };
         // The catalog has no index by check ID: one pass finds all referenced checks, and stops early.
         let membership = node.membership().map(|health| (SERF_HEALTH, health));

@@ -70,7 +70,7 @@ async fn end_on(catalog: &LiveCatalog, local: &Local, node: &Text, log: &Log) ->
         if local.end(id).await.is_err() {
             return false;
         }
-        log.info("store", format_args!("Session {id} ends: {reason}"));
+        log.info("store", format_args!("Invalidated session {id}: {reason}"));
     }
     true
 }

@@ -81,8 +81,8 @@ pub(crate) enum StoreError {
     Refused(Failure),
     /// Several agents host a store, and none is authoritative.
     #[error(
-        "several agents have a store: {0}. Run `tidings leave` on those whose keys are not needed, or `tidings \
-         force-leave` if they have failed"
+        "multiple agents host a store: {0}. Run `tidings leave` on the agents whose data you do not need, or remove \
+         them with `tidings force-leave` if they have failed"
     )]
     MultipleStores(String),
     /// The store host is unavailable, or has rejected the request. Nothing has changed.
@@ -92,7 +92,7 @@ pub(crate) enum StoreError {
     #[error("{0}")]
     Unprotected(String),
     /// The disk write failed. Nothing has changed.
-    #[error("the store cannot be written, and nothing has changed: {0}")]
+    #[error("cannot write to the store, so nothing has changed: {0}")]
     Disk(String),
     /// The request exceeds the size limit (status 413). Nothing has changed.
     #[error("{0}")]
@@ -104,6 +104,6 @@ pub(crate) enum StoreError {
     #[error("{0}")]
     Etcd(String),
     /// The write may or may not have been committed.
-    #[error("it is not known whether this was stored; read it again: {0}")]
+    #[error("it is not known whether the write was committed; read the data back to check: {0}")]
     Unknown(String),
 }

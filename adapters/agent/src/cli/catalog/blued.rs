@@ -30,8 +30,8 @@ impl ListFlags {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the apps that are registered at an agent by its REST interface, with the services they\n  \
-             provide and consume.",
+    about = "Lists the apps that are registered with the agent through its Blued-compatible REST API, and the\n  \
+             services that each app provides and consumes.",
     override_usage = "tidings apps [options]"
 )]
 pub(crate) struct AppsFlags {
@@ -62,8 +62,8 @@ pub(crate) async fn apps(flags: AppsFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the services an agent knows, with the addresses that are in use and the nodes they\n  \
-             belong to.",
+    about = "Lists the agent's router table: each service, its active addresses, and the node that each\n  \
+             address belongs to.",
     override_usage = "tidings routers [options]"
 )]
 pub(crate) struct RoutersFlags {

@@ -22,7 +22,7 @@ struct Report {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Marks TTL checks as passing, and resets their TTL. Give the ID of a check or of its service.",
+    about = "Marks TTL checks as passing and resets their TTL. Each ID is a check ID or a service ID.",
     override_usage = "tidings pass [options] ID..."
 )]
 pub(crate) struct PassFlags {
@@ -36,7 +36,7 @@ pub(crate) async fn pass(flags: PassFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Marks TTL checks as warning, and resets their TTL. Give the ID of a check or of its service.",
+    about = "Marks TTL checks as warning and resets their TTL. Each ID is a check ID or a service ID.",
     override_usage = "tidings warn [options] ID..."
 )]
 pub(crate) struct WarnFlags {
@@ -50,7 +50,7 @@ pub(crate) async fn warn(flags: WarnFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Marks TTL checks as critical. Give the ID of a check or of its service.",
+    about = "Marks TTL checks as critical. Each ID is a check ID or a service ID.",
     override_usage = "tidings fail [options] ID..."
 )]
 pub(crate) struct FailFlags {
@@ -65,7 +65,7 @@ pub(crate) async fn fail(flags: FailFlags, terminal: &mut Terminal<'_>) -> Resul
 impl Report {
     async fn send(self, verb: &str, status: &str, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
         let Report { note, web, words } = self;
-        require_words(&words, "At least one ID must be given.")?;
+        require_words(&words, "Specify at least one check or service ID.")?;
         let client = web.client(terminal)?;
         let known = client.get_as("/v1/agent/checks").await?;
         let mut checks = Vec::new();
@@ -89,14 +89,14 @@ fn of<'a>(known: &'a BTreeMap<String, Check>, id: &str) -> Result<Vec<&'a str>, 
     let mut of_service = known.iter().filter(|(_, check)| check.service_id == id).peekable();
     if of_service.peek().is_none() {
         return Err(Failure::Nothing(format!(
-            "Error: no check or service '{}' at this agent",
+            "Error: no check or service '{}' is registered with this agent",
             EscapedText(id)
         )));
     }
     let reported: Vec<&str> =
         of_service.filter(|(_, check)| check.kind == "ttl").map(|(id, _)| id.as_str()).collect();
     if reported.is_empty() {
-        let why = "the agent makes its checks itself; only one with a time to live (-ttl) is reported";
+        let why = "it has no TTL check (-ttl), and other checks are updated only by the agent";
         return Err(Failure::Line(format!("Error: service '{}': {why}", EscapedText(id))));
     }
     Ok(reported)

@@ -10,9 +10,10 @@ use crate::operations::datacenters::{Datacenter, DatacenterList};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the datacenters, this one first and then by distance: name, state (local, up, down or\n  \
-             disputed), estimated round trip (200 ms until it is measured), and the live gateways that this agent asks.\n  \
-             Each datacenter gets a test request, so this takes a few seconds if one is down.",
+    about = "Lists the known datacenters: the local one first, then the others by round-trip time. Each row\n  \
+             shows the name, the state (local, up, down or disputed), the estimated round-trip time (200 ms\n  \
+             until measured), and the live gateways that this agent uses. A test request is sent to each\n  \
+             datacenter, so the command takes a few seconds if one is down.",
     override_usage = "tidings datacenters [options]"
 )]
 pub(crate) struct Flags {
@@ -31,7 +32,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let client = flags.rpc.connect(terminal).await?;
     let answer: DatacenterList = rpc::operate(&client, "datacenters", &serde_json::json!({}))
         .await
-        .map_err(|error| Failure::because("Error listing the datacenters", error))?;
+        .map_err(|error| Failure::because("Error listing datacenters", error))?;
     let row = |it: &Datacenter| {
         let distance = if it.state == "up" { format!("{} ms", it.round_trip) } else { "-".to_owned() };
         vec![it.name.clone(), it.state.clone(), distance, it.gateways.join(",")]

@@ -13,9 +13,9 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Removes instances with their checks, or single checks, from their agent, by ID. If an ID is\n  \
-             unknown, nothing is removed. With -port or -meta, an exiting program does not remove a successor\n  \
-             that has registered with the same ID.",
+    about = "Deregisters service instances (with their checks) or individual checks from the agent, by ID. If\n  \
+             any ID is unknown, nothing is removed. A program that is shutting down can pass -port or -meta to\n  \
+             avoid removing a newer instance that has registered with the same ID.",
     override_usage = "tidings deregister [options] ID..."
 )]
 pub(crate) struct Flags {
@@ -32,14 +32,17 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    require_words(&flags.words, "At least one ID must be given.")?;
-    let (port, meta) = (flags.port, tag::pairs("meta data", &flags.meta)?);
+    require_words(&flags.words, "Specify at least one service or check ID.")?;
+    let (port, meta) = (flags.port, tag::pairs("metadata", &flags.meta)?);
     let client = flags.web.client(terminal)?;
     // The agent accepts unknown IDs, but a typing error should be reported.
     let services: BTreeMap<String, Service> = client.get_as("/v1/agent/services").await?;
     let checks: BTreeMap<String, Check> = client.get_as("/v1/agent/checks").await?;
     if let Some(id) = flags.words.iter().find(|id| !services.contains_key(*id) && !checks.contains_key(*id)) {
-        return Err(Failure::Line(format!("Error: no service or check `{}` at this agent", EscapedText(id))));
+        return Err(Failure::Line(format!(
+            "Error: no service or check `{}` is registered with this agent",
+            EscapedText(id)
+        )));
     }
     for id in &flags.words {
         let kind = if services.contains_key(id) { "service" } else { "check" };

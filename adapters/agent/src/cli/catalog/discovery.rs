@@ -14,8 +14,9 @@ const VARIABLES: [&str; 2] = ["TIDINGS_DISCOVERY", "DISCOVERD"];
 /// The store for services and elections.
 #[derive(Debug, Args)]
 pub(crate) struct StoreFlag {
-    /// URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default:
-    /// $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent's HTTP interface]
+    /// URL of the store, such as etcd://127.0.0.1:2379; if the URL contains a password, set $TIDINGS_DISCOVERY instead
+    /// [default:
+    /// $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent's HTTP API]
     #[arg(long, value_name = "URL")]
     store: Option<String>,
 }
@@ -38,8 +39,8 @@ impl StoreFlag {
         let found = match &self.store {
             Some(_) if web.has_agent_flags() => {
                 return Err(Failure::Usage(Some(
-                    "-store names another store than -http-addr, -http-ca-file and -token: put all into its URL, as in \
-                     tidings://HOST:PORT?token=TOKEN&ca=FILE.",
+                    "-store cannot be combined with -http-addr, -http-ca-file or -token. Put those settings in the \
+                     URL instead, as in tidings://HOST:PORT?token=TOKEN&ca=FILE.",
                 )));
             }
             Some(url) => Discovery::open(url),
@@ -77,7 +78,7 @@ pub(crate) async fn with_advice(error: &Error) -> String {
         if let Error::Unreachable { store, .. } = error { store.strip_prefix("tidings://") } else { None };
     let advice = match agent {
         Some(addr) if is_port_closed(addr).await => {
-            " (start an agent there with -http-addr or -dev, or name another store with -store)"
+            " (start an agent at that address with -http-addr or -dev, or select another store with -store)"
         }
         _ => "",
     };

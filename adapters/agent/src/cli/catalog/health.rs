@@ -11,11 +11,11 @@ use crate::cli::terminal::{Failure, Terminal};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the checks of a service, or all checks of the cluster in a state.",
+    about = "Lists the health checks of a service, or of the whole cluster if no service is given.",
     override_usage = "tidings health [options] [SERVICE]"
 )]
 pub(crate) struct Flags {
-    /// Only checks in this state: any, passing, warning or critical
+    /// Show only checks in this state: any, passing, warning or critical
     #[arg(long, value_name = "STATE", default_value = "any")]
     state: String,
     #[command(flatten)]
@@ -34,7 +34,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let path = match flags.words.as_slice() {
         [] => format!("/v1/health/state/{}", flags.state),
         [name] => format!("/v1/health/checks/{}", part(name)),
-        _ => return Err(Failure::Usage(Some("At most one service name can be given."))),
+        _ => return Err(Failure::Usage(Some("Specify at most one service name."))),
     };
     let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
     let (mut found, mut rows) = (Vec::new(), Vec::new());

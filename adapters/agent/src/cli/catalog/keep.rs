@@ -39,7 +39,10 @@ pub(crate) async fn run(
             return Ok(signals::status(signal as i32));
         }
         why = unavailability(discovery, name) => {
-            terminal.warn(format_args!("{why}; '{}' is registered once it answers", EscapedText(name)));
+            terminal.warn(format_args!(
+                "{why}; '{}' will be registered when the store is available",
+                EscapedText(name)
+            ));
             false
         }
     };
@@ -101,17 +104,17 @@ async fn report_status(
         match lost.take().as_deref() {
             None => {}
             Some(Error::Replaced) => terminal.warn(format_args!(
-                "another program has registered as '{name}' with the same ID; this one follows when it ends"
+                "another process registered '{name}' with the same ID; will register again when that process exits"
             )),
             Some(error) => {
                 let error = error.to_string();
                 terminal
-                    .warn(format_args!("others do not know '{name}': {}; trying again", EscapedText(&error)));
+                    .warn(format_args!("'{name}' is not registered: {}; retrying", EscapedText(&error)));
             }
         }
         if !is_known {
             state(&mut link, |link| matches!(link, RegistrationStatus::Up)).await;
-            terminal.warn(format_args!("'{name}' is registered now"));
+            terminal.warn(format_args!("'{name}' is now registered"));
         }
         let is_lost = |link: &RegistrationStatus| match link {
             RegistrationStatus::Gone(_) => true,
@@ -143,7 +146,7 @@ async fn deregister(registered: ServiceHandle, name: &str, terminal: &mut Termin
     let is_withdrawn = matches!(timeout(DEREGISTER_TIMEOUT, registered.leave()).await, Ok(Ok(())));
     if was_known && !is_withdrawn {
         let name = EscapedText(name);
-        terminal.warn(format_args!("'{name}' could not be withdrawn; the store forgets it after its TTL"));
+        terminal.warn(format_args!("could not deregister '{name}'; it will be removed when its TTL expires"));
     }
 }
 
@@ -208,13 +211,13 @@ mod tests {
         let script = format!("touch {0}; while [ -e {0} ]; do sleep 0.02; done", up.display());
         let ((status, output), ()) = tokio::join!(keep(&store, 80, &script), trouble);
         assert!(matches!(status, Ok(0)), "{status:?}");
-        let starts = ["", "'web' is registered now", "others do not know 'web': ", "'web' is registered now"];
+        let starts = ["", "'web' is now registered", "'web' is not registered: ", "'web' is now registered"];
         let lines: Vec<&str> = output.lines().map(|line| line.strip_prefix("Warning: ").unwrap()).collect();
         assert!(
             lines.len() == 4 && lines.iter().zip(starts).all(|(line, start)| line.starts_with(start)),
             "{output}"
         );
-        assert!(lines[0].ends_with("; 'web' is registered once it answers"), "{output}");
+        assert!(lines[0].ends_with("; 'web' will be registered when the store is available"), "{output}");
     }
 
     #[tokio::test]
@@ -253,7 +256,8 @@ mod tests {
             tokio::join!(keep(&store, 81, &new_script), new).0
         };
         let (old, new) = tokio::join!(keep(&store, 80, &old_script), trouble);
-        let output = "Warning: another program has registered as 'web' with the same ID; this one follows when it ends\n";
+        let output = "Warning: another process registered 'web' with the same ID; will register again when that \
+                      process exits\n";
         assert!(matches!(old.0, Ok(0)) && old.1 == output, "{old:?}");
         assert!(matches!(new.0, Ok(0)) && new.1.is_empty(), "{new:?}");
     }

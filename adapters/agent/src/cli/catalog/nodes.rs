@@ -12,7 +12,7 @@ use crate::cli::terminal::{Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the nodes of the catalog: agents, and those that agents registered.",
+    about = "Lists the nodes in the catalog, including external nodes that were registered through an agent.",
     override_usage = "tidings nodes [options]"
 )]
 pub(crate) struct Flags {

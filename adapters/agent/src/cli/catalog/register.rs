@@ -22,14 +22,15 @@ use crate::util::{duration, text};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Registers instances at the agent, from a JSON or HCL file or from flags. The file contains an\n  \
-             instance, or an object with \"service\" or \"services\". `tidings register -keep -name=NAME\n  \
-             [options] COMMAND...` runs a command and registers it, in any store, until it exits or gets a\n  \
-             terminating signal. Signals are forwarded, and the exit status is the command's.",
+    about = "Registers service instances with the agent, from flags or from a JSON or HCL file. The file\n  \
+             contains either one service definition or an object with a \"service\" or \"services\" key.\n  \
+             `tidings register -keep -name=NAME [options] COMMAND...` runs a command and keeps it registered,\n  \
+             in any supported store, until it exits or receives a termination signal. Signals are forwarded to\n  \
+             the command, and its exit status is returned.",
     override_usage = "tidings register [options] [FILE]"
 )]
 pub(crate) struct Flags {
-    /// Run the command that follows, registered until it exits
+    /// Run the given command and keep it registered until it exits
     #[arg(long, switch = false)]
     keep: bool,
     #[command(flatten)]
@@ -37,10 +38,11 @@ pub(crate) struct Flags {
     /// Name of the service
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     name: String,
-    /// ID of the instance; by default its name, or a random one with -keep
+    /// ID of the instance; defaults to the service name, or to a random ID with -keep
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     id: String,
-    /// Address of the instance; by default its node's, or in other stores $EXTERNAL_IP, $HOST or this host's
+    /// Address of the instance; defaults to the node's address or, in a store other than an agent, to $EXTERNAL_IP,
+    /// $HOST or this host's address
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     address: String,
     /// Port of the instance
@@ -52,20 +54,20 @@ pub(crate) struct Flags {
     /// Metadata of the instance; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
-    /// TTL of a check that turns critical without an update; with -keep, time without a heartbeat after which the
-    /// instance is removed (15s)
+    /// Add a TTL check that turns critical unless it is updated within this time; with -keep, how long the instance
+    /// stays registered without a heartbeat (15s by default)
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     ttl: String,
-    /// URL to probe
+    /// Add an HTTP check that requests this URL
     #[arg(long, value_name = "URL", default_value = "", hide_default_value = true)]
     http: String,
-    /// Address to connect to
+    /// Add a TCP check that connects to this address
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     tcp: String,
     /// Initial status of the checks: passing, warning or critical (default)
     #[arg(long, value_name = "STATUS", default_value = "", hide_default_value = true)]
     status: String,
-    /// Time between two probes
+    /// Interval between HTTP or TCP checks
     #[arg(long, value_name = "TIME", default_value = "10s")]
     interval: String,
     #[command(flatten)]
@@ -97,19 +99,17 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     if flags.store.is_given() {
         return Err(Failure::Usage(Some(
-            "-store needs -keep and a command: such a store removes instances without a heartbeat.",
+            "-store requires -keep and a command, because the store removes instances that send no heartbeats.",
         )));
     }
     let client = flags.web.client(terminal)?;
     let services = match (flags.words.as_slice(), flags.name.is_empty()) {
         ([file], true) if flags.describe_nothing() => read(&file.to_string_lossy(), &client).await?,
         ([_], true) => {
-            return Err(Failure::Usage(Some(
-                "A file describes an instance completely: leave out the flags.",
-            )));
+            return Err(Failure::Usage(Some("Define the service either in a file or with flags, not both.")));
         }
         ([], false) => vec![(String::new(), described(&flags)?)],
-        _ => return Err(Failure::Usage(Some("Either a file or -name must be given."))),
+        _ => return Err(Failure::Usage(Some("Specify either a file or -name."))),
     };
     for (place, service) in services {
         let name =
@@ -168,7 +168,7 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
         + defined.checks.keys().filter(|id| checks.get(&***id).is_none()).count();
     (new > max.saturating_sub(held)).then(|| {
         format!(
-            "the agent holds {held} registrations, and these are {new} more; at most {max} are allowed \
+            "the agent has {held} registrations, and adding {new} more would exceed the limit of {max} \
              (timings.registry.own_records_max)"
         )
     })
@@ -191,7 +191,7 @@ fn stanzas(file: &str) -> Result<Vec<(String, Value)>, Failure> {
         return Ok(vec![("service".to_owned(), object.into())]);
     }
     if let Some(other) = object.keys().next() {
-        let why = format!("'{other}' beside 'service' or 'services' cannot be registered; take it out");
+        let why = format!("unexpected key '{other}' next to 'service' or 'services'; remove it");
         return Err(failed(&why));
     }
     let mut found = Vec::new();
@@ -216,7 +216,7 @@ fn described(flags: &Flags) -> Result<Value, Failure> {
     }
     service.insert("Port".to_owned(), json!(port));
     service.insert("Tags".to_owned(), json!(tag));
-    service.insert("Meta".to_owned(), json!(tag::pairs("meta data", &flags.meta)?));
+    service.insert("Meta".to_owned(), json!(tag::pairs("metadata", &flags.meta)?));
     let probes = [("HTTP", http), ("TCP", tcp)].into_iter().filter(|(_, target)| !target.is_empty());
     let mut checks: Vec<Value> =
         probes.map(|(kind, target)| json!({ kind: target, "Interval": interval })).collect();
@@ -228,9 +228,7 @@ fn described(flags: &Flags) -> Result<Value, Failure> {
             return Err(Failure::Usage(Some("The status must be passing, warning or critical.")));
         }
         if checks.is_empty() {
-            return Err(Failure::Usage(Some(
-                "-status is that of a check: give one with -ttl, -http or -tcp.",
-            )));
+            return Err(Failure::Usage(Some("-status requires a check. Add one with -ttl, -http or -tcp.")));
         }
         checks.iter_mut().for_each(|check| check["Status"] = json!(status));
     }
@@ -242,18 +240,18 @@ fn described(flags: &Flags) -> Result<Value, Failure> {
 fn registration(flags: &Flags) -> Result<Registration, Failure> {
     let Flags { name, id, address, port, tag, ttl, http, tcp, status, .. } = flags;
     if name.is_empty() || flags.words.is_empty() {
-        return Err(Failure::Usage(Some("With -keep, -name and a command must be given.")));
+        return Err(Failure::Usage(Some("-keep requires -name and a command.")));
     }
     if ![http, tcp, status].into_iter().all(String::is_empty) {
         return Err(Failure::Usage(Some(
-            "-http, -tcp and -status are about checks of an agent: an instance with -keep has none.",
+            "-http, -tcp and -status cannot be used with -keep, which uses heartbeats instead of checks.",
         )));
     }
     let mut service = Registration::new(name, *port).id(id).host(address);
     if !ttl.is_empty() {
         service = service.ttl(duration::parse(ttl).context("Error: Invalid -ttl")?);
     }
-    for (key, value) in tag::pairs("meta data", &flags.meta)? {
+    for (key, value) in tag::pairs("metadata", &flags.meta)? {
         service = service.attribute(key, value);
     }
     Ok(tag.iter().fold(service, Registration::tag))

@@ -23,19 +23,19 @@ const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows the instances of a service: node, ID, address, health and tags.\n  \
-             It queries an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
+    about = "Shows the instances of a service: node, ID, address, health and tags. This command always queries\n  \
+             an agent. To read from the store in $TIDINGS_DISCOVERY or $DISCOVERD, use `tidings watch`.",
     override_usage = "tidings service [options] NAME"
 )]
 pub(crate) struct Flags {
-    /// Only instances that are passing
+    /// Show only passing instances
     #[arg(long, switch = false)]
     passing: bool,
-    /// Only instances with this tag; repeatable
+    /// Show only instances with this tag; repeatable
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
-    /// Wait up to this time, such as 10s, for the agent and a non-critical instance; the exit status is 2 if none
-    /// appears
+    /// How long to wait for the agent to respond with an instance that is not critical, such as 10s; exits with status
+    /// 2 if none appears
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     wait: Option<Duration>,
     #[command(flatten)]
@@ -49,7 +49,7 @@ pub(crate) struct Flags {
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let format = flags.web.format()?;
     let [name] = flags.words.as_slice() else {
-        return Err(Failure::Usage(Some("One service name must be given.")));
+        return Err(Failure::Usage(Some("Specify exactly one service name.")));
     };
     let mut path = format!("/v1/health/service/{}?", part(name));
     if flags.passing {
@@ -62,7 +62,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         Some(wait) => wait_for_instance(&client, &path, wait).await?.ok_or_else(|| {
             let (name, wait) = (EscapedText(name), duration::format(wait));
             Failure::Nothing(format!(
-                "Error: no usable instance of '{name}' within {wait}; `tidings service {name}` shows all"
+                "Error: no usable instance of '{name}' appeared within {wait}; run `tidings service {name}` to \
+                 list all instances"
             ))
         })?,
     };
@@ -86,7 +87,8 @@ async fn wait_for_instance(
 ) -> Result<Option<Value>, RequestError> {
     let is_usable = |instance: &HealthEntry| instance.health() != Health::Critical;
     let (start, mut limit, mut index) = (Instant::now(), wait.max(FIRST_ANSWER), 0);
-    let mut outcome = Err(RequestError::Unavailable(format!("no answer within {}", duration::format(limit))));
+    let mut outcome =
+        Err(RequestError::Unavailable(format!("no response within {}", duration::format(limit))));
     while let Ok(answer) = timeout(limit, client.wait(path, index)).await {
         (index, outcome) = match answer {
             Ok(answer) if typed::<Vec<HealthEntry>>(&answer.value)?.iter().any(is_usable) => {
@@ -108,7 +110,7 @@ pub(crate) async fn check_service(client: &HttpClient, name: &str) -> Result<(),
     match client.get("/v1/catalog/services").await?.get(name) {
         Some(_) => Ok(()),
         None => Err(Failure::Nothing(format!(
-            "Error: no service '{}'; `tidings services` lists all",
+            "Error: service '{}' not found; run `tidings services` to list all services",
             EscapedText(name)
         ))),
     }

@@ -9,8 +9,9 @@ use crate::cli::terminal::{Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the services that are registered anywhere in the cluster, with their tags.\n  \
-             It queries an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
+    about = "Lists the services that are registered anywhere in the cluster, with their tags. This command\n  \
+             always queries an agent. To read from the store in $TIDINGS_DISCOVERY or $DISCOVERD, use\n  \
+             `tidings watch`.",
     override_usage = "tidings services [options]"
 )]
 pub(crate) struct Flags {

@@ -16,9 +16,9 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Queries the named nodes for their RPC addresses, and copies the routers of the first reachable\n  \
-             one. They replace the agent's data about agents without a registry. Agents with a registry\n  \
-             synchronise automatically.",
+    about = "Copies the router table from the first of the given nodes that is reachable over RPC. The copy\n  \
+             replaces this agent's entries for agents that have no service registry, such as Blued agents.\n  \
+             Agents that have a registry synchronize automatically.",
     override_usage = "tidings sync [options] node ..."
 )]
 pub(crate) struct Flags {
@@ -75,7 +75,7 @@ fn reachable(text: &str, member_ip: Option<IpAddr>) -> Result<String, String> {
     if addr.ip().is_loopback() && !member_ip.is_loopback() {
         // Here it would be another agent, most likely the very one to be updated.
         return Err(format!(
-            "{addr} is reached from its own host only; start that agent with another -rpc-addr"
+            "{addr} is a loopback address; restart that agent with an -rpc-addr that this host can reach"
         ));
     }
     Ok(text.to_owned())
@@ -92,7 +92,7 @@ async fn read(rpc: &RpcFlags, terminal: &Terminal<'_>, addr: &str) -> Result<Vec
     };
     match tokio::time::timeout(TIMEOUT, reading).await {
         Ok(routers) => routers.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("{addr} does not answer")),
+        Err(_) => Err(format!("timed out waiting for {addr}")),
     }
 }
 

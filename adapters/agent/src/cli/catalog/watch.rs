@@ -36,10 +36,11 @@ const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Prints the instances of a service and then each change, until interrupted: + added, - removed, ~\n  \
-             changed. In JSON, each line contains all instances. An unavailable agent or store is retried.\n  \
-             With a command, runs that instead: at the start and after each change, one run at a time, with\n  \
-             all instances as JSON on its standard input.",
+    about = "Prints the instances of a service, then prints each change until interrupted (+ added, - removed,\n  \
+             ~ changed). With -format=json, each line lists all instances. If the agent or store is\n  \
+             unavailable, the watch keeps retrying.\n  \
+             If COMMAND is given, it is run instead: once at startup and again after each change, with all\n  \
+             instances as JSON on standard input. Runs never overlap.",
     override_usage = "tidings watch [options] [service] NAME [COMMAND...]"
 )]
 pub(crate) struct Flags {
@@ -72,7 +73,7 @@ pub(crate) fn flag_style(words: &[OsString]) -> FlagStyle {
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let format = flags.web.format()?;
     let Some((name, command)) = name_and_command(&flags.words) else {
-        return Err(Failure::Usage(Some("The name of one service must be given.")));
+        return Err(Failure::Usage(Some("Specify the name of the service to watch.")));
     };
     let source = Source::of(&flags, name, terminal)?;
     if command.is_empty() {
@@ -146,7 +147,7 @@ async fn run_on_changes(
         if status != 0 {
             let program = EscapedText(&program);
             terminal.warn(format_args!(
-                "'{program}' ended with status {status}; it runs again at the next change"
+                "'{program}' exited with status {status}; it will run again on the next change"
             ));
         }
         known = Some(found);
@@ -217,7 +218,7 @@ impl Source {
             match self.next().await?.and_then(|json| Ok((typed::<Vec<HealthEntry>>(&json)?, json))) {
                 Ok((found, json)) => {
                     if std::mem::take(&mut is_unreachable) {
-                        writeln!(terminal.stderr, "The {} answers again", self.kind())?;
+                        writeln!(terminal.stderr, "The {} is available again", self.kind())?;
                     }
                     if known.is_none_or(|known| essentials(known) != essentials(&found)) {
                         return Ok((json, found));
@@ -228,7 +229,7 @@ impl Source {
                 Err(RequestError::Unavailable(why) | RequestError::Refused(why)) => {
                     if !std::mem::replace(&mut is_unreachable, true) {
                         let (what, why) = (self.failed(), EscapedText(&why));
-                        writeln!(terminal.stderr, "{what}: {why}; retrying until it answers")?;
+                        writeln!(terminal.stderr, "{what}: {why}; retrying until it responds")?;
                     }
                     tokio::time::sleep(RETRY).await;
                 }

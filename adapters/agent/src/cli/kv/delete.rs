@@ -11,8 +11,8 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Deletes a key; a missing key counts as deleted. If the key has changed since -modify-index, it\n  \
-             stays, and the exit status is 2.",
+    about = "Deletes a key. Deleting a key that does not exist is not an error. With -cas, a key that has\n  \
+             changed since -modify-index is not deleted, and the exit status is 2.",
     override_usage = "tidings kv delete [options] KEY or PREFIX"
 )]
 pub(crate) struct Flags {
@@ -22,7 +22,7 @@ pub(crate) struct Flags {
     /// Delete only if the key has not changed since -modify-index
     #[arg(long, switch = false)]
     cas: bool,
-    /// Index of the last change that -cas expects
+    /// ModifyIndex that -cas expects
     #[arg(long, value_name = "INDEX")]
     modify_index: Option<u64>,
     #[command(flatten)]
@@ -37,15 +37,15 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let format = flags.web.format()?;
     let wrong = |words| Err(Failure::Usage(Some(words)));
     match (flags.cas, flags.modify_index) {
-        (true, _) if flags.recurse => return wrong("-cas is about one key: leave out -recurse."),
+        (true, _) if flags.recurse => return wrong("-cas cannot be combined with -recurse."),
         (true, None | Some(0)) => {
-            return wrong("-cas needs -modify-index, which `tidings kv get -detailed` shows.");
+            return wrong("-cas requires a nonzero -modify-index. Find it with `tidings kv get -detailed`.");
         }
-        (false, Some(_)) => return wrong("-modify-index needs -cas."),
+        (false, Some(_)) => return wrong("-modify-index requires -cas."),
         _ => {}
     }
     let [word] = flags.words.as_slice() else {
-        return wrong("One key must be given; put one with spaces in quotes.");
+        return wrong("Specify exactly one key. Quote it if it contains spaces.");
     };
     // An unset variable in a script would empty the store.
     if word.is_empty() || !flags.recurse && key(word).is_empty() {
@@ -59,7 +59,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     };
     let key = EscapedText(key);
     if !is_deleted {
-        return Err(Failure::Nothing(format!("Error: did not delete {key}: the key has changed since")));
+        return Err(Failure::Nothing(format!(
+            "Error: did not delete {key}: the key does not match -modify-index"
+        )));
     }
     let what = if flags.recurse { "keys with prefix" } else { "key" };
     format.print(terminal, &true, || format!("Success! Deleted {what}: {key}"))

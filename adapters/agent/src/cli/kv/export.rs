@@ -13,8 +13,8 @@ use crate::cli::connection::web::HttpFlags;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Writes keys, flags and values to the standard output, for `tidings kv import` or `consul kv import`:\n  \
-             a list in JSON, with values in base64. Locks are not part of it.",
+    about = "Exports keys with their flags and values to standard output, as a JSON array with base64-encoded\n  \
+             values. Load the output with `tidings kv import` or `consul kv import`. Locks are not exported.",
     override_usage = "tidings kv export [options] [PREFIX]"
 )]
 pub(crate) struct Flags {
@@ -28,7 +28,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let prefix = match flags.words.as_slice() {
         [] => "",
         [word] => key(word),
-        _ => return Err(Failure::Usage(Some("One prefix can be given; put one with spaces in quotes."))),
+        _ => return Err(Failure::Usage(Some("Specify at most one prefix. Quote it if it contains spaces."))),
     };
     let store = Store::new(flags.web.client(terminal)?);
     // A page has the index of its prefix, and locks elsewhere may have greater tokens.
@@ -52,17 +52,17 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     terminal.line(if is_empty { "[]" } else { "\n]" })?;
     if is_empty && prefix.is_empty() {
         terminal.warn(
-            "the store has no keys, so the export lacks its index, and fencing tokens may be smaller after an import; \
-             if locks or elections were used, write any key and export again",
+            "the store is empty, so the export does not record its index and fencing tokens may go backward after an \
+             import; if you have used locks or elections, write any key and export again",
         );
     }
     if is_lossy {
         terminal.warn(
-            "some keys are no UTF-8; only `tidings kv import` restores them, from their field key_base64",
+            "some keys are not valid UTF-8; only `tidings kv import` can restore them, using the key_base64 field",
         );
     }
     if page.index != first_index {
-        terminal.warn("the store was written to during the export, so its parts are from different moments");
+        terminal.warn("the store changed during the export, so the export may not be a consistent snapshot");
     }
     Ok(0)
 }

@@ -15,27 +15,28 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Prints the value of a key, followed by a newline. JSON output has the entries of the HTTP API,\n  \
-             with values in base64. A key that begins with a slash is written with two.",
+    about = "Prints the value of a key, followed by a newline. With -format=json, prints entries as the HTTP\n  \
+             API returns them, with base64-encoded values. One leading slash is stripped from KEY, so use //a\n  \
+             for the key /a.",
     override_usage = "tidings kv get [options] [KEY or PREFIX]"
 )]
 pub(crate) struct Flags {
-    /// All keys that begin with the prefix, with their values
+    /// Print all keys that start with the prefix, with their values
     #[arg(long, switch = false)]
     recurse: bool,
-    /// Only the keys with the prefix, each truncated after the next separator
+    /// List the keys that start with the prefix, without values; each key is truncated after the next separator
     #[arg(long, switch = false)]
     keys: bool,
-    /// Separator for -keys; empty: no truncation
+    /// Separator for -keys; set it to an empty string to list full keys
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
     /// Also show indexes, flags and the session that holds the key
     #[arg(long, switch = false)]
     detailed: bool,
-    /// Values in base64
+    /// Print values in base64
     #[arg(long, switch = false)]
     base64: bool,
-    /// Only the value, without a trailing newline
+    /// Print the value without a trailing newline
     #[arg(long, switch = false)]
     raw: bool,
     #[command(flatten)]
@@ -51,8 +52,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let key = match flags.words.as_slice() {
         [] if flags.recurse || flags.keys => "",
         [word] if flags.recurse || flags.keys || !key(word).is_empty() => key(word),
-        [] | [_] => return Err(Failure::Usage(Some("A key must be given."))),
-        _ => return Err(Failure::Usage(Some("One key must be given; put one with spaces in quotes."))),
+        [] | [_] => return Err(Failure::Usage(Some("Specify a key."))),
+        _ => return Err(Failure::Usage(Some("Specify exactly one key. Quote it if it contains spaces."))),
     };
     let store = Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter));
     if flags.keys {
@@ -67,7 +68,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         };
     }
     let Some(entry) = store.wait(terminal, store.get(key)).await? else {
-        return Err(Failure::Nothing(format!("Error: no key '{}'", EscapedText(key))));
+        return Err(Failure::Nothing(format!("Error: key '{}' not found", EscapedText(key))));
     };
     match format {
         Format::Json => format.print(terminal, &entry, String::new),

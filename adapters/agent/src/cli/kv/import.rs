@@ -24,9 +24,9 @@ const OPERATION: usize = 160;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Imports the output of `tidings kv export`, `consul kv export` or the HTTP API, from a file, the\n  \
-             standard input (-) or the argument itself. Other keys stay. Nothing is written if the file is\n  \
-             damaged; after a partial import, run it again.",
+    about = "Imports keys from the output of `tidings kv export`, `consul kv export` or the HTTP API. Pass a\n  \
+             file name, - for standard input, or the JSON itself. Keys that are not in the input are left\n  \
+             unchanged. If the input is invalid, nothing is written. If an import fails partway, run it again.",
     override_usage = "tidings kv import [options] FILE"
 )]
 pub(crate) struct Flags {
@@ -55,7 +55,9 @@ struct ImportEntry {
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let format = flags.web.format()?;
-    let [word] = flags.words.as_slice() else { return Err(Failure::Usage(Some("One file must be given."))) };
+    let [word] = flags.words.as_slice() else {
+        return Err(Failure::Usage(Some("Specify exactly one file.")));
+    };
     let bytes = match word.as_str() {
         "-" => put::given(b"-", u64::MAX)?,
         word if word.starts_with('@') || word.trim_start().starts_with('[') => {
@@ -73,15 +75,15 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let floor = if all == 0 { first_index() } else { index };
     if floor > 0 && store.wait(terminal, store.raise(floor)).await? < index {
         terminal.warn(format_args!(
-            "this store does not go on from index {index}, which the exported one had reached: fencing tokens may be \
-             smaller than before, and storage that refuses smaller ones has to forget those that it has seen"
+            "could not advance this store to the export's index {index}, so fencing tokens may go backward; reset the \
+             last seen token in any system that rejects older tokens"
         ));
     }
     let written = Cell::new(0);
     store.wait(terminal, write(&store, given, &written)).await.map_err(|error| {
         let (RequestError::Unavailable(why) | RequestError::Refused(why)) = error;
         let written = written.get();
-        Failure::Line(format!("Error importing: {why}; {written} of {all} keys are known to be written"))
+        Failure::Line(format!("Error importing: {why}; {written} of {all} keys were confirmed written"))
     })?;
     format.print(terminal, &json!({ "Imported": all }), || format!("Imported {all} keys"))
 }
@@ -95,7 +97,7 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
     let mut export = Export::default();
     for (position, entry) in list.into_iter().enumerate() {
         let failed = |why: &str| format!("entry {} {why}", position + 1);
-        let Value::Object(fields) = entry else { return Err(failed("is no object")) };
+        let Value::Object(fields) = entry else { return Err(failed("is not an object")) };
         let (mut key, mut flags, mut value) = (None, 0, String::new());
         let mut exact = None;
         for (name, field) in fields {
@@ -112,7 +114,7 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
                 }
                 ("flags" | "value" | "index", Value::Null) => {}
                 (name @ ("key" | "flags" | "value" | "index"), other) => {
-                    return Err(failed(&format!("has {other} as its {name}")));
+                    return Err(failed(&format!("has an invalid {name} field: {other}")));
                 }
                 _ => {}
             }
@@ -129,18 +131,20 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
 /// Checks an entry against the limits of agents, so that none is refused after others were written.
 fn check(key: &[u8], value: &str) -> Result<(), String> {
     let decoded = BASE64_STANDARD.decode(value);
-    let size = decoded.map_err(|error| format!("has a value that is no base64: {error}"))?.len();
+    let size = decoded.map_err(|error| format!("has a value that is not valid base64: {error}"))?.len();
     if size > VALUE_MAX {
         return Err(format!("has a value of {size} bytes; at most {VALUE_MAX} are allowed"));
     }
     if in_path(key).is_some() {
         return Ok(());
     }
-    let key = str::from_utf8(key).map_err(|_| "has a key that neither a URL nor JSON can hold")?;
+    let key =
+        str::from_utf8(key).map_err(|_| "has a key that is not valid UTF-8 and cannot be sent in a URL")?;
     match set(key, value, 0).to_string().len() {
         ..=BODY_MAX => Ok(()),
         size => Err(format!(
-            "has a key that only a transaction can write, and takes {size} bytes of it; at most {BODY_MAX} are allowed"
+            "has a key that cannot be sent in a URL, and is too large for a transaction ({size} bytes; the \
+             limit is {BODY_MAX})"
         )),
     }
 }
@@ -255,9 +259,9 @@ mod tests {
             ("{}", "expected a list of entries"),
             ("[{\"key\":\"a\"}", "EOF while parsing a list at line 1 column 12"),
             (r#"[{"key":"a","value":""},{"value":"MQ=="}]"#, "entry 2 has no key"),
-            (r#"[{"key":"a","value":"plain text"}]"#, "entry 1 ('a') has a value that is no base64: "),
-            (r#"[{"key":"a","flags":-1}]"#, "entry 1 has -1 as its flags"),
-            (r#"["a"]"#, "entry 1 is no object"),
+            (r#"[{"key":"a","value":"plain text"}]"#, "entry 1 ('a') has a value that is not valid base64: "),
+            (r#"[{"key":"a","flags":-1}]"#, "entry 1 has an invalid flags field: -1"),
+            (r#"["a"]"#, "entry 1 is not an object"),
         ] {
             let error = entries(file.as_bytes()).unwrap_err();
             assert!(error.starts_with(expected), "{error}");

@@ -11,7 +11,8 @@ use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the keys in a folder, or all that begin with a prefix: each up to the next slash.",
+    about = "Lists the keys in a folder, or the keys that start with a prefix. Subfolders are listed by name\n  \
+             only, unless -recurse is set.",
     override_usage = "tidings kv list [options] [PREFIX]"
 )]
 pub(crate) struct Flags {
@@ -34,7 +35,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let prefix = match flags.words.as_slice() {
         [] => "",
         [word] => key(word),
-        _ => return Err(Failure::Usage(Some("One prefix can be given; put one with spaces in quotes."))),
+        _ => return Err(Failure::Usage(Some("Specify at most one prefix. Quote it if it contains spaces."))),
     };
     let store = Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter));
     let separator = if flags.recurse { "" } else { &flags.separator };

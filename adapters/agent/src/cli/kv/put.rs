@@ -21,22 +21,22 @@ const INPUT_MAX: u64 = 32 << 20;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Writes a value from the argument, a file (@FILE) or the standard input (-). Flags precede the\n  \
-             key. If the condition fails, nothing is written, and the exit status is 2. A key that begins\n  \
-             with a slash is written with two.",
+    about = "Writes a value to a key. VALUE is the value itself, @FILE to read a file, or - to read standard\n  \
+             input. Flags must come before the key. If -cas, -acquire or -release fails, nothing is written\n  \
+             and the exit status is 2. One leading slash is stripped from KEY, so use //a for the key /a.",
     override_usage = "tidings kv put [options] KEY [VALUE]"
 )]
 pub(crate) struct Flags {
-    /// Write only if the key has not changed since -modify-index, or does not exist
+    /// Check-and-set: write only if the key's ModifyIndex matches -modify-index
     #[arg(long, switch = false)]
     cas: bool,
-    /// Index of the last change that -cas expects; 0: there is no such key
+    /// ModifyIndex that -cas expects; if 0 or omitted, the key must not exist yet
     #[arg(long, value_name = "INDEX")]
     modify_index: Option<u64>,
     /// An opaque number to store with the value
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     flags: u64,
-    /// The value is given in base64
+    /// Decode the value from base64 before writing it
     #[arg(long, switch = false)]
     base64: bool,
     /// Session for -acquire and -release
@@ -60,16 +60,16 @@ impl Flags {
     fn condition(&self) -> Result<Condition<'_>, Failure> {
         let wrong = |words| Err(Failure::Usage(Some(words)));
         match (self.cas, self.acquire, self.release) {
-            (false, false, false) if self.modify_index.is_some() => wrong("-modify-index needs -cas."),
+            (false, false, false) if self.modify_index.is_some() => wrong("-modify-index requires -cas."),
             (false, false, false) if !self.session.is_empty() => {
-                wrong("-session needs -acquire or -release.")
+                wrong("-session requires -acquire or -release.")
             }
             (false, false, false) => Ok(Condition::Always),
             (true, false, false) => Ok(Condition::Index(self.modify_index.unwrap_or(0))),
-            (false, ..) if self.session.is_empty() => wrong("-acquire and -release need -session."),
+            (false, ..) if self.session.is_empty() => wrong("-acquire and -release require -session."),
             (false, true, false) => Ok(Condition::Acquire(&self.session)),
             (false, false, true) => Ok(Condition::Release(&self.session)),
-            _ => wrong("Only one of -cas, -acquire and -release can be given."),
+            _ => wrong("-cas, -acquire and -release are mutually exclusive."),
         }
     }
 }
@@ -80,14 +80,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let (key, value) = match flags.words.as_slice() {
         [word] => (word, Vec::new()),
         [word, value] => (word, given(value.as_encoded_bytes(), INPUT_MAX)?),
-        [] => return Err(Failure::Usage(Some("A key must be given."))),
+        [] => return Err(Failure::Usage(Some("Specify a key."))),
         _ => {
-            let words = "A key and one value can be given: put a value with spaces in quotes, and flags before \
-                         the key.";
+            let words =
+                "Too many arguments. Quote a value that contains spaces, and put flags before the key.";
             return Err(Failure::Usage(Some(words)));
         }
     };
-    let key = key.to_str().ok_or_else(|| Failure::Line("Error: the key is no UTF-8".to_owned()))?;
+    let key = key.to_str().ok_or_else(|| Failure::Line("Error: the key is not valid UTF-8".to_owned()))?;
     let key = self::key(key);
     if key.is_empty() {
         return Err(Failure::Usage(Some("The key is empty.")));
@@ -95,7 +95,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let value = if flags.base64 {
         let spaceless: Vec<u8> = value.into_iter().filter(|byte| !byte.is_ascii_whitespace()).collect();
         let decoded = BASE64_STANDARD.decode(spaceless);
-        decoded.map_err(|error| Failure::because("Error: the value is no base64", error))?
+        decoded.map_err(|error| Failure::because("Error: the value is not valid base64", error))?
     } else {
         value
     };
@@ -103,11 +103,13 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let is_written = store.wait(terminal, store.put(key.as_bytes(), value, flags.flags, condition)).await?;
     let key = EscapedText(key);
     let (done, refused) = match condition {
-        Condition::Always => ("Data written to", "it was not written"),
-        Condition::Index(0) => ("Data written to", "the key is there already"),
-        Condition::Index(_) => ("Data written to", "the key has changed since"),
-        Condition::Acquire(_) => ("Lock acquired on", "another session holds it, or its lock-delay runs"),
-        Condition::Release(_) => ("Lock released on", "the session does not hold it"),
+        Condition::Always => ("Data written to", "the store rejected the write"),
+        Condition::Index(0) => ("Data written to", "the key already exists"),
+        Condition::Index(_) => ("Data written to", "the key does not match -modify-index"),
+        Condition::Acquire(_) => {
+            ("Lock acquired on", "another session holds the lock, or a lock-delay is in effect")
+        }
+        Condition::Release(_) => ("Lock released on", "the session does not hold the lock"),
     };
     if !is_written {
         return Err(Failure::Nothing(format!("Error: did not write to {key}: {refused}")));
@@ -135,7 +137,7 @@ fn read_at_most(input: impl Read, max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if input.take(max).read_to_end(&mut bytes)? as u64 == max {
         return Err(io::Error::other(format!(
-            "it is too large for a value, which may have {VALUE_MAX} bytes"
+            "the input is too large; a value can be at most {VALUE_MAX} bytes"
         )));
     }
     Ok(bytes)

@@ -28,25 +28,28 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Campaigns in the election NAME, runs the command as leader, and resigns when it exits. If\n  \
-             leadership is lost, the command's process group gets SIGTERM, and is killed before another\n  \
-             candidate can lead; then the campaign restarts. Signals are forwarded. $TIDINGS_ELECTION_TOKEN\n  \
-             is a fencing token: it grows with every leader, so storage can reject smaller ones. Exit status:\n  \
-             the command's, 128 plus the number of a signal, 1 on error, 4 see -once. Flags precede the name.\n  \
-             With -observe there is no command: it prints the leader.",
+    about = "Campaigns in the election NAME, runs the command once elected, and resigns when the command\n  \
+             exits. If leadership is lost, the command's process group receives SIGTERM and is killed before\n  \
+             another candidate can take over, and the campaign starts again. Signals are forwarded to the\n  \
+             command. Flags must come before NAME. With -observe, prints the leader instead of running a\n  \
+             command.\n  \
+             The command receives a fencing token in $TIDINGS_ELECTION_TOKEN. The token increases with each\n  \
+             new leader, so a storage system can reject writes from a former leader.\n  \
+             Exit status: the command's exit status, 1 on error, 4 if leadership was lost and -once is set, or\n  \
+             128+N if terminated by signal N.",
     override_usage = "tidings elect [options] NAME COMMAND..."
 )]
 pub(crate) struct Flags {
     /// Value that the leader publishes, such as its address; the host name by default
     #[arg(long, value_name = "TEXT")]
     proposal: Option<String>,
-    /// Time without a heartbeat after which another candidate leads; the command is stopped before
+    /// How long leadership lasts without a heartbeat; the command is stopped before it expires
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration::parse)]
     ttl: Duration,
     /// Exit with status 4 if leadership is lost, instead of campaigning again
     #[arg(long, switch = false)]
     once: bool,
-    /// Print the leader and each change, until interrupted
+    /// Print the current leader and each change of leader until interrupted
     #[arg(long, switch = false)]
     observe: bool,
     /// Print progress on stderr
@@ -64,7 +67,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let discovery = flags.store.open(&flags.web, terminal)?;
     if flags.observe {
         let [name] = flags.words.as_slice() else {
-            return Err(Failure::Usage(Some("With -observe, a name and no command must be given.")));
+            return Err(Failure::Usage(Some("With -observe, specify an election name and no command.")));
         };
         return observe(&discovery, &name.to_string_lossy(), flags.web.format()?, terminal).await;
     }
@@ -72,7 +75,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 async fn run_in(discovery: &Discovery, flags: &Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    let usage = || Failure::Usage(Some("A name and a command must be given."));
+    let usage = || Failure::Usage(Some("Specify an election name and a command."));
     let [name, command @ ..] = flags.words.as_slice() else { return Err(usage()) };
     let name = name.to_str().filter(|_| !command.is_empty()).ok_or_else(usage)?;
     let proposal = flags.proposal.clone().unwrap_or_else(hostname);
@@ -81,13 +84,17 @@ async fn run_in(discovery: &Discovery, flags: &Flags, terminal: &mut Terminal<'_
     let mut term =
         Term { name, ttl: flags.ttl, is_last: flags.once, command, signals: &mut signals, terminal };
     loop {
-        flags.progress(term.terminal, format_args!("Waiting to lead '{}'", EscapedText(name)));
+        flags
+            .progress(term.terminal, format_args!("Waiting to become the leader of '{}'", EscapedText(name)));
         let leadership = match term.wait(&election).await? {
             Ok(leadership) => leadership,
             Err(status) => return Ok(status),
         };
         let token = leadership.token();
-        flags.progress(term.terminal, format_args!("Leading with the token {token}, starting the command"));
+        flags.progress(
+            term.terminal,
+            format_args!("Elected leader with fencing token {token}, starting the command"),
+        );
         match term.serve(leadership).await {
             Some(status) => return Ok(status),
             None if flags.once => return Ok(LOST),
@@ -121,7 +128,7 @@ async fn observe(
             leader = leaders.next() => leader.ok_or(Failure::Silent)??,
             why = &mut unavailability, if !has_warned => {
                 has_warned = true;
-                terminal.warn(format_args!("{why}; waiting for it"));
+                terminal.warn(format_args!("{why}; retrying"));
                 continue;
             }
         };
@@ -187,7 +194,7 @@ impl Term<'_, '_> {
         if ended.is_none() {
             let name = EscapedText(self.name);
             let _ =
-                writeln!(self.terminal.stderr, "Error: the lead of '{name}' is lost, stopping the command");
+                writeln!(self.terminal.stderr, "Error: lost leadership of '{name}', stopping the command");
         }
         // No process may remain when the next leader starts.
         child.stop(leadership.end_by().into()).await;
@@ -209,7 +216,7 @@ impl Term<'_, '_> {
         };
         if !is_free {
             self.terminal.warn(format_args!(
-                "the store does not know that '{}' needs a new leader; there is one within {}",
+                "could not resign as leader of '{}'; another candidate can take over within {}",
                 EscapedText(self.name),
                 duration::format(self.ttl)
             ));
@@ -291,7 +298,7 @@ mod tests {
         };
         let ((status, output), ()) = tokio::join!(elect(&store, &["-ttl=4s"], &script), trouble);
         assert!(matches!(status, Ok(3)), "{status:?} {output}");
-        assert!(output.starts_with("Error: the lead of 'job' is lost, stopping the command\n"), "{output}");
+        assert!(output.starts_with("Error: lost leadership of 'job', stopping the command\n"), "{output}");
 
         let leave = async {
             lines(&dir, "ready", 1).await;
@@ -311,7 +318,7 @@ mod tests {
             store.heal();
         };
         let ((status, output), ()) = tokio::join!(elect(&store, &[], "exit 5"), heal);
-        assert!(matches!(status, Ok(5)) && output.ends_with("; waiting for it\n"), "{status:?} {output}");
+        assert!(matches!(status, Ok(5)) && output.ends_with("; retrying\n"), "{status:?} {output}");
         store.refuse("no such user");
         let (status, _) = elect(&store, &[], "true").await;
         assert!(matches!(&status, Err(Failure::Line(why)) if why.contains("no such user")), "{status:?}");

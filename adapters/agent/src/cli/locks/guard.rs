@@ -60,7 +60,9 @@ impl Guard {
         if let Some(deadline) = deadline {
             guard.end_by(deadline);
         }
-        ready.read_exact(&mut [0]).map_err(|_| io::Error::other("its guard process did not start"))?;
+        ready
+            .read_exact(&mut [0])
+            .map_err(|_| io::Error::other("the watchdog process for the command failed to start"))?;
         Ok(guard)
     }
 

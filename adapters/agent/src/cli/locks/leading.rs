@@ -53,7 +53,7 @@ pub(crate) async fn warn(election: &Election, terminal: &mut Terminal<'_>) -> ! 
         let error = election.trouble().await;
         if reported.as_ref() != Some(&error) {
             let why = with_advice(&error).await;
-            terminal.warn(format_args!("{why}; waiting for it"));
+            terminal.warn(format_args!("{why}; retrying"));
             reported = Some(error);
         }
         sleep(WARNING_INTERVAL).await;

@@ -39,27 +39,28 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Acquires the lock PREFIX, runs the command, and releases the lock when it exits. If the lock is\n  \
-             lost, or on an interrupt, the command's process group gets SIGTERM, and is killed after 5 s.\n  \
-             `consul lock` contends for the same locks. Exit status: 0 the command has run, 1 on error, 2 see\n  \
-             -child-exit-code, 3 the lock was not free within -timeout, 4 the lock was lost, 128 plus the\n  \
-             number of a signal. Flags precede the prefix.",
+    about = "Acquires the lock at PREFIX, runs the command, and releases the lock when the command exits. If\n  \
+             the lock is lost or tidings is interrupted, the command's process group receives SIGTERM, then\n  \
+             SIGKILL after 5 s. The locks are compatible with `consul lock`. Flags must come before PREFIX.\n  \
+             Exit status: 0 if the command ran, 1 on error, 2 if the command failed and -child-exit-code is\n  \
+             set, 3 if the lock was not acquired within -timeout, 4 if the lock was lost, or 128+N if\n  \
+             interrupted by signal N.",
     override_usage = "tidings lock [options] PREFIX COMMAND..."
 )]
 pub(crate) struct Flags {
-    /// Number of concurrent holders; all must give the same number
+    /// Maximum number of concurrent holders; all holders must use the same value
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     n: usize,
-    /// Name of the session; by default it names the command
+    /// Name of the session; by default it is generated from the command
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     name: String,
-    /// How long to wait for the lock, such as 30s; 0s: for ever
+    /// How long to wait for the lock, such as 30s; 0s waits forever
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration::parse)]
     timeout: Duration,
-    /// Old form of -timeout
+    /// Legacy alias for -timeout
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration::parse, hide_default_value = true)]
     r#try: Duration,
-    /// Let the command read the standard input
+    /// Pass standard input to the command
     #[arg(long, switch = false)]
     pass_stdin: bool,
     /// Exit with status 2 if the command fails
@@ -71,7 +72,8 @@ pub(crate) struct Flags {
     /// Print progress on stderr
     #[arg(long, switch = false)]
     verbose: bool,
-    /// (not supported) Requests to an unavailable agent are retried while the lock may still be valid
+    /// (not supported) Ignored; requests to an unavailable agent are always retried for as long as the lock may still
+    /// be valid
     #[arg(long, value_name = "NUMBER", default_value = "", hide_default_value = true)]
     monitor_retry: String,
     #[command(flatten)]
@@ -102,7 +104,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         Ok(leadership) => flags.run_under(&prefix, leadership, command, &mut signals, terminal).await,
         Err(NotAcquired::Signal(signal)) => Ok(signals::status(signal as i32)),
         Err(NotAcquired::Held) => {
-            let _ = writeln!(terminal.stderr, "Error: the lock '{name}' was not free within {wait_timeout}");
+            let _ = writeln!(
+                terminal.stderr,
+                "Error: timed out after {wait_timeout} waiting for the lock '{name}'"
+            );
             Ok(NOT_FREE)
         }
         Err(NotAcquired::StoreFailed(error)) => Err(Failure::Line(format!(
@@ -167,7 +172,7 @@ impl Flags {
         signals: &mut Signals,
         terminal: &mut Terminal<'_>,
     ) -> Result<u8, Failure> {
-        self.progress(terminal, format_args!("The lock is ours, starting the command"));
+        self.progress(terminal, format_args!("Lock acquired, starting the command"));
         let words = if self.shell { by_shell(command, terminal) } else { command.to_vec() };
         let (key, token, seat) =
             (format!("{prefix}/.lock"), leadership.token().to_string(), leadership.seat());
@@ -197,19 +202,19 @@ impl Flags {
         let deadline = || (Instant::now() + GRACE).min(leadership.end_by().into());
         let status = match end {
             End::Command(status) => {
-                self.progress(terminal, format_args!("The command has ended, freeing the lock"));
+                self.progress(terminal, format_args!("Command exited, releasing the lock"));
                 let has_failed = !status.is_ok_and(|status| status.success());
                 if self.child_exit_code && has_failed { COMMAND_FAILED } else { 0 }
             }
             End::Signal(signal) => {
-                self.progress(terminal, format_args!("{signal}, stopping the command"));
+                self.progress(terminal, format_args!("Received {signal}, stopping the command"));
                 child.stop(deadline()).await;
                 signals::status(signal as i32)
             }
             End::Lost => {
                 let _ = writeln!(
                     terminal.stderr,
-                    "Error: the lock '{}' is lost, stopping the command",
+                    "Error: lost the lock '{}', stopping the command",
                     EscapedText(&key)
                 );
                 child.stop(deadline()).await;
@@ -223,7 +228,7 @@ impl Flags {
 }
 
 fn usage() -> Failure {
-    Failure::Usage(Some("A prefix and a command must be given."))
+    Failure::Usage(Some("Specify a prefix and a command."))
 }
 
 /// Releases the lock. A signal ends the wait for an unavailable agent.
@@ -234,7 +239,7 @@ async fn free(key: &str, leadership: Leadership, signals: &mut Signals, terminal
     };
     if !is_freed {
         terminal.warn(format_args!(
-            "the lock '{}' could not be freed; others get it within 45 s",
+            "could not release the lock '{}'; it will expire within 45 s",
             EscapedText(key)
         ));
     }

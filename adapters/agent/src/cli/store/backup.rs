@@ -22,13 +22,13 @@ use crate::util::quote::EscapedText;
 
 const NOT_SAVED: &str = "Error saving the backup";
 /// The advice after a restore whose outcome is unknown.
-const RUN_AGAIN: &str = "Run the restore again. If it had started, a store on disk has all of the backup or none of it, but \
-                         etcd may have only a part.";
+const RUN_AGAIN: &str = "Run the restore again. An on-disk store is restored either completely or not at all, \
+                         but etcd may have been partially restored.";
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Saves the complete store, as it is at one moment, to a file or the standard output (-). The backup\n  \
-             is checked before it replaces the file. Sessions and locks are not part of it.",
+    about = "Saves a point-in-time backup of the whole store to FILE, or to standard output if FILE is -. The\n  \
+             backup is verified before an existing file is overwritten. Sessions and locks are not included.",
     override_usage = "tidings backup [options] FILE"
 )]
 pub(crate) struct BackupFlags {
@@ -40,20 +40,21 @@ pub(crate) struct BackupFlags {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Replaces the contents of the store with a backup, from a file or the standard input (-). Keys that\n  \
-             the backup lacks are deleted; sessions, and locks that are held, stay. Nothing changes if the file\n  \
-             is damaged. With -data-dir it writes to the data directory of a stopped agent instead, and either\n  \
-             succeeds completely or changes nothing.",
+    about = "Replaces the contents of the store with the backup in FILE, or from standard input if FILE is -.\n  \
+             Keys that are not in the backup are deleted. Existing sessions and the locks they hold are kept.\n  \
+             If the file is damaged, nothing changes.\n  \
+             With -data-dir, the backup is written to the data directory of a stopped agent instead. That\n  \
+             restore either succeeds completely or changes nothing.",
     override_usage = "tidings restore [options] FILE"
 )]
 pub(crate) struct RestoreFlags {
-    /// Only check the file and describe it; needs no agent
+    /// Verify the file and print a summary without restoring it; no agent is needed
     #[arg(long, switch = false)]
     check: bool,
     /// Restore into this data directory, without an agent
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Restore into an etcd whose revision is below the backup's index, so that fencing tokens get smaller
+    /// Restore into etcd even if its revision is lower than the backup's index; fencing tokens will go backward
     #[arg(long, switch = false)]
     force: bool,
     #[command(flatten)]
@@ -100,14 +101,15 @@ pub(crate) async fn backup(flags: BackupFlags, terminal: &mut Terminal<'_>) -> R
     let (format, path) = (flags.web.format()?, only_file(&flags.words)?);
     if path == Path::new("-") && io::stdout().is_terminal() {
         return Err(Failure::Line(
-            "Error: a backup is no text: name a file, or redirect the output".to_owned(),
+            "Error: cannot write a binary backup to a terminal; specify a file or redirect the output"
+                .to_owned(),
         ));
     }
     let store = Store::new(flags.web.client_with_limit(terminal, FILE_BYTES_MAX)?);
     let reply = store.wait(terminal, store.snapshot(Method::GET, "", Bytes::new())).await;
     let file = reply.map_err(|error| failed("Error taking the backup", error))?.body;
     let summary = archive::read(&file).map(|(backup, origin)| Summary::of(&backup, &origin));
-    let summary = summary.context("Error: the agent's response is not saved")?;
+    let summary = summary.context("Error: the agent returned an invalid backup, so nothing was saved")?;
     if path == Path::new("-") {
         let written = terminal.stdout.write_all(&file).and_then(|()| terminal.stdout.flush());
         return written.map(|()| 0).map_err(|error| reason(&error)).context(NOT_SAVED);
@@ -147,8 +149,8 @@ pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) ->
     let RestoreReport { written, deleted, locked } = report;
     if locked > 0 {
         terminal.warn(format_args!(
-            "keys of locks that are held were left as they are ({locked}): to restore them too, stop the holders and run \
-             this again"
+            "keys that belong to held locks were not restored ({locked} skipped); to restore them, stop the lock \
+             holders and run the restore again"
         ));
     }
     summary.report = Some(report);
@@ -181,7 +183,7 @@ fn restore_offline(
         return Err(Failure::Usage(Some("-data-dir must name a directory.")));
     }
     let done = offline_restore::restore(dir, backup, origin.datacenter.as_deref());
-    let done = done.context("Error restoring, and nothing has changed")?;
+    let done = done.context("Error restoring (nothing has changed)")?;
     if let Some(damage) = done.damage {
         terminal.warn(damage);
     }
@@ -189,7 +191,7 @@ fn restore_offline(
 }
 
 fn only_file(words: &[PathBuf]) -> Result<&Path, Failure> {
-    let [path] = words else { return Err(Failure::Usage(Some("One file must be given."))) };
+    let [path] = words else { return Err(Failure::Usage(Some("Specify exactly one file."))) };
     Ok(path)
 }
 
@@ -205,7 +207,9 @@ fn shown(path: &Path) -> String {
 }
 
 fn load(path: &Path) -> io::Result<Vec<u8>> {
-    let too_large = || io::Error::other(format!("a backup has at most {} MiB", FILE_BYTES_MAX >> 20));
+    let too_large = || {
+        io::Error::other(format!("the file exceeds the maximum backup size of {} MiB", FILE_BYTES_MAX >> 20))
+    };
     let (mut file, max) = (Vec::new(), FILE_BYTES_MAX as u64);
     if path == Path::new("-") {
         io::stdin().take(max + 1).read_to_end(&mut file)?;

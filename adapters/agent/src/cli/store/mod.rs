@@ -35,8 +35,9 @@ const IN_PATHS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b
 /// The value of an entry.
 pub(super) fn decode_value(entry: &KvEntry) -> Result<Vec<u8>, RequestError> {
     let decoded = BASE64_STANDARD.decode(entry.value.as_deref().unwrap_or_default());
-    decoded
-        .map_err(|error| RequestError::Refused(format!("the value of '{}' is no base64: {error}", entry.key)))
+    decoded.map_err(|error| {
+        RequestError::Refused(format!("the value of '{}' is not valid base64: {error}", entry.key))
+    })
 }
 
 /// Entries that were read at one moment.
@@ -94,7 +95,7 @@ impl Store {
             if missing.changed().await.is_ok() {
                 let why = missing.borrow().clone().unwrap_or_default();
                 let wait = STORE_WAIT.as_secs();
-                terminal.warn(format_args!("{}; trying for {wait} s", EscapedText(&why)));
+                terminal.warn(format_args!("{}; retrying for up to {wait} s", EscapedText(&why)));
             }
             std::future::pending().await
         };
@@ -237,7 +238,7 @@ impl Store {
         {
             // An agent may refuse the value and close the connection before the upload ends.
             Err(RequestError::Unavailable(why)) if size > VALUE_MAX => Err(RequestError::Refused(format!(
-                "{why}; the value has {size} bytes, agents take {VALUE_MAX}"
+                "{why}; the value is {size} bytes, which exceeds the limit of {VALUE_MAX}"
             ))),
             reply => reply?.success()?.json(),
         }

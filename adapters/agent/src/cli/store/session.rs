@@ -22,12 +22,12 @@ const LOCKS_SHOWN: usize = 3;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists sessions: ID, node, TTL, behavior on invalidation, and name. A session that holds locks is\n  \
-             followed by their keys, the host that holds them, and since when.",
+    about = "Lists sessions: ID, node, TTL, behavior on invalidation, and name. If a session holds locks, the\n  \
+             row also shows each locked key, the host that holds it, and when it was acquired.",
     override_usage = "tidings session list [options]"
 )]
 pub(crate) struct ListFlags {
-    /// Only sessions of this node
+    /// Show only this node's sessions
     #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
     node: String,
     #[command(flatten)]
@@ -92,7 +92,7 @@ async fn read_locks(store: &Store, terminal: &mut Terminal<'_>) -> BTreeMap<Stri
     }
     reply.and_then(|reply| reply.success()?.json()).unwrap_or_else(|error| {
         let (RequestError::Unavailable(why) | RequestError::Refused(why)) = error;
-        terminal.warn(format_args!("locks are not listed: {}", EscapedText(&why)));
+        terminal.warn(format_args!("could not list locks: {}", EscapedText(&why)));
         BTreeMap::new()
     })
 }
@@ -113,28 +113,28 @@ fn describe_locks(node: &str, locks: &[LockInfo]) -> String {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Creates a session and prints its ID, with which `tidings kv put -acquire` locks keys. It is\n  \
-             invalidated when its node fails, one of its checks is critical, or its TTL expires.",
+    about = "Creates a session and prints its ID. Use the ID with `tidings kv put -acquire` to lock keys. The\n  \
+             session is invalidated when its node fails, one of its checks turns critical, or its TTL expires.",
     override_usage = "tidings session create [options]"
 )]
 pub(crate) struct CreateFlags {
-    /// Name of the session, for display
+    /// Human-readable name for the session
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     name: String,
-    /// TTL, from 10s to 24h; without renewal the session is invalidated within twice that time. By default it needs no
-    /// renewal
+    /// Session TTL, from 10s to 24h; a session that is not renewed is invalidated within twice this time. By default
+    /// there is no TTL
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     ttl: String,
-    /// Time after invalidation in which its keys cannot be locked, at most 60s
+    /// How long the session's keys cannot be locked after it is invalidated; at most 60s
     #[arg(long, value_name = "TIME", default_value = "15s")]
     lock_delay: String,
-    /// What happens to its keys on invalidation: release or delete
+    /// What happens to the session's keys when it is invalidated: release or delete
     #[arg(long, value_name = "BEHAVIOR", default_value = "release")]
     behavior: String,
-    /// Node whose failure invalidates it; the agent's by default
+    /// Node whose failure invalidates the session; defaults to the agent's node
     #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
     node: String,
-    /// ID of a check of that node that must not be critical; repeatable
+    /// ID of a check on that node; the session is invalidated if the check turns critical; repeatable
     #[arg(long, value_name = "ID")]
     check: Vec<String>,
     #[command(flatten)]
@@ -167,7 +167,7 @@ pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> R
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows a session, and the keys that it holds.",
+    about = "Shows a session and the locks that it holds.",
     override_usage = "tidings session info [options] ID"
 )]
 pub(crate) struct InfoFlags {
@@ -179,7 +179,9 @@ pub(crate) struct InfoFlags {
 
 pub(crate) async fn info(flags: InfoFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let format = flags.web.format()?;
-    let [id] = flags.words.as_slice() else { return Err(Failure::Usage(Some("One ID must be given."))) };
+    let [id] = flags.words.as_slice() else {
+        return Err(Failure::Usage(Some("Specify exactly one session ID.")));
+    };
     let store = Store::new(flags.web.client(terminal)?);
     let session = store.wait(terminal, find(&store, id)).await?;
     if format == Format::Json {
@@ -203,7 +205,10 @@ async fn find(store: &Store, id: &str) -> Result<Value, Failure> {
 }
 
 fn unknown(id: &str) -> Failure {
-    Failure::Nothing(format!("Error: no session '{}'; `tidings session list` lists all", EscapedText(id)))
+    Failure::Nothing(format!(
+        "Error: session '{}' not found; run `tidings session list` to list all sessions",
+        EscapedText(id)
+    ))
 }
 
 /// Formats a session's field for display.
@@ -238,7 +243,7 @@ pub(crate) struct RenewFlags {
 }
 
 pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    require_words(&flags.words, "At least one ID must be given.")?;
+    require_words(&flags.words, "Specify at least one session ID.")?;
     let store = Store::new(flags.web.client(terminal)?);
     for id in &flags.words {
         let path = format!("renew/{}", part(id));
@@ -254,8 +259,8 @@ pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Res
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Destroys sessions. Their keys are released or deleted, and cannot be locked during the lock\n  \
-             delay.",
+    about = "Destroys sessions. The keys that they hold are released or deleted, and cannot be locked again\n  \
+             until the lock delay has passed.",
     override_usage = "tidings session destroy [options] ID..."
 )]
 pub(crate) struct DestroyFlags {
@@ -266,7 +271,7 @@ pub(crate) struct DestroyFlags {
 }
 
 pub(crate) async fn destroy(flags: DestroyFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    require_words(&flags.words, "At least one ID must be given.")?;
+    require_words(&flags.words, "Specify at least one session ID.")?;
     let store = Store::new(flags.web.client(terminal)?);
     // The agent accepts unknown IDs, but a typing error should be reported.
     for id in &flags.words {

@@ -87,19 +87,21 @@ impl Origin {
 #[derive(Debug, PartialEq, Eq, Error)]
 pub(crate) enum ArchiveError {
     #[error(
-        "this is no backup: it does not begin as a gzip file does. The output of `kv export` is read by `tidings kv import`"
+        "not a backup: the file is not in gzip format. To load the output of `kv export`, use `tidings kv import`"
     )]
     Foreign,
     #[error(
-        "this is a snapshot of Consul's servers, which only Consul can restore: copy its keys with `consul kv export` \
-         and `tidings kv import`"
+        "this is a Consul snapshot, which only Consul can restore. To migrate its keys, use `consul kv export` and \
+         `tidings kv import`"
     )]
     Consul,
-    #[error("the backup has format {0}, and this version reads up to {FORMAT}: use a later one")]
+    #[error(
+        "the backup has format version {0}, but this release supports only up to {FORMAT}; upgrade Tidings"
+    )]
     Format(u64),
-    #[error("{0} in the backup has {1} bytes; at most {2} are allowed")]
+    #[error("{0} in the backup is {1} bytes, which exceeds the limit of {2}")]
     TooLarge(&'static str, u64, usize),
-    #[error("the backup is damaged or incomplete, use another copy: {0}")]
+    #[error("the backup is damaged or incomplete; use another copy: {0}")]
     Damaged(String),
 }
 
@@ -135,9 +137,9 @@ fn wrap(state: &[u8], index: u64, keys: usize, datacenter: &str, now: DateTime<U
     let id = format!("1-{index}-{}", now.timestamp_millis());
     // Without a line end: older releases of Consul hash only the bytes that their parser has consumed.
     let meta = serde_json::to_vec(&Meta { version: 1, id, index, term: 1, size: state.len(), tidings });
-    let meta = meta.expect("it has only texts and numbers");
+    let meta = meta.expect("strings and numbers always serialize");
     let sums = format!("{}  {META}\n{}  {STATE}\n", sha256(&meta), sha256(state));
-    pack([&meta, state, sums.as_bytes()], now).expect("memory takes all")
+    pack([&meta, state, sums.as_bytes()], now).expect("in-memory I/O cannot fail")
 }
 
 fn pack(contents: [&[u8]; 3], now: DateTime<Utc>) -> io::Result<Vec<u8>> {
@@ -180,7 +182,7 @@ pub(crate) fn read(file: &[u8]) -> Result<(Backup, Origin), ArchiveError> {
     }
     let backup = read_state(&state)?;
     if (meta.size, meta.index, own.keys) != (state.len(), backup.index, backup.entries.len()) {
-        return Err(ArchiveError::Damaged(format!("{META} does not describe {STATE}")));
+        return Err(ArchiveError::Damaged(format!("{META} does not match {STATE}")));
     }
     Ok((backup, Origin { created: own.created, datacenter: own.datacenter }))
 }
@@ -198,7 +200,7 @@ fn unpack(file: &[u8]) -> Result<[Vec<u8>; 3], ArchiveError> {
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let at = FILES.iter().position(|(known, _)| *known == name).filter(|at| contents[*at].is_none());
         let Some(at) = at else {
-            return Err(ArchiveError::Damaged(format!("it has an unexpected file {}", Quoted(&name))));
+            return Err(ArchiveError::Damaged(format!("it contains an unexpected file {}", Quoted(&name))));
         };
         let (name, max) = FILES[at];
         if entry.size() > max as u64 {
@@ -210,7 +212,7 @@ fn unpack(file: &[u8]) -> Result<[Vec<u8>; 3], ArchiveError> {
     let (mut gzip, mut padding) = (archive.into_inner(), Vec::new());
     gzip.by_ref().take(SMALL_MAX as u64).read_to_end(&mut padding)?;
     if padding.len() == SMALL_MAX || padding.iter().any(|byte| *byte != 0) || !gzip.into_inner().is_empty() {
-        return Err(ArchiveError::Damaged("more data follows its end".to_owned()));
+        return Err(ArchiveError::Damaged("unexpected data after the end of the archive".to_owned()));
     }
     match contents.iter().position(Option::is_none) {
         Some(at) => Err(ArchiveError::Damaged(format!("{} is missing", FILES[at].0))),
@@ -221,12 +223,12 @@ fn unpack(file: &[u8]) -> Result<[Vec<u8>; 3], ArchiveError> {
 fn read_state(state: &[u8]) -> Result<Backup, ArchiveError> {
     let log::LogContents { store, fault, .. } = log::read(state, Time::ZERO);
     if let Some(fault) = fault {
-        return Err(ArchiveError::Damaged(format!("{STATE} cannot be read from byte {} on", fault.at)));
+        return Err(ArchiveError::Damaged(format!("{STATE} is corrupt at byte {}", fault.at)));
     }
     let index = store.index();
     // A store that was raised to the largest index has counted on from there.
     if !(1..=INDEX_MAX + INDEX_MAX / 2).contains(&index) {
-        return Err(ArchiveError::Damaged(format!("no store has the index {index}")));
+        return Err(ArchiveError::Damaged(format!("index {index} is out of range")));
     }
     let is_valid = |entry: &Entry| {
         !entry.key.is_empty()
@@ -234,7 +236,7 @@ fn read_state(state: &[u8]) -> Result<Backup, ArchiveError> {
             && entry.create_index.max(entry.modify_index) <= index
     };
     if !store.with_prefix(b"").all(is_valid) {
-        return Err(ArchiveError::Damaged(format!("{STATE} has an entry that no backup has")));
+        return Err(ArchiveError::Damaged(format!("{STATE} contains an invalid entry")));
     }
     Ok(Backup { index, entries: store.with_prefix(b"").cloned().collect() })
 }
@@ -248,7 +250,7 @@ pub fn fuzz(bytes: &[u8]) {
         1 => {
             let mut file = Vec::new();
             let mut gzip = flate2::read::GzEncoder::new(bytes, Compression::none());
-            gzip.read_to_end(&mut file).expect("memory takes all");
+            gzip.read_to_end(&mut file).expect("in-memory I/O cannot fail");
             file
         }
         _ => {

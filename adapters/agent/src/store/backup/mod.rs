@@ -123,7 +123,7 @@ fn holders_beside(key: &[u8]) -> Bytes {
 /// The error for a store beyond [`STATE_BYTES_MAX`].
 pub(super) fn too_large() -> StoreError {
     StoreError::TooLarge(format!(
-        "the store has more than the {} MiB that backup and restore work with: use `tidings kv export`",
+        "the store exceeds the {} MiB limit for backup and restore; use `tidings kv export` instead",
         STATE_BYTES_MAX >> 20
     ))
 }

@@ -72,7 +72,7 @@ impl Etcd {
         let stopped = |done: usize, error: &dyn std::fmt::Display| {
             let all = writes.len();
             StoreError::Etcd(format!(
-                "the restore has stopped after {done} of {all} changes, run it again: {error}"
+                "the restore stopped after {done} of {all} changes; run it again: {error}"
             ))
         };
         let mut done = 0;

@@ -31,7 +31,10 @@ impl Etcd {
             for (node, has_changed) in all {
                 if let Err(error) = self.end_on(catalog, &node, has_changed).await {
                     let log = &self.backend.log;
-                    log.debug("store", format_args!("sessions of {node} cannot be ended now: {error}"));
+                    log.debug(
+                        "store",
+                        format_args!("Failed to invalidate sessions of node {node}, will retry: {error}"),
+                    );
                     left_over.insert(node, has_changed);
                 }
             }
@@ -48,7 +51,7 @@ impl Etcd {
         for (id, reason) in ends {
             match self.backend.end(id).await {
                 Ok(()) => {
-                    self.backend.log.info("store", format_args!("Session {id} ends: {reason}"));
+                    self.backend.log.info("store", format_args!("Invalidated session {id}: {reason}"));
                 }
                 Err(error) => done = done.and(Err(error)),
             }

@@ -138,7 +138,8 @@ impl Backend {
     }
 
     fn log_left_over(&self, id: SessionId, error: &EtcdError) {
-        self.log.warn("store", format_args!("Keys of destroyed session {id} stay locked: {error}"));
+        self.log
+            .warn("store", format_args!("Failed to release the locks of destroyed session {id}: {error}"));
     }
 
     /// Scans for sessions without their node and keys without their session. One failure does not block the others.
@@ -199,7 +200,12 @@ impl Backend {
         let end = txn(conditions, vec![delete(self.layout.session(id))]);
         let is_done = self.client.txn(&end, RetryPolicy::Repeatable).await?.succeeded;
         if is_done {
-            self.log.info("store", format_args!("session {id} has ended with its node {node}"));
+            self.log.info(
+                "store",
+                format_args!(
+                    "Invalidated session {id}: the heartbeat record of node {node} expired or was replaced"
+                ),
+            );
         }
         Ok(is_done)
     }

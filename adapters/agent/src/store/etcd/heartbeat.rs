@@ -31,7 +31,9 @@ pub(super) async fn run(backend: Backend) {
             }
         },
         async {
-            let mut failures = FailureLog::new("Watch on etcd sessions failed, their keys may stay locked");
+            let mut failures = FailureLog::new(
+                "Failed to watch sessions in etcd, so keys of expired sessions may stay locked",
+            );
             loop {
                 failures.log(&backend.log, backend.follow().await);
                 sleep(PAUSE).await;

@@ -80,10 +80,10 @@ impl Etcd {
         let client_log = log.clone();
         let client = Client::new(config, move |event| match event {
             ConnectionEvent::Found { version, endpoint } => {
-                client_log.info("store", format_args!("etcd {version} at {endpoint} stores the keys"));
+                client_log.info("store", format_args!("Connected to etcd {version} at {endpoint}"));
             }
             ConnectionEvent::Away(error) => {
-                client_log.error("store", format_args!("keys and sessions are unavailable: {error}"));
+                client_log.error("store", format_args!("Keys and sessions are unavailable: {error}"));
             }
         });
         let backend = Backend {
@@ -159,7 +159,7 @@ impl Etcd {
     pub(crate) async fn leave(&self) -> Result<(), StoreError> {
         self.heartbeat.abort();
         let ended = timeout(LEAVE_TIME, self.backend.end_all_of(&self.backend.node)).await;
-        Ok(ended.unwrap_or(Err(EtcdError::Away("no answer in time".to_owned())))?)
+        Ok(ended.unwrap_or(Err(EtcdError::Away("the request timed out".to_owned())))?)
     }
 }
 

@@ -205,7 +205,9 @@ fn read<R: Message + Default>(kv: &KeyValue) -> Result<R, EtcdError> {
         Some(1..=FORMAT) => {
             R::decode(kv.value.slice(1..)).map_err(|error| wrong(format!("is damaged: {error}")))
         }
-        Some(later) => Err(wrong(format!("has format {later}, which only a later version can read"))),
+        Some(later) => {
+            Err(wrong(format!("has format version {later}, which requires a newer version of Tidings")))
+        }
         None => Err(wrong("is damaged: it is empty".to_owned())),
     }
 }
@@ -234,7 +236,7 @@ pub(super) fn read_entry(layout: &KeyLayout, kv: &KeyValue) -> Result<Entry, Etc
         (Err(_), 0) => None,
         (Err(_), len) => {
             let etcd_key = String::from_utf8_lossy(&kv.key);
-            let what = format!("the record {etcd_key:?} in etcd is damaged: a session's name of {len} bytes");
+            let what = format!("the record {etcd_key:?} in etcd is damaged: invalid session ID length {len}");
             return Err(EtcdError::Record(what));
         }
     };
@@ -280,8 +282,12 @@ pub(super) fn write_session(session: &Session, node_revision: i64) -> Bytes {
 
 pub(super) fn read_session(layout: &KeyLayout, kv: &KeyValue) -> Result<StoredSession, EtcdError> {
     let record: SessionRecord = read(kv)?;
-    let no_id =
-        || EtcdError::Record(format!("{:?} in etcd names no session", String::from_utf8_lossy(&kv.key)));
+    let no_id = || {
+        EtcdError::Record(format!(
+            "the etcd key {:?} does not contain a valid session ID",
+            String::from_utf8_lossy(&kv.key)
+        ))
+    };
     let session = Session {
         id: layout.session_at(&kv.key).ok_or_else(no_id)?,
         name: record.name,
@@ -410,7 +416,7 @@ mod tests {
         let error = read_entry(&layout, &kv(layout.key(b"x"), Bytes::from_static(&[2, 0])));
         assert_eq!(
             error.unwrap_err().to_string(),
-            r#"the record "a/v1/k/x" in etcd has format 2, which only a later version can read"#
+            r#"the record "a/v1/k/x" in etcd has format version 2, which requires a newer version of Tidings"#
         );
     }
 }

@@ -134,7 +134,7 @@ impl Forwarder {
         };
         match reply {
             Ok(bytes) => ForwardResult::Forwarded(read_answer(&bytes).unwrap_or_else(|error| {
-                let reason = format!("the answer of the agent that has the store cannot be read: {error}");
+                let reason = format!("cannot decode the response from the store host: {error}");
                 StoreError::Unknown(reason).into()
             })),
             Err(ForwardError::Here) => ForwardResult::Here,
@@ -187,7 +187,8 @@ impl Forwarder {
         };
         if self.0.gate.mode() == Mode::Enforced && mode_of(catalog, &holder) != Mode::Enforced {
             return Err(ForwardError::Failed(StoreError::Unprotected(format!(
-                "this agent enforces 'access', but \"{holder}\", which has the store, does not: give it the same rules"
+                "this agent enforces 'access', but the store host \"{holder}\" does not; deploy the same ACL \
+                 configuration to it"
             ))));
         }
         Ok((holder, id))
@@ -224,8 +225,8 @@ impl Forwarder {
         let is_private = view.get(holder).is_some_and(|member| self.0.gate.is_private(member.addr().ip()));
         if !is_private && matches!(request.credentials.identity, Identity::Proof(_)) {
             return Err(ForwardError::Failed(StoreError::Unprotected(format!(
-                "a token is not passed on to \"{holder}\", which has the store, while this agent's gossip is not \
-                 encrypted: set 'encrypt_key' and 'encrypt_verify_outgoing'"
+                "cannot forward a token to the store host \"{holder}\" because this agent's gossip is not encrypted; \
+                 set 'encrypt_key' and 'encrypt_verify_outgoing'"
             ))));
         }
         Ok(())
@@ -265,8 +266,8 @@ impl Forwarder {
     fn begin_waiting(&self, request: Bytes) -> Result<ReadHandle<Reply>, ForwardError> {
         let Ok(permit) = Arc::clone(&self.0.waiting_permits).try_acquire_owned() else {
             let reason = format!(
-                "clients of this agent wait for changes of {} different keys or sessions, and may wait for no more \
-                 (timings.requests.per_member_max)",
+                "too many blocking queries: this agent is already forwarding the maximum of {} distinct queries to \
+                 the store host (timings.requests.per_member_max)",
                 self.0.waiting_max
             );
             self.0.conditions.on_refusal(&reason);

@@ -79,7 +79,8 @@ impl UploadSlot {
         let range = number("offset").zip(number("size"));
         let Some((offset, size)) = range.filter(|(offset, size)| offset + request.body.len() <= *size) else {
             return Err(Response::bad(format!(
-                "a part must lie within a size of at most {FILE_BYTES_MAX} bytes"
+                "invalid upload part: 'offset' plus the part's length must not exceed 'size', which can be at most \
+                 {FILE_BYTES_MAX} bytes"
             )));
         };
         let (mut slot, deadline) = (lock(&self.0), Instant::now() + PAUSE_MAX);
@@ -92,9 +93,7 @@ impl UploadSlot {
             return Err(if offset == 0 {
                 busy()
             } else {
-                Response::refused(
-                    "the upload was interrupted, and nothing has changed: run the restore again",
-                )
+                Response::refused("the upload was interrupted and nothing has changed; run the restore again")
             });
         };
         // A repeated part is there already.
@@ -109,7 +108,7 @@ impl UploadSlot {
 
 /// The response to a second upload.
 pub(crate) fn busy() -> Response {
-    StoreError::Busy("another restore is under way: try again when it has ended".to_owned()).into()
+    StoreError::Busy("another restore is in progress; try again when it has finished".to_owned()).into()
 }
 
 /// Drops an upload whose sender has stopped.

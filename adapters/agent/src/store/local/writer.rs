@@ -39,7 +39,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
                 disk = returned;
                 is_full &= !matches!(next, Ok(None));
                 if let Err(error) = &next {
-                    log.warn("store", format_args!("Log compaction failed, the log keeps growing: {error}"));
+                    log.warn("store", format_args!("Log compaction failed, so the log will keep growing: {error}"));
                 }
                 compacting = next.unwrap_or_default();
             }
@@ -96,7 +96,7 @@ async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool
 /// Writes the log again if it was removed. Blocks.
 fn restore(disk: &mut Disk, log: &Log) -> Result<(), WriteError> {
     if disk.restore().map_err(|error| WriteError::Refused(error.to_string()))? {
-        log.warn("store", format_args!("{LOG} was removed, and is written again"));
+        log.warn("store", format_args!("{LOG} was removed while in use and has been recreated"));
     }
     Ok(())
 }
@@ -107,7 +107,7 @@ fn publish(shared: &Shared, mut batch: Batch, log: &Log) {
     let mut state = shared.lock();
     let commits = std::mem::take(&mut batch.commits);
     if !commits.is_empty() && state.pending.note(None) {
-        log.info("store", format_args!("The store can be written again"));
+        log.info("store", format_args!("The store is writable again"));
     }
     let state = &mut *state;
     for commit in commits {
@@ -133,7 +133,7 @@ fn roll_back(shared: &Shared, batch: Batch, error: WriteError, log: &Log) {
         WriteError::Unknown(reason) => (reason.clone(), StoreError::Unknown(reason)),
     };
     if state.pending.note(Some(reason.clone())) {
-        log.error("store", format_args!("The store is read-only, writes fail: {reason}"));
+        log.error("store", format_args!("The store is read-only because a write failed: {reason}"));
     }
     batch.notify_all(&Err(error.clone()));
     later.notify_all(&Err(error));

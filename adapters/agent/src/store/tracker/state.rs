@@ -97,7 +97,7 @@ impl fmt::Display for Away {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (what, advice) = match self.cause {
             AwayCause::Stopped => ("was stopped at", "Start its agent again"),
-            AwayCause::Unreachable => ("has been unreachable since", "Bring it back"),
+            AwayCause::Unreachable => ("has been unreachable since", "Bring the host back online"),
             AwayCause::Left => ("left the cluster at", "Start its agent again"),
             AwayCause::WithoutStore => ("has been running without the store since", "Restart it with -store"),
         };
@@ -122,8 +122,8 @@ impl fmt::Display for Replaced {
         } else {
             write!(
                 f,
-                "{host} has a new store, which may be empty, but the cluster's store was on {previous}. Bring that host \
-                 back, and restart {host} without -store"
+                "{host} has a new store, which may be empty, but the cluster's store was on {previous}. Bring \
+                 {previous} back online, and restart {host} without -store"
             )?;
         }
         write!(
