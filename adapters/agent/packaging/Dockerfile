@@ -1,22 +1,23 @@
-# A small image of the agent: one static binary, no base image.
+# Builds a minimal agent image: a single static binary with no base image.
 #
 #   docker build -t tidings -f adapters/agent/packaging/Dockerfile .
 #   docker run --network host -v tidings:/var/lib/tidings tidings \
 #       agent -node=one -bind=192.0.2.1:7946 -data-dir=/var/lib/tidings
 #
-# The volume is for -data-dir: the node's ID, its registrations, and with -store all keys of the cluster. A directory of
-# the host that is mounted there must belong to the user 65534.
+# The volume is for -data-dir, which stores the node ID, the node's registrations and, with -store, the cluster's KV
+# data. If you mount a host directory there, it must be owned by UID 65534.
 #
-# Scripts as checks and event handlers need a shell, which is not in here: put the program into an image
-# that has one. As process 1 the agent reaps orphaned processes; no init is needed.
+# Script checks and event handlers need a shell, which this image does not include. To use them, copy the binary into
+# an image that has one. The agent reaps orphaned processes when it runs as PID 1, so no init process is needed.
 FROM rust:1-alpine AS build
 RUN apk add --no-cache ca-certificates musl-dev
 WORKDIR /tidings
 COPY . .
-# The context has no .git: `--build-arg TIDINGS_COMMIT=$(git rev-parse --short=12 HEAD)` names the commit.
+# The build context does not include .git. To record the commit in the binary, pass
+# `--build-arg TIDINGS_COMMIT=$(git rev-parse --short=12 HEAD)`.
 ARG TIDINGS_COMMIT
 RUN cargo build --profile dist --locked -p tidings
-# The licences of the libraries linked into the program must ship with it.
+# The licenses of the linked libraries must ship with the binary.
 RUN mkdir /licences && cp LICENSE-MIT /licences && cd /usr/local/cargo/registry/src/* \
     && find . -maxdepth 2 -type f \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) -exec sh -c \
         'for file; do mkdir -p "/licences/${file%/*}" && cp "$file" "/licences/$file"; done' sh {} +
@@ -27,7 +28,7 @@ COPY --from=build /tidings/target/dist/tidings /tidings
 COPY --from=build /licences /licences
 # CA certificates, for HTTPS checks.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-# A new volume takes its owner from this directory.
+# A new volume inherits the ownership of this directory.
 COPY --from=build /volume/ /
 VOLUME /var/lib/tidings
 USER 65534:65534

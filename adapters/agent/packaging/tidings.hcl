@@ -1,39 +1,42 @@
-# The configuration of the Tidings agent. All *.hcl and *.json files in this directory are read, in the order of their
-# names; `man tidings-agent` has the flags. Let only root and the group tidings read a file with a key or a token.
+# Tidings agent configuration. The agent loads every *.hcl and *.json file in this directory, in alphabetical order.
+# See `man tidings-agent` for the flags. Files that contain a key or a token should be readable only by root and the
+# tidings group.
 #
-#   tidings agent -check-config -config-dir=/etc/tidings -data-dir=/var/lib/tidings    lists what is wrong
-#   systemctl reload tidings     applies tags, services, handlers and the log level
-#   systemctl restart tidings    applies all else
+#   tidings agent -check-config -config-dir=/etc/tidings -data-dir=/var/lib/tidings    validates the configuration
+#   systemctl reload tidings     applies changes to tags, services, event handlers and the log level
+#   systemctl restart tidings    applies all other changes
 
-# The name of this member, unique in the cluster. By default the host's name.
+# The name of this node, which must be unique in the cluster. Defaults to the hostname.
 #node_name = "web-1"
 
-# The same on all hosts of the cluster. Set it in only one file.
+# The datacenter name. Use the same value on every host in the cluster, and set it in only one file.
 #datacenter = "dc1"
 
-# Keeps unencrypted clusters on one network from merging. It excludes all agents without the same name, including Serf's.
+# Prevents unencrypted clusters on the same network from merging by accident. Only agents with the same cluster name can
+# join, so Serf agents, which lack this setting, cannot.
 #cluster_name = "shop-prod"
 
-# The address for gossip, by TCP and UDP. By default all addresses, of which a private one is advertised.
+# The address to listen on for gossip (TCP and UDP). By default the agent listens on all addresses and advertises a
+# private one.
 #bind = "10.0.0.1:7946"
 
-# Any members of the cluster. All hosts can have the same list, including themselves.
+# Cluster members to join. You can use the same list on every host, even if it includes the host itself.
 #retry_join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 
-# The same on all hosts, from `tidings keygen`. Without it, any host that reaches the gossip port can join, and can read
-# and write all keys.
+# The gossip encryption key. Generate it with `tidings keygen`, and use the same key on every host. Without it, any host
+# that can reach the gossip port can join the cluster and read and write all KV data.
 #encrypt_key = "KEY"
 
-# Remembers the other members, to find them again after a restart, and after `systemctl stop` or a reboot.
+# Record the known members, so that the agent can rejoin the cluster after a restart, `systemctl stop` or a reboot.
 snapshot_path = "/var/lib/tidings/snapshot"
 rejoin_after_leave = true
 
-# The HTTP API with /metrics, and DNS, for the programs on this host.
+# Serve the HTTP API (including /metrics) and DNS to programs on this host.
 http_addr = "127.0.0.1:8500"
 dns_addr = "127.0.0.1:8600"
 
-# Who may do what; `tidings token create` prints further tokens. To serve other hosts, such as Prometheus, set this and
-# change http_addr. rpc_auth is the key with which `systemctl reload` then calls the agent.
+# Access control. Create more tokens with `tidings token create`. To serve other hosts, such as a Prometheus server,
+# enable this block and change http_addr. Also set rpc_auth, which `systemctl reload` then uses to authenticate.
 #access {
 #  policy "lookup" {
 #    node_prefix "" { policy = "read" }
@@ -43,22 +46,22 @@ dns_addr = "127.0.0.1:8600"
 #}
 #rpc_auth = "SECRET"
 
-# The web UI, at /ui/ of the HTTP address.
+# Serve the web UI at /ui/ on the HTTP address.
 #ui = true
 
-# On exactly one host: keeps the keys, sessions and locks of the cluster in /var/lib/tidings.
+# Host the cluster's KV store, sessions and locks in /var/lib/tidings. Enable this on exactly one host.
 #store = true
 
-# On three hosts of each datacenter, to find the services of the others. All gateways share a separate key. They also
-# need `datacenter`, above.
+# Act as a WAN gateway, so that this datacenter can discover services in other datacenters. Enable this on three hosts
+# per datacenter, and set `datacenter` above. All gateways share one WAN key, which must differ from encrypt_key.
 #wan_bind = "0.0.0.0:8302"
 #wan_encrypt = ["WAN KEY"]
 #wan_join = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
 
-# For `tidings members` and `tidings query` to select by.
+# Tags for this node. `tidings members` and `tidings query` can filter by them.
 #tags = { role = "web" }
 
-# A service of this host, with its health check.
+# Register a service that runs on this host, with a health check.
 #service {
 #  name = "web"
 #  port = 80

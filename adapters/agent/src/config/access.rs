@@ -20,8 +20,8 @@ use crate::util::quote::redacted;
 
 /// Bytes of the rules of one policy.
 const POLICY_BYTES_MAX: usize = 64 << 10;
-const NO_HASH: &str = "'hash' must be \"v1:\" and 64 hexadecimal digits, or a list of such. If this is the secret \
-                       itself, it must not stand in a file: `tidings token create -stdin` prints its hash";
+const NO_HASH: &str = "'hash' must be \"v1:\" followed by 64 hexadecimal digits, or a list of such hashes. Do not \
+                       put the secret itself in a file; get its hash with `tidings token create -stdin`";
 
 impl AccessSettings {
     pub(super) fn set_source(&mut self, file: &Path, text: &str) {
@@ -58,7 +58,8 @@ impl AccessConfig {
         }
         if settings.http_open {
             let reason =
-                "'http_open' allows everything to everybody, and 'access' says the opposite: leave out one";
+                "'http_open' cannot be combined with 'access', because it gives every client full access: \
+                 remove one of them";
             return Err(ConfigError::Setting { key: "http_open", reason: reason.to_owned() });
         }
         let (mut tokens, mut stanzas) = (Tokens::default(), Vec::new());
@@ -91,8 +92,8 @@ impl AccessConfig {
         let has_port = !is_off(&settings.rpc_addr) && socket_path(&settings.rpc_addr).is_none();
         if self.tokens.is_some() && has_port && settings.rpc_auth.is_empty() {
             notice(
-                "Warning: where 'access' is enforced, `tidings reload`, `tidings leave` and `systemctl reload` are \
-                 refused without a token: set 'rpc_auth', or a socket file as 'rpc_addr'",
+                "Warning: when 'access' is enforced, `tidings reload`, `tidings leave` and `systemctl reload` \
+                 fail without a token. Set 'rpc_auth', or set 'rpc_addr' to a Unix socket",
             );
         }
     }
@@ -105,9 +106,9 @@ impl AccessConfig {
         if self.tokens.is_none() || protected {
             return Ok(());
         }
-        let reason = "'access' needs encrypted gossip, since every host that can join passes by its rules: set \
-                      'encrypt_key' (`tidings keygen` prints one) and leave 'encrypt_verify_incoming' on, or bind \
-                      gossip to the loopback";
+        let reason = "'access' needs encrypted gossip, because any host that can join the cluster can bypass \
+                      ACLs. Set 'encrypt_key' (generate one with `tidings keygen`) and keep \
+                      'encrypt_verify_incoming' enabled, or bind gossip to a loopback address";
         Err(ConfigError::Setting { key: "access", reason: reason.to_owned() })
     }
 
@@ -118,8 +119,9 @@ impl AccessConfig {
     /// It would turn access control off, or brings a token that has already expired.
     pub(crate) fn check_reload(&self, in_force: Option<&Tokens>) -> Result<(), ConfigError> {
         let Some(tokens) = &self.tokens else {
-            let reason = "'access' is missing, and a lost file must not open the agent: a reload can set \
-                          enforce = false, and only a restart turns access control off";
+            let reason = "'access' is missing from the new configuration. To guard against a lost file, only a \
+                          restart can disable access control. To stop enforcing ACLs with a reload, set \
+                          enforce = false";
             let error = ConfigError::Setting { key: "access", reason: reason.to_owned() };
             return if in_force.is_some() { Err(error) } else { Ok(()) };
         };
@@ -128,7 +130,7 @@ impl AccessConfig {
         match self.expired.iter().find(|(name, _)| is_new(name)) {
             Some((name, place)) => Err(ConfigError::Definition {
                 place: place.clone(),
-                reason: format!("token {name:?}: it has expired; remove it, or give it a later 'expires'"),
+                reason: format!("token {name:?} has expired; remove it, or set 'expires' to a later time"),
             }),
             None => Ok(()),
         }
@@ -140,7 +142,7 @@ fn hosts(given: &[String]) -> Result<Vec<String>, ConfigError> {
         Some(host) => Err(ConfigError::Setting {
             key: "http_hosts",
             reason: format!(
-                "Invalid http_hosts: {:?}: it must be a host name, without scheme and port",
+                "Invalid http_hosts: {:?}: it must be a hostname, without a scheme or port",
                 redacted(host)
             ),
         }),
@@ -151,7 +153,7 @@ fn hosts(given: &[String]) -> Result<Vec<String>, ConfigError> {
 fn add_http_token(tokens: &mut Tokens, secret: &str) -> Result<(), ConfigError> {
     let wrong = ConfigError::setting("http_token");
     if secret.len() > SECRET_MAX {
-        return Err(wrong(format!("with 'access', 'http_token' may have {SECRET_MAX} bytes at most")));
+        return Err(wrong(format!("'http_token' must be at most {SECRET_MAX} bytes long when 'access' is configured")));
     }
     if secret.is_empty() {
         return Ok(());
@@ -186,7 +188,7 @@ impl Block {
                 }
                 _ => {
                     let reason =
-                        format!("access: unknown key {kind:?}; allowed are enforce, policy and token");
+                        format!("access: unknown key {kind:?}; valid keys are enforce, policy and token");
                     return Err(wrong(kind, reason));
                 }
             }
@@ -254,10 +256,10 @@ fn read_policy(body: &Value) -> Result<Vec<Rule>, Fault> {
         bytes += value.as_str().map_or_else(|| value.to_string().len(), str::len);
         match (word, value) {
             _ if bytes > POLICY_BYTES_MAX => {
-                return Err(Fault::new(&[], format!("its rules have more than {POLICY_BYTES_MAX} bytes")));
+                return Err(Fault::new(&[], format!("its rules exceed the limit of {POLICY_BYTES_MAX} bytes")));
             }
             ("rules", Value::String(text)) => all.append(&mut parse_rules(text)?),
-            ("rules", _) => return Err(Fault::new(&[word], "'rules' must be a text")),
+            ("rules", _) => return Err(Fault::new(&[word], "'rules' must be a string")),
             _ => rules::read(word, value, &mut all)?,
         }
     }
@@ -280,7 +282,7 @@ pub(super) fn parse_rules(text: &str) -> Result<Vec<Rule>, Fault> {
 /// No error shows a value here, but the name of a policy: it may be a secret.
 fn read_token(name: &str, body: &Value) -> Result<TokenSpec, Fault> {
     if name == HTTP_TOKEN {
-        return Err(Fault::new(&[], "this name stands for the setting 'http_token'; choose another"));
+        return Err(Fault::new(&[], "this name is reserved for the 'http_token' setting; choose another name"));
     }
     let mut spec = TokenSpec { name: name.to_owned(), ..TokenSpec::default() };
     for (key, value) in entries(body).unwrap_or_default() {
@@ -301,11 +303,11 @@ fn read_token(name: &str, body: &Value) -> Result<TokenSpec, Fault> {
             "expires" => {
                 let time = value.as_str().and_then(|text| DateTime::parse_from_rfc3339(text).ok());
                 let time =
-                    time.ok_or_else(|| wrong("'expires' must be a time such as \"2030-01-31T12:00:00Z\""))?;
+                    time.ok_or_else(|| wrong("'expires' must be a timestamp such as \"2030-01-31T12:00:00Z\""))?;
                 spec.expires = Some(time.to_utc());
             }
             _ => {
-                let allowed = "allowed are hash, policies, services, nodes and expires";
+                let allowed = "valid keys are hash, policies, services, nodes and expires";
                 return Err(wrong(&format!("unknown key {key:?}; {allowed}")));
             }
         }

@@ -19,7 +19,7 @@ impl ControlSettings {
         u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777).ok_or_else(|| ConfigError::Setting {
             key: "rpc_socket_mode",
             reason: format!(
-                "'rpc_socket_mode' is '{text}', but must be permissions in octal, such as 0660 for a group"
+                "'rpc_socket_mode' is '{text}', but must be an octal file mode, such as 0660 to allow group access"
             ),
         })
     }
@@ -71,7 +71,7 @@ impl EncryptionConfig {
 /// Warns if both RPC and the HTTP control API are off.
 pub(super) fn warn_if_uncontrollable(settings: &Settings, has_http: bool, notice: &mut dyn FnMut(&str)) {
     if is_off(&settings.rpc_addr) && !(has_http && settings.control.http_control != Some(false)) {
-        notice("Warning: RPC is off, and so is control over HTTP: only signals can control this agent");
+        notice("Warning: RPC and the HTTP control API are both disabled, so only signals can control this agent");
     }
 }
 

@@ -71,7 +71,7 @@ impl Defined {
                 if let Some(other) = seen.insert((kind, id.clone()), at.clone()) {
                     let what = if kind == DefinitionKind::Service { "service" } else { "check" };
                     return Err(wrong(format!(
-                        "the ID \"{id}\" is that of another {what}, in {other}; give one of them an 'id' of its own"
+                        "the ID \"{id}\" is already used by another {what} ({other}); give each a unique 'id'"
                     )));
                 }
             }
@@ -209,8 +209,8 @@ mod tests {
             ),
             (
                 services([json!({"name": "a"}), json!({"name": "b", "id": "a"})]),
-                "Error in 'a.json': services[1]: the ID \"a\" is that of another service, in 'a.json': services[0]; \
-                 give one of them an 'id' of its own",
+                "Error in 'a.json': services[1]: the ID \"a\" is already used by another service ('a.json': \
+                 services[0]); give each a unique 'id'",
             ),
             (
                 vec![check(json!({"name": "c"}))],

@@ -85,7 +85,7 @@ impl ServiceTtl {
     fn new(settings: &BTreeMap<String, String>) -> Result<ServiceTtl, String> {
         let mut ttls = ServiceTtl::default();
         for (name, text) in settings {
-            let wrong = |what: &str| format!("Invalid TTL of service '{name}': {what}");
+            let wrong = |what: &str| format!("Invalid TTL for service '{name}': {what}");
             let time = duration::parse(text).map_err(|error| wrong(&error.to_string()))?;
             let ttl = seconds(time).map_err(|what| wrong(&what))?;
             let name = name.to_lowercase();
@@ -112,7 +112,7 @@ impl ServiceTtl {
 fn seconds(time: Duration) -> Result<u32, String> {
     i32::try_from(time.as_secs())
         .map(i32::cast_unsigned)
-        .map_err(|_| format!("{} s are more than the {} that a TTL allows", time.as_secs(), i32::MAX))
+        .map_err(|_| format!("{}s exceeds the maximum TTL of {}s", time.as_secs(), i32::MAX))
 }
 
 impl DnsConfig {
@@ -125,7 +125,7 @@ impl DnsConfig {
         let text = match (dns.addr.as_str(), settings.dev) {
             ("", false) if dns.recursors.is_empty() => return Ok(None),
             ("", false) => {
-                let reason = "-recursor needs DNS to be served: set -dns-addr".to_owned();
+                let reason = "-recursor requires the DNS server: set -dns-addr to enable it".to_owned();
                 return Err(ConfigError::Setting { key: "recursors", reason });
             }
             ("", true) => "127.0.0.1",
@@ -138,7 +138,7 @@ impl DnsConfig {
             "" => None,
             text => Some(
                 domain_name(text)
-                    .ok_or_else(|| format!("Invalid alternative domain: '{text}': it must be a DNS name"))
+                    .ok_or_else(|| format!("Invalid alternative domain: '{text}' is not a valid DNS name"))
                     .map_err(ConfigError::setting("alt_domain"))?,
             ),
         };
@@ -192,10 +192,10 @@ fn recursors(texts: &[String], own: SocketAddr) -> Result<Vec<SocketAddr>, Strin
         let addr = net::resolve_with_port(text, RECURSOR_PORT)
             .map_err(|error| format!("Invalid recursor address: {error}"))?;
         if addr.ip().is_unspecified() {
-            return Err(format!("Invalid recursor address: '{text}': it must name a host"));
+            return Err(format!("Invalid recursor address: '{text}' must include a specific host"));
         }
         if addr == own {
-            return Err(format!("Invalid recursor address: '{text}': this agent serves DNS there itself"));
+            return Err(format!("Invalid recursor address: '{text}' is this agent's own DNS address"));
         }
         Ok(addr)
     };
@@ -253,19 +253,19 @@ mod tests {
             (at("127.0.0.1:x"), "Invalid DNS address: address x: invalid port"),
             (
                 DnsSettings { recursors: vec!["192.0.2.1".into()], ..DnsSettings::default() },
-                "-recursor needs DNS to be served: set -dns-addr",
+                "-recursor requires the DNS server: set -dns-addr to enable it",
             ),
             (
                 DnsSettings { recursors: vec!["127.0.0.1".into()], ..here() },
-                "Invalid recursor address: '127.0.0.1': this agent serves DNS there itself",
+                "Invalid recursor address: '127.0.0.1' is this agent's own DNS address",
             ),
             (
                 DnsSettings { recursors: vec![":53".into()], ..here() },
-                "Invalid recursor address: ':53': it must name a host",
+                "Invalid recursor address: ':53' must include a specific host",
             ),
             (
                 DnsSettings { alt_domain: "a..b".into(), ..here() },
-                "Invalid alternative domain: 'a..b': it must be a DNS name",
+                "Invalid alternative domain: 'a..b' is not a valid DNS name",
             ),
             (
                 DnsSettings { udp_answer_limit: -1, ..here() },
@@ -281,11 +281,11 @@ mod tests {
             ),
             (
                 DnsSettings { service_ttl: soon("5"), ..here() },
-                "Invalid TTL of service 'web': time: missing unit in duration \"5\"",
+                "Invalid TTL for service 'web': time: missing unit in duration \"5\"",
             ),
             (
                 DnsSettings { node_ttl: Duration::from_secs(1 << 31), ..here() },
-                "Invalid 'dns_config.node_ttl': 2147483648 s are more than the 2147483647 that a TTL allows",
+                "Invalid 'dns_config.node_ttl': 2147483648s exceeds the maximum TTL of 2147483647s",
             ),
         ];
         for (settings, expected) in cases {

@@ -82,18 +82,20 @@ impl ConfigError {
             ConfigError::Decode { hint: Some(hint), .. } | ConfigError::Interface { hint, .. } => {
                 hint.as_str()
             }
-            _ if *self == ConfigError::key_with_keyring() => "Leave out one of -encrypt and -keyring-file",
+            _ if *self == ConfigError::key_with_keyring() => "Use either -encrypt or -keyring-file, not both",
             ConfigError::Setting { key: "encrypt_key", .. } => {
-                "A key is the base64 of 16, 24 or 32 bytes: `tidings keygen` prints one for -encrypt"
+                "The key for -encrypt must be 16, 24 or 32 bytes, base64-encoded. Generate one with `tidings keygen`"
             }
             ConfigError::Setting { key: "keyring_file", .. } => {
-                "A keyring file holds a JSON list of keys, [\"KEY\"]: `tidings keygen` prints one"
+                "The keyring file must contain a JSON list of keys, such as [\"KEY\"]. Generate a key with \
+                 `tidings keygen`"
             }
-            ConfigError::Setting { key: "tags", .. } => "Leave out one of -tag and -tags-file",
-            ConfigError::Setting { key: "profile", .. } => "The profiles for -profile are lan, wan and local",
+            ConfigError::Setting { key: "tags", .. } => "Use either -tag or -tags-file, not both",
+            ConfigError::Setting { key: "profile", .. } => "Valid values for -profile are lan, wan and local",
             ConfigError::Setting { key: "event_handlers", .. } => {
-                "-event-handler takes [EVENT,...=]SCRIPT, or a URL for the script; events are member-join, member-leave, member-failed, \
-                 member-update, member-reap, user, user:NAME, query, query:NAME and *"
+                "-event-handler expects [EVENT,...=]SCRIPT, where SCRIPT can also be a webhook URL. Valid events \
+                 are member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, \
+                 query, query:NAME and *"
             }
             _ => return None,
         };

@@ -90,7 +90,7 @@ pub(super) fn read_keyring(path: &Path) -> Result<FileContent<Vec<Bytes>>, Strin
     if usable.is_empty() {
         return Err(wrong(&fault));
     }
-    let damage = Some(format!("it is damaged: {fault}; {} of its keys can be used", usable.len()));
+    let damage = Some(format!("the file is damaged: {fault}; {} of its keys can be recovered", usable.len()));
     Ok(FileContent { value: usable, damage })
 }
 

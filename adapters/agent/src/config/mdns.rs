@@ -42,7 +42,8 @@ pub(super) fn config(settings: &Settings) -> Result<Option<MdnsConfig>, ConfigEr
     }
     if !is_valid_name(discover) {
         let reason = format!(
-            "Invalid mDNS cluster name: '{discover}': it must have up to 57 bytes, and no empty part between dots"
+            "Invalid mDNS cluster name: '{discover}': it must be at most 57 bytes long, with no empty labels \
+             between dots"
         );
         return wrong("discover", reason);
     }

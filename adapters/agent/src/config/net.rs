@@ -24,7 +24,7 @@ pub(super) fn resolve_address(text: &str) -> Result<SocketAddr, String> {
 /// The address is invalid; the text is Serf's.
 pub(crate) fn resolve_with_port(text: &str, default: u16) -> Result<SocketAddr, String> {
     if text.starts_with("unix:/") {
-        return Err(format!("address {text}: only -http-addr and -rpc-addr take a socket file"));
+        return Err(format!("address {text}: only -http-addr and -rpc-addr accept a Unix socket"));
     }
     reject_secret(text)?;
     let (host, port) = split_host_port(text, default)?;
@@ -48,7 +48,7 @@ pub(crate) fn resolve_with_port(text: &str, default: u16) -> Result<SocketAddr, 
 /// It may contain one, and so cannot be valid.
 pub(super) fn reject_secret(address: &str) -> Result<(), String> {
     if may_hold_secret(address) {
-        return Err("write only HOST:PORT, without credentials or options".to_owned());
+        return Err("expected HOST:PORT, without credentials or options".to_owned());
     }
     Ok(())
 }
@@ -98,13 +98,13 @@ pub(super) fn interface_hint(interface: &str) -> String {
         names.sort_unstable();
         names.dedup();
         return format!(
-            "-iface={interface}: the interfaces of this host with addresses are {}",
+            "-iface={interface}: choose one of the interfaces that have an address: {}",
             names.join(", ")
         );
     }
     format!(
-        "-iface={interface}: it has {}; one that is link-local (fe80::, 169.254.) is used only if -bind names it, \
-         such as -bind='[fe80::1%{interface}]'",
+        "-iface={interface}: the addresses of this interface are {}. A link-local address (fe80::, 169.254.x.x) \
+         is used only if you pass it to -bind, as in -bind='[fe80::1%{interface}]'",
         addresses.join(", ")
     )
 }

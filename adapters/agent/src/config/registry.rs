@@ -121,19 +121,19 @@ impl RegistryConfig {
     /// The first invalid setting.
     pub(crate) fn new(settings: &Settings) -> Result<Self, ConfigError> {
         if settings.dev && !settings.data_dir.is_empty() {
-            let reason = "-dev stores nothing on disk; leave out one of -dev and -data-dir".to_owned();
+            let reason = "-dev stores nothing on disk; use either -dev or -data-dir, not both".to_owned();
             return Err(ConfigError::Setting { key: "data_dir", reason });
         }
         let datacenter = row::text("datacenter", &settings.datacenter).to_lowercase();
         let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if datacenter.len() > DATACENTER_MAX || !datacenter.chars().all(fits) {
             let reason = format!(
-                "Invalid datacenter: '{datacenter}': only up to 63 letters, digits, '-' and '_' are allowed"
+                "Invalid datacenter: '{datacenter}': use at most 63 characters, and only letters, digits, '-' and '_'"
             );
             return Err(ConfigError::Setting { key: "datacenter", reason });
         }
         let domain = domain_name(row::text("domain", &settings.domain))
-            .ok_or_else(|| format!("Invalid domain: '{}': it must be a DNS name", settings.domain))
+            .ok_or_else(|| format!("Invalid domain: '{}' is not a valid DNS name", settings.domain))
             .map_err(ConfigError::setting("domain"))?;
         let meta: Vec<(String, String)> = settings.node_meta.clone().into_iter().collect();
         check_meta(&meta)
@@ -180,8 +180,8 @@ impl RegistryConfig {
         let path = settings.store.splitn(4, '/').nth(3).unwrap_or_default();
         if matches!(self.store, Some(StoreConfig::Etcd(_))) && path.contains('@') {
             notice(
-                "Warning: the URL in 'store' has an '@' after a '/', so part of its password may be taken for the \
-                 host. Write '/' as %2F and '@' as %40, or set 'store.password'",
+                "Warning: the URL in 'store' has an '@' after a '/', so part of its password may be mistaken for \
+                 the host. Encode '/' as %2F and '@' as %40, or set 'store.password'",
             );
         }
     }
@@ -260,17 +260,17 @@ fn http(settings: &Settings) -> Result<Option<HttpConfig>, ConfigError> {
         ("", "") => None,
         (cert, key) if !cert.is_empty() && !key.is_empty() => Some((PathBuf::from(cert), PathBuf::from(key))),
         (_, "") => {
-            let reason = "-http-cert-file needs the certificate's key: set -http-key-file, too".to_owned();
+            let reason = "-http-cert-file requires a private key: set -http-key-file as well".to_owned();
             return Err(ConfigError::Setting { key: "http_key_file", reason });
         }
         _ => {
-            let reason = "-http-key-file needs a certificate: set -http-cert-file, too".to_owned();
+            let reason = "-http-key-file requires a certificate: set -http-cert-file as well".to_owned();
             return Err(ConfigError::Setting { key: "http_cert_file", reason });
         }
     };
     let client_ca = Some(&settings.http_client_ca_file).filter(|file| !file.is_empty()).map(PathBuf::from);
     if client_ca.is_some() && tls.is_none() {
-        let reason = "-http-client-ca-file needs TLS: set -http-cert-file and -http-key-file, too".to_owned();
+        let reason = "-http-client-ca-file requires TLS: set -http-cert-file and -http-key-file as well".to_owned();
         return Err(ConfigError::Setting { key: "http_client_ca_file", reason });
     }
     let socket = http_socket(settings, tls.is_some()).map_err(ConfigError::setting("http_addr"))?;
@@ -287,13 +287,13 @@ fn http(settings: &Settings) -> Result<Option<HttpConfig>, ConfigError> {
 fn http_socket(settings: &Settings, tls: bool) -> Result<Option<PathBuf>, String> {
     let Some(path) = socket_path(&settings.http_addr) else { return Ok(None) };
     let problem = if !path.is_absolute() {
-        "the path of a socket begins with a slash: unix:///run/tidings.sock"
+        "the socket path must be absolute, as in unix:///run/tidings.sock"
     } else if socket2::SockAddr::unix(path).is_err() {
-        "the path is too long for a socket, which takes about 100 bytes"
+        "the path is too long for a Unix socket (the limit is about 100 bytes)"
     } else if socket_path(&settings.rpc_addr) == Some(path) {
-        "RPC is served there; give each a socket file of its own"
+        "RPC already uses this socket; choose a different path"
     } else if tls {
-        "a socket file is served without TLS; leave out -http-cert-file and -http-key-file"
+        "TLS is not supported on a Unix socket; remove -http-cert-file and -http-key-file"
     } else {
         return Ok(Some(path.to_owned()));
     };
@@ -323,10 +323,10 @@ fn served(
     let token = Some(settings.http_token.clone()).filter(|token| !token.is_empty());
     let has_rules = || AccessConfig::new(settings).is_ok_and(|access| access.is_enforced());
     if !addr.ip().is_loopback() && token.is_none() && !tls && !settings.http_open && !has_rules() {
-        let or_tls = if what == "HTTP" { ", -http-cert-file and -http-key-file" } else { "" };
+        let or_tls = if what == "HTTP" { ", enable TLS with -http-cert-file and -http-key-file" } else { "" };
         return Err(format!(
-            "{what} on {addr} can be reached from other hosts, who could register and deregister services: \
-             set -http-token{or_tls}, or -http-open to allow that"
+            "{what} on {addr} can be reached from other hosts, so anyone could register and deregister services: \
+             set -http-token{or_tls}, or set -http-open to accept the risk"
         ));
     }
     Ok((addr, token))

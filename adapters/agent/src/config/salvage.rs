@@ -31,8 +31,8 @@ impl<T> FileContent<T> {
             Ok(backup)
         });
         Some(match backup {
-            Ok(backup) => format!("{}: {damage}; the file is kept as {}", path.display(), backup.display()),
-            Err(error) => format!("{}: {damage}; the file stays as it is: {error}", path.display()),
+            Ok(backup) => format!("{}: {damage}; the original file was saved as {}", path.display(), backup.display()),
+            Err(error) => format!("{}: {damage}; could not repair the file: {error}", path.display()),
         })
     }
 }

@@ -22,17 +22,17 @@ enum InvalidSeed {
     Empty,
     #[error("cloud auto-join (provider=...) is not supported; list IP addresses or DNS names instead")]
     AutoJoin,
-    #[error("it is a URL or has credentials; write only HOST or HOST:PORT")]
+    #[error("it is a URL or contains credentials; use HOST or HOST:PORT")]
     Url,
-    #[error("it is a template that was not expanded; write HOST or HOST:PORT")]
+    #[error("it contains an unexpanded template or variable; use HOST or HOST:PORT")]
     Template,
     #[error("it contains a comma or a space; give each address as a separate list entry, flag or argument")]
     List,
-    #[error("its port is not a number from 1 to 65535; write HOST, HOST:PORT or [IPV6]:PORT")]
+    #[error("its port is not a number from 1 to 65535; use HOST, HOST:PORT or [IPV6]:PORT")]
     Port,
-    #[error("it is not an IP address; write four decimal numbers from 0 to 255, without leading zeros")]
+    #[error("it is not a valid IP address; use four decimal numbers from 0 to 255, without leading zeros")]
     Numeric,
-    #[error("it is not a host name or an IP address; write HOST, HOST:PORT or [IPV6]:PORT")]
+    #[error("it is not a valid hostname or IP address; use HOST, HOST:PORT or [IPV6]:PORT")]
     Host,
 }
 

@@ -54,7 +54,7 @@ pub(super) fn read_tags(path: &Path) -> Result<FileContent<BTreeMap<String, Stri
     };
     let value: BTreeMap<String, String> =
         salvage::texts(&text).into_iter().filter(|(key, _)| !key.is_empty()).collect();
-    let damage = Some(format!("it is damaged: {fault}; {} of its tags can be used", value.len()));
+    let damage = Some(format!("the file is damaged: {fault}; {} of its tags can be recovered", value.len()));
     Ok(FileContent { value, damage })
 }
 

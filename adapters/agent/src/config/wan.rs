@@ -51,8 +51,8 @@ impl WanConfig {
             None => {
                 let key = if wan.join.is_empty() { "wan_encrypt" } else { "wan_join" };
                 let reason = format!(
-                    "'{key}' is for gateways: set -wan-bind, too, or leave it out. Other agents find their gateways \
-                     without any setting"
+                    "'{key}' applies only to gateways: set -wan-bind to make this agent a gateway, or remove \
+                     '{key}'. Other agents find their gateways automatically"
                 );
                 return Err(ConfigError::Setting { key, reason });
             }
@@ -74,28 +74,29 @@ impl GatewayConfig {
         let wrong = |key, reason: String| ConfigError::Setting { key, reason };
         let key = |text: &String| match keys::decode_key(text) {
             Ok(key) if matches!(key.len(), 16 | 24 | 32) => Ok(key),
-            Ok(key) => Err(format!("it has {} bytes, not 16, 24 or 32", key.len())),
+            Ok(key) => Err(format!("it is {} bytes long, but must be 16, 24 or 32 bytes", key.len())),
             Err(error) => Err(error),
         };
         let keys: Result<Vec<Bytes>, String> = settings.wan.keys.iter().map(key).collect();
         let keys = keys.map_err(|why| {
-            wrong("wan_encrypt", format!("Invalid key in 'wan_encrypt': {why}; `tidings keygen` makes one"))
+            wrong("wan_encrypt", format!("Invalid key in 'wan_encrypt': {why}; generate a key with `tidings keygen`"))
         })?;
         if keys.is_empty() && !bind.ip().is_loopback() {
             let reason = format!(
-                "any host that reaches {bind} could read this datacenter's catalog: set -wan-encrypt to a key that all \
-                 gateways share (`tidings keygen` makes one)"
+                "A gateway requires a WAN key; without one, any host that can reach {bind} could read this \
+                 datacenter's catalog. Generate a key with `tidings keygen`, and set -wan-encrypt to it on \
+                 every gateway"
             );
             return Err(wrong("wan_bind", reason));
         }
         if keys::decode_key(&settings.encrypt_key).is_ok_and(|gossip| keys.contains(&gossip)) {
             let reason = "'wan_encrypt' is the same key as 'encrypt_key', so the gateways of every datacenter could \
-                          join this cluster: make another with `tidings keygen`";
+                          join this cluster. Create a separate key with `tidings keygen`";
             return Err(wrong("wan_encrypt", reason.to_owned()));
         }
         if settings.datacenter.is_empty() {
-            let reason = "a gateway needs the name of its datacenter, which no other may have: set -datacenter \
-                          (agents without it are \"dc1\")";
+            let reason = "A gateway requires an explicit datacenter name: set -datacenter to a name that no other \
+                          datacenter uses (agents without this setting are in \"dc1\")";
             return Err(wrong("wan_bind", reason.to_owned()));
         }
         let seeds = SeedList::of_setting("wan_join", &settings.wan.join).valid;

@@ -97,15 +97,16 @@ async fn wait_for_address(config: &AgentConfig, console: &Console) {
             match cluster_versions(config).await {
                 IpVersions::V6_ONLY => return,
                 IpVersions::V4_ONLY if joins_later(config) => {
-                    "Waiting for this host to get an IPv4 address, which its cluster uses (-bind=[::] uses IPv6)..."
+                    "Waiting for this host to get an IPv4 address, which its cluster uses (pass -bind=[::] to \
+                     use IPv6)..."
                 }
                 _ if since.elapsed() >= IPV4_GRACE => return,
                 _ => {
-                    "This host has only IPv6. Waiting briefly for an IPv4 address (-bind=[::] skips this)..."
+                    "This host has only IPv6. Waiting briefly for an IPv4 address (pass -bind=[::] to skip the wait)..."
                 }
             }
         } else {
-            "Waiting for this host to get a network address (-bind or -advertise names one)..."
+            "Waiting for this host to get a network address (or set one with -bind or -advertise)..."
         };
         if std::mem::replace(&mut last_said, waiting) != waiting {
             console.headline(waiting);
@@ -160,12 +161,13 @@ pub(super) fn followed_interface(settings: &Settings) -> Option<String> {
 pub(super) fn explain(config: &AgentConfig, addr: SocketAddr, log: &Log) {
     if config.core.advertise.ip().is_unspecified() {
         let why =
-            "private addresses of this host come first, those of bridges last; -advertise names another one";
-        log.info("agent", format_args!("found the address for other members: {addr} ({why})"));
+            "private addresses are preferred and bridge addresses are used last; override with -advertise";
+        log.info("agent", format_args!("auto-detected advertise address: {addr} ({why})"));
     }
     if addr.ip() == DEBIAN_HOSTNAME {
-        let advice = "if /etc/hosts resolves the host's name to it, give -bind or -advertise an IP address";
-        log.warn("agent", format_args!("{addr} is advertised, which no other host can reach: {advice}"));
+        let advice = "if /etc/hosts maps the hostname to this address, pass an IP address to -bind or \
+                      -advertise instead";
+        log.warn("agent", format_args!("advertising {addr}, which other hosts cannot reach; {advice}"));
     }
     // Switching these servers to IPv6 could expose them past a firewall that only filters IPv4.
     let registry = &config.registry;

@@ -46,7 +46,7 @@ pub fn run(words: &[OsString]) -> u8 {
 
 fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     if let Some(at) = words.iter().position(|word| word.to_str().is_none()) {
-        outputs.out.headline(&format!("Argument {} of the agent is not valid UTF-8", at + 1));
+        outputs.out.headline(&format!("Argument {} is not valid UTF-8", at + 1));
         return 1;
     }
     let words = words.iter().map(|word| word.to_string_lossy());
@@ -115,7 +115,8 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     check_start_join(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
         console
-            .headline("Warning: other users of this host can read -http-token: set 'http_token' in a file");
+            .headline("Warning: other users on this host can see -http-token in the process list; set \
+                       'http_token' in a configuration file instead");
     }
     let log = Log::new(config.live.log_level.clone().unwrap_or(Level::Info), Some(console.clone()));
     if let Some(facility) = config.syslog {
@@ -159,7 +160,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
             }
             // Lets all members, including the first, use the same seed list.
             Err(Error::Command(CommandError::OnlyItself(_))) => {
-                console.detail("No other agent is there yet: this one is the first");
+                console.detail("No other agents found yet; this agent is the first member of the cluster");
             }
             Err(error) => {
                 agent.shutdown(false).await;
@@ -214,7 +215,7 @@ fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
         && socket.is_none()
     {
         let scheme = if tls.is_some() { "https" } else { "http" };
-        line("Web page", &format!("{scheme}://{}/ui/", reachable(http.addr())));
+        line("Web UI", &format!("{scheme}://{}/ui/", reachable(http.addr())));
     }
     if let Some(rest) = agent.rest() {
         line("Rest addr", &format!("'{}'", rest.addr()));

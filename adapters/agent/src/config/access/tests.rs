@@ -44,12 +44,12 @@ fn a_fault_is_refused_with_its_line_and_without_a_secret() {
             6,
             "\"namespace\"",
         ),
-        ("policy \"p\" {\nrules = \"key \\\"a\\\" {\" }", 5, "in 'rules': a '}' is missing"),
+        ("policy \"p\" {\nrules = \"key \\\"a\\\" {\" }", 5, "in 'rules': missing '}'"),
         ("\npolicy \"ok\" { }", 5, "another policy has this name"),
         ("policy \"global-management\" { }", 4, "built in"),
         ("policy \"a.b\" { }", 4, "letters, digits"),
         ("token \"t\" {\nhash = \"HASH\" }", 5, "token \"t\": token \"p\" has the same secret"),
-        ("token \"t\" {\nhash = \"SECRET\" }", 5, "must not stand in a file"),
+        ("token \"t\" {\nhash = \"SECRET\" }", 5, "Do not put the secret itself in a file"),
         ("token \"t\" {\nsecret = \"SECRET\" }", 5, "unknown key \"secret\""),
         ("token \"SECRET\" { }", 4, "the form of a secret"),
         ("token \"t\" { hash = \"OTHER\"\npolicies = [\"SECRET\"] }", 5, "the form of a secret"),
@@ -61,8 +61,8 @@ fn a_fault_is_refused_with_its_line_and_without_a_secret() {
         ("token \"t\" { }", 4, "'hash' is missing"),
         ("token \"p\" { hash = \"OTHER\" }", 4, "another token has this name"),
         ("token \"anonymous\" {\nhash = \"OTHER\" }", 5, "takes no 'hash'"),
-        ("token \"http_token\" { hash = \"OTHER\" }", 4, "stands for the setting"),
-        ("token \"t\" { hash = \"OTHER\"\nexpires = \"tomorrow\" }", 5, "must be a time"),
+        ("token \"http_token\" { hash = \"OTHER\" }", 4, "reserved for the 'http_token' setting"),
+        ("token \"t\" { hash = \"OTHER\"\nexpires = \"tomorrow\" }", 5, "must be a timestamp"),
         ("token \"t\" { hash = \"OTHER\"\nexpires = \"2999-01-01T00:00:00Z\" }", 5, "10 years"),
         ("enforce = \"no\"", 4, "true or false"),
         ("default_policy = \"allow\"", 4, "unknown key \"default_policy\""),
@@ -85,8 +85,8 @@ fn files_add_up_and_an_empty_block_turns_rules_on() {
     assert!(
         read(&[("a.hcl", policy), ("b.hcl", policy)]).unwrap_err().starts_with("Error in 'b.hcl', line 1")
     );
-    assert!(read(&[("a.hcl", "access {} http_open = true")]).unwrap_err().contains("the opposite"));
-    assert!(read(&[("a.hcl", "http_hosts = [\"http://a\"]")]).unwrap_err().contains("without scheme"));
+    assert!(read(&[("a.hcl", "access {} http_open = true")]).unwrap_err().contains("cannot be combined"));
+    assert!(read(&[("a.hcl", "http_hosts = [\"http://a\"]")]).unwrap_err().contains("without a scheme"));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn a_reload_neither_opens_the_agent_nor_brings_an_expired_token() {
     let reload = |from: &AccessConfig, to: &AccessConfig| to.check_reload(from.tokens.as_deref());
     assert!(reload(&off, &off).is_ok() && reload(&off, &on).is_ok() && reload(&expired, &expired).is_ok());
     assert!(reload(&on, &off).unwrap_err().to_string().contains("only a restart"));
-    assert!(reload(&on, &expired).unwrap_err().to_string().contains("line 2: token \"t\": it has expired"));
+    assert!(reload(&on, &expired).unwrap_err().to_string().contains("line 2: token \"t\" has expired"));
 }
 
 #[test]

@@ -1,31 +1,31 @@
 //! Keys and flags of Consul's agent that this one lacks, and what takes their place
 //! (`adapters/agent/docs/from-consul.md`).
 
-const NO_SERVERS: &str = "leave it out: there are no servers. One agent keeps keys and locks, with `store`";
-const NO_RAFT: &str = "leave it out: there is no Raft";
-const NO_MESH: &str = "leave it out: there is no service mesh";
+const NO_SERVERS: &str = "remove it; Tidings has no servers. For KV and locks, set `store` on one agent";
+const NO_RAFT: &str = "remove it; Tidings does not use Raft";
+const NO_MESH: &str = "remove it; Tidings has no service mesh";
 const NO_SERVER_TLS: &str =
-    "leave it out: agents have no TLS among them; `encrypt_key` protects all their traffic";
-const NO_LOG_FILE: &str = "leave it out: the log is text on stdout, and in syslog with `enable_syslog`";
-const NO_SEGMENTS: &str = "leave it out: there are no segments or partitions";
-const NO_NODE_ID: &str = "leave it out: the node's ID is generated, and stored in `data_dir`";
-const NOT_NEEDED: &str = "leave it out: there is nothing of this kind to set";
-const SERVED: &str = "use `http_addr` and `dns_addr`, each as HOST:PORT; without them neither is served";
+    "remove it; traffic between agents is encrypted with `encrypt_key` instead of TLS";
+const NO_LOG_FILE: &str = "remove it; the agent logs plain text to stdout, and to syslog if `enable_syslog` is set";
+const NO_SEGMENTS: &str = "remove it; Tidings has no network segments or admin partitions";
+const NO_NODE_ID: &str = "remove it; the node ID is generated automatically and stored in `data_dir`";
+const NOT_NEEDED: &str = "remove it; Tidings has no equivalent setting";
+const SERVED: &str = "use `http_addr` and `dns_addr`, each as HOST:PORT; HTTP and DNS are disabled unless you set them";
 
 /// Keys, separated by spaces, and the advice for them. A trailing `*` matches any suffix; the first match counts.
 const KEYS: &[(&str, &str)] = &[
     ("bind_addr serf_lan", "use `bind`"),
     ("advertise_addr advertise_addr_ipv4 advertise_addr_ipv6", "use `advertise`"),
     ("client_addr addresses", SERVED),
-    ("ports", "put each port into its address: `bind`, `http_addr`, `dns_addr`, `wan_bind`"),
+    ("ports", "include each port in its address setting: `bind`, `http_addr`, `dns_addr` or `wan_bind`"),
     ("unix_sockets", "use `rpc_socket_mode`, which also sets the permissions of the HTTP socket"),
     ("encrypt", "use `encrypt_key`"),
-    ("disable_keyring_file", "leave it out: keys are written to disk only with `keyring_file`"),
+    ("disable_keyring_file", "remove it; gossip keys are written to disk only if `keyring_file` is set"),
     ("retry_max", "use `retry_max_attempts`"),
-    ("gossip_lan", "use `profile`, or `timings` for single values"),
+    ("gossip_lan", "use `profile`, or `timings` to override individual values"),
     ("ui_config", "use `ui`"),
-    ("acl acl_* enable_acl_replication", "use `access`, which holds policies and tokens"),
-    ("tls", "use `http_cert_file`, `http_key_file` and `http_client_ca_file`; gossip has `encrypt_key`"),
+    ("acl acl_* enable_acl_replication", "define policies and tokens in an `access` block"),
+    ("tls", "use `http_cert_file`, `http_key_file` and `http_client_ca_file` for HTTP, and `encrypt_key` for gossip"),
     ("cert_file", "use `http_cert_file`"),
     ("key_file", "use `http_key_file`"),
     (
@@ -33,22 +33,25 @@ const KEYS: &[(&str, &str)] = &[
         "use `http_client_ca_file` for client certificates",
     ),
     ("verify_* auto_encrypt server_name", NO_SERVER_TLS),
-    ("telemetry", "use `statsd_addr` or `statsite_addr`; Prometheus needs no setting, and reads /metrics"),
-    ("watches", "use `event_handlers`, or the command `tidings watch`"),
+    ("telemetry", "use `statsd_addr` or `statsite_addr`; Prometheus can scrape /metrics without any extra setting"),
+    ("watches", "use `event_handlers`, or the `tidings watch` command"),
     ("serf_wan", "use `wan_bind`"),
     ("advertise_addr_wan*", "use `wan_advertise`"),
     ("retry_join_wan start_join_wan", "use `wan_join`"),
-    ("primary_*", "leave it out: no datacenter is primary. Gateways connect them, with `wan_bind`"),
+    (
+        "primary_*",
+        "remove it; there is no primary datacenter. To connect datacenters, set `wan_bind` on their gateways",
+    ),
     ("server bootstrap bootstrap_expect non_voting_server read_replica server_rejoin_age_max", NO_SERVERS),
     ("raft_* autopilot performance", NO_RAFT),
     ("connect config_entries enable_central_service_config peering xds", NO_MESH),
     ("log_file log_json log_rotate_*", NO_LOG_FILE),
     ("segment segments partition", NO_SEGMENTS),
     ("node_id disable_host_node_id", NO_NODE_ID),
-    ("auto_reload_config", "leave it out: `tidings reload` and SIGHUP apply changes"),
+    ("auto_reload_config", "remove it; apply changes with `tidings reload` or SIGHUP"),
     (
         "serf_lan_allowed_cidrs serf_wan_allowed_cidrs",
-        "leave it out: `encrypt_key` decides which hosts may join",
+        "remove it; use `encrypt_key` to control which hosts can join",
     ),
     (
         "gossip_wan retry_interval_wan retry_max_wan reconnect_timeout_wan advertise_reconnect_timeout",
@@ -83,14 +86,14 @@ const FLAGS: &[(&str, &str)] = &[
     ("join-wan retry-join-wan", "use -wan-join"),
     (
         "server server-port bootstrap*",
-        "leave it out: there are no servers. One agent keeps keys and locks, with -store",
+        "remove it; Tidings has no servers. For KV and locks, start one agent with -store",
     ),
     ("raft-protocol non-voting-server read-replica", NO_RAFT),
     ("grpc-port grpc-tls-port", NO_MESH),
-    ("hcl config-format", "use -config-file, with a name that ends in .hcl or .json"),
-    ("alt-domain", "use the key `alt_domain` in a file"),
-    ("allow-write-http-from", "use the key `http_config.allow_write_http_from` in a file"),
-    ("check_output_max_size", "use the key `check_output_max_size` in a file"),
+    ("hcl config-format", "use -config-file, with a file name that ends in .hcl or .json"),
+    ("alt-domain", "set `alt_domain` in a configuration file instead"),
+    ("allow-write-http-from", "set `http_config.allow_write_http_from` in a configuration file instead"),
+    ("check_output_max_size", "set `check_output_max_size` in a configuration file instead"),
     ("log-file log-json log-rotate-*", NO_LOG_FILE),
     ("segment", NO_SEGMENTS),
     ("node-id disable-host-node-id", NO_NODE_ID),

@@ -44,7 +44,7 @@ pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     let failed = |error: io::Error| FileError::new("open", path, error).to_string();
     let size = fs::metadata(path).map_err(failed)?.len();
     if size > FILE_BYTES_MAX {
-        return Err(format!("{} bytes exceed the limit of {FILE_BYTES_MAX} bytes for such a file", size));
+        return Err(format!("the file is too large: {} bytes (the limit is {FILE_BYTES_MAX})", size));
     }
     fs::read(path).map_err(failed)
 }
@@ -75,7 +75,7 @@ pub(crate) fn settings_of(value: &Value) -> Result<Settings, SettingsError> {
     for (name, value) in &entries {
         let key = name.to_ascii_lowercase();
         if let Some(other) = seen.insert(key.clone(), name) {
-            errors.push(format!("'{other}' and '{name}' are one key: the first would be lost"));
+            errors.push(format!("'{other}' and '{name}' are the same key (keys are case-insensitive); remove one"));
         }
         match settings.slot(&key) {
             None => unknown.push(name.clone()),
@@ -141,7 +141,7 @@ fn parse(text: &str) -> Result<Value, String> {
             if error.to_string().starts_with("trailing characters")
                 && text::cause(text, &error).is_none() =>
         {
-            format!("{error}: a file holds one object; put all settings into it")
+            format!("{error}: a file must contain a single JSON object with all its settings")
         }
         false => text::explained(text, &error),
     })
@@ -321,7 +321,8 @@ mod tests {
             (r#"{"retry_interval": 5}"#, "'retry_interval': time: missing unit in duration \"5\""),
             (
                 r#"{"node_name": "x"}{"encrypt_key": "k"}"#,
-                "trailing characters at line 1 column 19: a file holds one object; put all settings into it",
+                "trailing characters at line 1 column 19: a file must contain a single JSON object with all \
+                 its settings",
             ),
             (
                 r#"{"encrypt_key": "k", "encrypt_key": ""}"#,
@@ -329,7 +330,8 @@ mod tests {
             ),
             (
                 r#"{"encrypt_key": "k", "Encrypt_Key": ""}"#,
-                "1 error(s) decoding:\n\n* 'Encrypt_Key' and 'encrypt_key' are one key: the first would be lost",
+                "1 error(s) decoding:\n\n* 'Encrypt_Key' and 'encrypt_key' are the same key (keys are \
+                 case-insensitive); remove one",
             ),
             (r#"{"dns_config": 5}"#, "1 error(s) decoding:\n\n* 'dns_config' expected a map, got 'float64'"),
             (

@@ -17,8 +17,8 @@ use crate::util::{duration, go, text};
 /// Name, value placeholder and help of the flags that are not settings. All others are in `settings.rs`.
 const FILE_FLAGS: [(&str, &str, &str); 3] = [
     ("check-config", "", "Validate the configuration and exit"),
-    ("config-dir", "dir", "Directory of *.json and *.hcl files to read in name order; repeatable"),
-    ("config-file", "file", "JSON or HCL file to read; repeatable, later ones win"),
+    ("config-dir", "dir", "Load the *.json and *.hcl files in this directory, in alphabetical order; repeatable"),
+    ("config-file", "file", "JSON or HCL configuration file; later files override earlier ones; repeatable"),
 ];
 
 pub(crate) struct Flag {
@@ -87,12 +87,12 @@ fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
     let name = shown.trim_start_matches(is_dash);
     FlagError::Value(match previous {
         _ if !word.starts_with('-') && name != shown => {
-            format!("{what}: it begins with a typographic dash; write -{name}")
+            format!("{what}: it begins with a typographic dash; use -{name}")
         }
         Some((flag, true)) if go::parse_bool(word).is_some() || flag.key == "store" => {
-            format!("{what}: write -{}={shown}", flag.name)
+            format!("{what}: use -{}={shown}", flag.name)
         }
-        _ => format!("{what}: the agent takes flags alone"),
+        _ => format!("{what}: the agent accepts only flags"),
     })
 }
 
@@ -236,8 +236,8 @@ impl Flags {
     #[must_use]
     pub fn usage() -> String {
         let mut text = String::from(
-            "Usage: tidings agent [options]\n\n  Starts the agent: runs until an interrupt, then leaves gracefully.\n\n\
-             Options:\n\n",
+            "Usage: tidings agent [options]\n\n  Runs the agent until it is interrupted, then leaves the cluster \
+             gracefully.\n\nOptions:\n\n",
         );
         for flag in Flags::all() {
             let left = match flag.value {
@@ -314,16 +314,16 @@ mod tests {
     #[test]
     fn no_flag_is_passed_over_behind_another_word() {
         let cases: [(&[&str], &str); 4] = [
-            (&["-replay", "true", "-encrypt=k"], "Error: Unexpected argument \"true\": write -replay=true"),
+            (&["-replay", "true", "-encrypt=k"], "Error: Unexpected argument \"true\": use -replay=true"),
             (
                 &["-node=a", "b", "-encrypt=k"],
-                "Error: Unexpected argument \"b\": the agent takes flags alone",
+                "Error: Unexpected argument \"b\": the agent accepts only flags",
             ),
             (
                 &["--", "-encrypt=k"],
-                "Error: Unexpected argument \"-encrypt=...\": the agent takes flags alone",
+                "Error: Unexpected argument \"-encrypt=...\": the agent accepts only flags",
             ),
-            (&["-"], "Error: Unexpected argument \"-\": the agent takes flags alone"),
+            (&["-"], "Error: Unexpected argument \"-\": the agent accepts only flags"),
         ];
         for (words, expected) in cases {
             assert_eq!(Flags::parse(words).unwrap_err(), FlagError::Value(expected.to_owned()), "{words:?}");

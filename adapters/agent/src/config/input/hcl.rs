@@ -73,7 +73,7 @@ impl<'a> Parser<'a> {
             } else if self.rest().starts_with("/*") {
                 match self.rest().find("*/") {
                     Some(end) => self.at += end + 2,
-                    None => return self.wrong("this comment has no end"),
+                    None => return self.wrong("unterminated comment"),
                 }
             } else {
                 return Ok(());
@@ -91,7 +91,7 @@ impl<'a> Parser<'a> {
             }
             match end {
                 Some(end) if self.take(end) => return Ok(map),
-                Some(_) if self.peek().is_none() => return self.wrong("a '}' is missing"),
+                Some(_) if self.peek().is_none() => return self.wrong("missing '}'"),
                 None if self.peek().is_none() => return Ok(map),
                 _ => self.entry(&mut map)?,
             }
@@ -109,12 +109,12 @@ impl<'a> Parser<'a> {
                 self.skip()?;
                 let value = self.value(key)?;
                 if !labels.is_empty() {
-                    return self.wrong(format!("'{key}' is a block with a label, and takes no '='"));
+                    return self.wrong(format!("unexpected '=' in the labeled block '{key}'"));
                 }
                 return match map.insert(name.clone(), value) {
                     None => Ok(()),
                     Some(_) => {
-                        self.wrong(format!("the key '{key}' stands there twice, the second time before here"))
+                        self.wrong(format!("duplicate key '{key}' in the entry that ends"))
                     }
                 };
             }
@@ -126,7 +126,7 @@ impl<'a> Parser<'a> {
                 return Ok(());
             }
             if self.peek().is_none_or(|c| !is_key_start(c)) {
-                return self.wrong(format!("'{key}' needs a '=' and a value, or a '{{'"));
+                return self.wrong(format!("expected '=' or '{{' after '{key}'"));
             }
             labels.push(self.key()?);
         }
@@ -136,7 +136,7 @@ impl<'a> Parser<'a> {
         match self.peek() {
             Some('"') => self.string("a key"),
             Some(c) if is_key_start(c) => Ok(self.take_while(is_in_key).to_owned()),
-            _ => self.wrong("a key is expected"),
+            _ => self.wrong("expected a key"),
         }
     }
 
@@ -150,7 +150,7 @@ impl<'a> Parser<'a> {
     fn deeper(&mut self, read: impl FnOnce(&mut Self) -> Result<Value, String>) -> Result<Value, String> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return self.wrong(format!("objects and lists are nested more than {DEPTH_MAX} deep"));
+            return self.wrong(format!("objects and lists are nested more than {DEPTH_MAX} levels deep"));
         }
         let value = read(self);
         self.depth -= 1;
@@ -183,12 +183,12 @@ impl<'a> Parser<'a> {
                 return Ok(items.into());
             }
             if self.peek().is_none() {
-                return self.wrong(format!("a ']' is missing in '{key}'"));
+                return self.wrong(format!("missing ']' in the list '{key}'"));
             }
             items.push(self.value(key)?);
             self.skip()?;
             if !self.take(",") && self.peek() != Some(']') {
-                return self.wrong(format!("a ',' is missing in the list '{key}'"));
+                return self.wrong(format!("missing ',' in the list '{key}'"));
             }
         }
     }
@@ -205,8 +205,8 @@ impl<'a> Parser<'a> {
             self.at = start;
             // A long one may be a secret without its quotes.
             let shown =
-                if word.len() > 16 || is_secret(key) { "this".to_owned() } else { format!("'{word}'") };
-            self.wrong(format!("{shown} is no number; a text stands in quotes"))
+                if word.len() > 16 || is_secret(key) { "the value".to_owned() } else { format!("'{word}'") };
+            self.wrong(format!("{shown} is not a number (strings must be quoted)"))
         })
     }
 
@@ -218,7 +218,7 @@ impl<'a> Parser<'a> {
         loop {
             let Some(c) = self.peek().filter(|c| *c != '\n') else {
                 self.at = start;
-                return self.wrong("the '\"' at the end of this text is missing");
+                return self.wrong("missing closing quote for the string that starts");
             };
             if c == '$' || c == '%' {
                 out.push_str(self.template(key)?);
@@ -247,7 +247,7 @@ impl<'a> Parser<'a> {
     }
 
     fn escape(&mut self) -> Result<char, String> {
-        let Some(c) = self.peek() else { return self.wrong("a text has no end") };
+        let Some(c) = self.peek() else { return self.wrong("unterminated string") };
         self.at += c.len_utf8();
         let digits = match c {
             'a' => return Ok('\u{7}'),
@@ -261,7 +261,7 @@ impl<'a> Parser<'a> {
             'x' => 2,
             'u' => 4,
             'U' => 8,
-            _ => return self.wrong(format!("there is no escape '\\{c}'; a backslash is written '\\\\'")),
+            _ => return self.wrong(format!("invalid escape sequence '\\{c}' (use '\\\\' for a backslash)")),
         };
         let code = self.rest().get(..digits).and_then(|hex| u32::from_str_radix(hex, 16).ok());
         match code.and_then(char::from_u32) {
@@ -269,7 +269,7 @@ impl<'a> Parser<'a> {
                 self.at += digits;
                 Ok(c)
             }
-            None => self.wrong(format!("'\\{c}' needs {digits} hexadecimal digits of a character")),
+            None => self.wrong(format!("expected a valid {digits}-digit hexadecimal character code after '\\{c}'")),
         }
     }
 
@@ -280,12 +280,12 @@ impl<'a> Parser<'a> {
         let word = self.take_while(is_in_key);
         self.take_while(|c| c != '\n' && c.is_whitespace());
         if word.is_empty() || !self.take("\n") {
-            return self.wrong(format!("'{key}': a word and the end of the line are expected behind '<<'"));
+            return self.wrong(format!("'{key}': expected a heredoc delimiter and a newline after '<<'"));
         }
         let mut lines = Vec::new();
         loop {
             if self.peek().is_none() {
-                return self.wrong(format!("'{key}': the line '{word}' that ends this text is missing"));
+                return self.wrong(format!("'{key}': missing the closing heredoc delimiter '{word}'"));
             }
             let line = self.take_while(|c| c != '\n');
             self.take("\n");
@@ -337,7 +337,7 @@ fn add(map: &mut Map<String, Value>, name: String, block: Value) {
 
 fn computed(key: &str) -> String {
     format!(
-        "'{key}' has an expression, and none is computed here: write the value, and $${{ for ${{ in a text"
+        "expressions are not supported (use a literal value, and escape ${{ as $${{ in strings): found one in '{key}'"
     )
 }
 
@@ -409,16 +409,16 @@ mod tests {
     fn what_is_no_hcl_or_would_have_to_be_computed_is_refused() {
         for (text, expected) in [
             ("node_name = ", "'node_name' needs a value at line 1 column 13"),
-            ("a = \"x\"\na = \"y\"", "the key 'a' stands there twice"),
-            ("port = var.port", "'port' has an expression"),
-            ("bind = \"${ip}\"", "'bind' has an expression"),
-            ("service {\n  name = \"web\"\n", "a '}' is missing at line 3"),
-            ("a = [1 2]", "a ',' is missing in the list 'a' at line 1 column 8"),
-            ("a = \"x\nb = 1", "missing at line 1 column 5"),
+            ("a = \"x\"\na = \"y\"", "duplicate key 'a'"),
+            ("port = var.port", "found one in 'port'"),
+            ("bind = \"${ip}\"", "found one in 'bind'"),
+            ("service {\n  name = \"web\"\n", "missing '}' at line 3"),
+            ("a = [1 2]", "missing ',' in the list 'a' at line 1 column 8"),
+            ("a = \"x\nb = 1", "missing closing quote for the string that starts at line 1 column 5"),
             ("a = \u{201c}x\u{201d}", "typographic"),
-            ("a = 12ab", "'12ab' is no number"),
-            ("hash = 6f1c1a52-8d0e-4c7b-9a55-0b1f6e2d3c4a", "this is no number"),
-            ("a b", "'a' needs a '='"),
+            ("a = 12ab", "'12ab' is not a number"),
+            ("hash = 6f1c1a52-8d0e-4c7b-9a55-0b1f6e2d3c4a", "the value is not a number"),
+            ("a b", "expected '=' or '{' after 'a'"),
         ] {
             let error = parse(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");

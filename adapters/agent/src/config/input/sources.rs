@@ -108,7 +108,8 @@ fn empty_protections(row: &Setting, empty: &[&Assignment], merged: &mut Settings
     }
     let warning = |it: &&Assignment| {
         let (key, file) = (it.key, it.file.display());
-        format!("Warning: '{key}' is empty in '{file}', so it protects nothing; set it, or remove the key")
+        format!("Warning: '{key}' is empty in '{file}', so it provides no protection; set a value or \
+                 remove the setting")
     };
     empty.iter().map(warning).collect()
 }
@@ -117,7 +118,7 @@ fn read_file(path: &Path, assignments: &mut Vec<Assignment>) -> Result<Settings,
     let text = file::read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
     let invalid = |reason, hint| ConfigError::Decode { path: path.to_owned(), reason, hint };
     let value = file::parse_as(path, &text).map_err(|reason| {
-        let hint = "The file is empty; one without settings holds {}";
+        let hint = "The file is empty. If that is intentional, write {} in it";
         invalid(reason, text.trim().is_empty().then(|| hint.to_owned()))
     })?;
     let mut settings = file::settings_of(&value).map_err(|error| {
@@ -134,8 +135,8 @@ fn read_file(path: &Path, assignments: &mut Vec<Assignment>) -> Result<Settings,
     // A failed deployment leaves a file empty, but never leaves `{}`.
     if value.as_object().is_some_and(serde_json::Map::is_empty) && !text.trim_start().starts_with('{') {
         settings.file_warnings.push(format!(
-            "Warning: '{}' has no settings. If it should hold keys or access rules, the agent runs without them; \
-             otherwise remove it",
+            "Warning: '{}' has no settings. If it should contain encryption keys or ACL rules, the agent will run \
+             without them. Otherwise, remove the file",
             path.display()
         ));
     }

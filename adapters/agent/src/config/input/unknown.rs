@@ -48,9 +48,9 @@ fn object_of(key: &str) -> &str {
 pub(crate) fn flag_error(name: &str) -> String {
     let setting = row::find(&name.replace('-', "_"));
     let advice = match (consul::advice_for_flag(name), setting.map(|it| (it.key, it.flag))) {
-        (Some(advice), _) => format!("; it is Consul's: {advice}"),
+        (Some(advice), _) => format!("; this is a Consul flag: {advice}"),
         (None, Some((_, Some((flag, _))))) => format!("; did you mean -{flag}?"),
-        (None, Some((key, None))) => format!("; use the key `{key}` in a file"),
+        (None, Some((key, None))) => format!("; set `{key}` in a configuration file instead"),
         (None, None) => did_you_mean(name, "-", Flags::all().iter().map(|flag| flag.name)),
     };
     format!("flag provided but not defined: -{name}{advice}")
@@ -68,7 +68,7 @@ mod tests {
                 r#"{"bind_addr": "a", "Encrypt": "k"}"#,
                 "`Encrypt`: use `encrypt_key`\n`bind_addr`: use `bind`",
             ),
-            (r#"{"raft_protocol": 3}"#, "`raft_protocol`: leave it out: there is no Raft"),
+            (r#"{"raft_protocol": 3}"#, "`raft_protocol`: remove it; Tidings does not use Raft"),
             (r#"{"node": "a"}"#, "`node`: did you mean `node_name`?"),
             (
                 r#"{"dns_config": {"node_tll": "1s"}}"#,
@@ -88,10 +88,10 @@ mod tests {
     #[test]
     fn an_unknown_flag_is_answered_with_ours() {
         for (name, advice) in [
-            ("http-port", "; it is Consul's: use -http-addr=HOST:PORT"),
+            ("http-port", "; this is a Consul flag: use -http-addr=HOST:PORT"),
             ("retry-jion", "; did you mean -retry-join?"),
             ("node_name", "; did you mean -node?"),
-            ("rpc-auth", "; use the key `rpc_auth` in a file"),
+            ("rpc-auth", "; set `rpc_auth` in a configuration file instead"),
             ("zzz", ""),
         ] {
             assert_eq!(flag_error(name), format!("flag provided but not defined: -{name}{advice}"));

@@ -245,11 +245,11 @@ impl Settings {
         for path in &self.unread {
             let is_broken_link = path.is_symlink() && !path.exists();
             let why = if is_broken_link {
-                "it is a link to a file that is missing or inaccessible"
+                "it is a symlink to a missing or inaccessible file"
             } else {
-                "configuration files end in .json or .hcl"
+                "configuration files must end in .json or .hcl"
             };
-            notice(&format!("Warning: '{}' is not read: {why}", path.display()));
+            notice(&format!("Warning: skipping '{}': {why}", path.display()));
         }
         self.file_warnings.iter().for_each(|warning| notice(warning));
     }

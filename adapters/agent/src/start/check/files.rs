@@ -60,7 +60,7 @@ fn check_snapshot(config: &AgentConfig, found: &mut Findings) {
                 found.add(&DataError::NoSnapshot(path.clone()), None);
             } else if restored.ignored > 0 {
                 let ignored = restored.ignored;
-                found.add(&format!("{}: it is damaged: {ignored} lines are invalid", path.display()), None);
+                found.add(&format!("{}: the file is damaged (invalid lines: {ignored})", path.display()), None);
             }
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -113,9 +113,9 @@ fn check_sockets(config: &AgentConfig, found: &mut Findings) {
         let problem = if !path.is_absolute() {
             "the path must be absolute, as in unix:///run/tidings.sock"
         } else if socket2::SockAddr::unix(path).is_err() {
-            "the path is too long for a socket, which allows about 100 bytes"
+            "the path is too long for a Unix socket (the limit is about 100 bytes)"
         } else if fs::symlink_metadata(path).is_ok_and(|file| !file.file_type().is_socket()) {
-            "a file that is not a socket is in the way"
+            "the path already exists and is not a socket"
         } else {
             found.add_if_failed(writable(path));
             continue;

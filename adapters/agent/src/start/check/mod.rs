@@ -31,8 +31,8 @@ pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
     }
     match problems.len() {
         0 => out.headline("The configuration is valid"),
-        1 => out.headline("1 problem was found"),
-        count => out.headline(&format!("{count} problems were found")),
+        1 => out.headline("Found 1 problem"),
+        count => out.headline(&format!("Found {count} problems")),
     }
     u8::from(!problems.is_empty())
 }
@@ -58,7 +58,7 @@ fn examine(flags: &Flags) -> Findings {
     network::check_peers(&settings, &config, &mut found);
     network::check_probes(&config, &mut found);
     if config.syslog.is_some_and(|facility| !Syslog::new(facility).is_listening()) {
-        found.warn("Warning: no system log listens at /dev/log yet");
+        found.warn("Warning: no syslog daemon is listening on /dev/log");
     }
     if let Some(user) = ServiceUser::find(flags, config.registry.data_dir.as_deref()) {
         check_as(&user, flags, unloaded, &mut found);
@@ -116,14 +116,14 @@ fn resolved(settings: &mut Settings, found: &mut Findings) -> Option<AgentConfig
         };
         found.add_setting(&error);
         if found.problems.len() >= PROBLEMS_MAX {
-            found.add(&format!("These are the first {PROBLEMS_MAX} problems; there may be more"), None);
+            found.add(&format!("Stopped after the first {PROBLEMS_MAX} problems; there may be more"), None);
             return None;
         }
         if !settings.clear_cause_of(&error) {
             return None;
         }
     }
-    found.warn("Warning: the check ended early; run it again when these problems are fixed");
+    found.warn("Warning: validation stopped early; fix these problems and run it again");
     None
 }
 

@@ -22,7 +22,7 @@ pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {
     let listeners = listeners(config, found);
     for (index, &(key, addr)) in listeners.iter().enumerate() {
         if is_foreign(addr) {
-            found.add(&format!("'{key}' is {addr}, but this host has no address {}", addr.ip()), None);
+            found.add(&format!("'{key}' is {addr}, but {} is not an address of this host", addr.ip()), None);
         }
         for (other, other_addr) in listeners[..index].iter().filter(|(_, other)| overlap(addr, *other)) {
             let problem =
@@ -40,7 +40,7 @@ pub(super) fn check_host_address(config: &AgentConfig, found: &mut Findings) {
     if !has_address(config.core.advertise, config.bind) {
         let problem = "this host has no network address for other members to use; set 'bind' or 'advertise'";
         if address::joins_later(config) {
-            found.warn(&format!("Warning: the agent will wait, because {problem}"));
+            found.warn(&format!("Warning: the agent will wait at startup, because {problem}"));
         } else {
             found.add(&format!("Cannot start: {problem}"), None);
         }
@@ -57,7 +57,7 @@ pub(super) fn check_privileged_ports(config: &AgentConfig, found: &mut Findings)
         if !Uid::effective().is_root() && (1..limit).contains(&addr.port()) {
             let port = addr.port();
             found.warn(&format!(
-                "Warning: port {port} of '{key}' requires the capability CAP_NET_BIND_SERVICE"
+                "Warning: port {port} in '{key}' requires the CAP_NET_BIND_SERVICE capability"
             ));
         }
     }
@@ -107,7 +107,7 @@ pub(super) fn check_peers(settings: &Settings, config: &AgentConfig, found: &mut
     for (key, members) in [("retry_join", &config.retry_join[..]), ("wan_join", gateways)] {
         for member in members {
             if let Err(problem) = look_up(member) {
-                found.warn(&format!("Warning: '{member}' of {key} cannot be found yet: {problem}"));
+                found.warn(&format!("Warning: cannot resolve '{member}' in {key} yet: {problem}"));
             }
         }
     }
@@ -115,7 +115,7 @@ pub(super) fn check_peers(settings: &Settings, config: &AgentConfig, found: &mut
         if let Some(addr) = addr
             && let Err(error) = addr.to_socket_addrs()
         {
-            found.warn(&format!("Warning: '{addr}' of {key} cannot be found yet: {}", reason(&error)));
+            found.warn(&format!("Warning: cannot resolve '{addr}' in {key} yet: {}", reason(&error)));
         }
     }
 }
@@ -143,7 +143,7 @@ fn invalid_target(action: &Action) -> Option<&'static str> {
     match action {
         Action::Tuned { action, .. } => invalid_target(action),
         Action::Http { url, .. } if http::parse(url).is_err() => Some("'http' is not an HTTP or HTTPS URL"),
-        Action::Tcp { address } if !has_port(address) => Some("'tcp' is not HOST:PORT"),
+        Action::Tcp { address } if !has_port(address) => Some("'tcp' must be HOST:PORT"),
         _ => None,
     }
 }
