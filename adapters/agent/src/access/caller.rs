@@ -41,7 +41,7 @@ pub(crate) enum Need {
 pub(crate) enum Denied {
     #[error("ACL not found")]
     Unknown,
-    #[error("ACL not found: too many unknown secrets from this address; try again in a second")]
+    #[error("ACL not found: too many invalid tokens from this address; try again in a second")]
     Guessing,
     #[error("Permission denied: {0}")]
     Lacks(String),
@@ -90,7 +90,7 @@ impl Caller {
                 Some(token) => {
                     (&tokens.nobody, has_secret.then(|| format!("expired token {}", token.spec.name)))
                 }
-                None => (&tokens.nobody, Some("an unknown secret".to_owned())),
+                None => (&tokens.nobody, Some("an unknown token".to_owned())),
             };
             Arc::new(Authorization {
                 token: Arc::clone(token),
@@ -226,7 +226,7 @@ impl Caller {
             return Ok(());
         }
         let (kind, word) = (resource.as_str(), level.as_str());
-        self.refuse(format_args!("{kind}:{word} on all names that begin with {:?}", shown(prefix)))
+        self.refuse(format_args!("{kind}:{word} on prefix {:?}", shown(prefix)))
     }
 
     /// Authorizes a thing that the client has named by its ID; `name` is `None` if there is no such thing. A refusal shows
@@ -253,7 +253,7 @@ impl Caller {
     /// # Errors
     /// The refusal.
     pub(crate) fn refuse_id(&self, level: Level, id: &str) -> Result<(), Denied> {
-        self.refuse(format_args!("the right to {} what has the ID {:?}", level.as_str(), shown(id)))
+        self.refuse(format_args!("permission to {} the resource with ID {:?}", level.as_str(), shown(id)))
     }
 
     /// Refuses for lack of a right, unless the rules are on trial.
@@ -285,7 +285,7 @@ impl Caller {
 
     fn subject(&self) -> String {
         match self.token().map(|token| &*token.spec.name) {
-            None | Some(ANONYMOUS) => "no token was shown, and anonymous".to_owned(),
+            None | Some(ANONYMOUS) => "no token provided, and the anonymous token".to_owned(),
             Some(name) => format!("token {name:?}"),
         }
     }
@@ -330,7 +330,7 @@ impl Caller {
     /// Why a list is empty, if the rules alone are the reason.
     pub(crate) fn warning(&self) -> Option<String> {
         let kind = self.authorization.as_ref().filter(|it| it.enforce)?.blind_to.get()?.as_str();
-        Some(format!("{} may see no {kind}: that takes {kind}:read", self.subject()))
+        Some(format!("{} cannot see any {kind}: listing requires {kind}:read", self.subject()))
     }
 
     /// Counts a request and logs it: `WHAT by TOKEN from ADDRESS VIA: OUTCOME`. `what` must not have secrets.

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-const KINDS: &str = "key, node, service, session, event, agent and query, each also with _prefix, and acl, \
-                     operator and keyring";
+const KINDS: &str =
+    "key, node, service, session, event, agent and query (each with an optional _prefix suffix), acl, operator \
+     and keyring";
 
 /// What a rule is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -143,7 +144,7 @@ pub(crate) fn read(word: &str, value: &Value, rules: &mut Vec<Rule>) -> Result<(
     }
     let (kind, is_prefix) = word.strip_suffix("_prefix").map_or((word, false), |kind| (kind, true));
     let Some(resource) = Resource::parse(kind).filter(|resource| resource.has_names() || !is_prefix) else {
-        return Err(Fault::new(&[word], format!("unknown kind of rule {word:?}; allowed are {KINDS}")));
+        return Err(Fault::new(&[word], format!("unknown rule type {word:?}; valid types are {KINDS}")));
     };
     if !resource.has_names() {
         rules.push(Rule::prefix(resource, "", level(&[word], value, false)?));
@@ -161,13 +162,13 @@ pub(crate) fn read(word: &str, value: &Value, rules: &mut Vec<Rule>) -> Result<(
                 }
                 "intentions" if resource == Resource::Service => _ = level(&[word, name], value, false)?,
                 _ => {
-                    let reason = format!("{word} {name:?}: unknown key {key:?}; allowed is policy");
+                    let reason = format!("{word} {name:?}: unknown key {key:?}; the only valid key is policy");
                     return Err(Fault::new(&[word, name, key], reason));
                 }
             }
         }
         if rules.len() == before {
-            let reason = format!("{word} {name:?} needs a level: policy = \"read\", \"write\" or \"deny\"");
+            let reason = format!("{word} {name:?} needs an access level: policy = \"read\", \"write\" or \"deny\"");
             return Err(Fault::new(&[word, name], reason));
         }
     }
@@ -182,9 +183,9 @@ fn level(rule: &[&str], value: &Value, may_list: bool) -> Result<Level, Fault> {
         Some("deny") => Ok(Level::Deny),
         given => {
             let name = rule.get(1).map(|name| format!(" {name:?}")).unwrap_or_default();
-            let shown = given.map_or_else(|| "that is no text".to_owned(), |text| format!("{text:?}"));
+            let shown = given.map_or_else(|| "(not a string)".to_owned(), |text| format!("{text:?}"));
             let reason =
-                format!("{}{name}: unknown level {shown}; allowed are read, write and deny", rule[0]);
+                format!("{}{name}: unknown access level {shown}; valid levels are read, write and deny", rule[0]);
             Err(Fault::new(&[rule, given.as_slice()].concat(), reason))
         }
     }

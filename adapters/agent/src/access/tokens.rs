@@ -77,10 +77,13 @@ pub(crate) struct Tokens {
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     if name.is_empty() || name.len() > NAME_MAX || !name.bytes().all(fits) {
-        return Err(format!("a name has 1 to {NAME_MAX} letters, digits, '-' and '_'"));
+        return Err(format!(
+            "a name must be 1 to {NAME_MAX} characters long and contain only letters, digits, '-' and '_'"
+        ));
     }
     if name.len() == 36 && name.split('-').map(str::len).eq([8, 4, 4, 4, 12]) {
-        return Err("the name has the form of a secret, and names appear in the log".to_owned());
+        return Err(
+            "the name looks like a token secret (a UUID); choose another, because names appear in logs".to_owned());
     }
     Ok(())
 }
@@ -112,11 +115,11 @@ impl Tokens {
         let reason = if name == GLOBAL_MANAGEMENT {
             "this policy is built in; choose another name".to_owned()
         } else if self.policies.contains_key(name) {
-            "another policy has this name".to_owned()
+            "another policy already has this name".to_owned()
         } else if self.policies.len() > COUNT_MAX {
-            format!("there may be {COUNT_MAX} policies at most")
+            format!("at most {COUNT_MAX} policies are allowed")
         } else if rules.len() > POLICY_RULES_MAX {
-            format!("it has {} rules; {POLICY_RULES_MAX} are allowed", rules.len())
+            format!("too many rules ({}); the limit is {POLICY_RULES_MAX}", rules.len())
         } else {
             self.policies.insert(name.to_owned(), rules);
             return Ok(());
@@ -144,21 +147,22 @@ impl Tokens {
     fn check_token(&self, spec: &TokenSpec) -> Result<(), Fault> {
         let needs_secret = !WITHOUT_SECRET.contains(&&*spec.name);
         let (word, reason) = if spec.name == HOST {
-            ("", "this name stands for the setting 'rpc_auth'; choose another".to_owned())
+            ("", "this name is reserved for the 'rpc_auth' setting; choose another name".to_owned())
         } else if self.by_name.contains_key(&spec.name) {
-            ("", "another token has this name".to_owned())
+            ("", "another token already has this name".to_owned())
         } else if self.by_name.len() >= COUNT_MAX {
-            ("", format!("there may be {COUNT_MAX} tokens at most"))
+            ("", format!("at most {COUNT_MAX} tokens are allowed"))
         } else if let Some(other) = spec.hashes.iter().find_map(|hash| self.by_hash.get(hash)) {
-            ("hash", format!("token {:?} has the same secret; give each its own", other.spec.name))
+            ("hash", format!("token {:?} has the same secret; each token needs a unique secret", other.spec.name))
         } else if needs_secret && spec.hashes.is_empty() {
-            ("", "'hash' is missing; `tidings token create` makes one".to_owned())
+            ("", "'hash' is missing; generate one with `tidings token create`".to_owned())
         } else if !needs_secret && !spec.hashes.is_empty() {
-            ("hash", "this token is for clients without a secret, and takes no 'hash'".to_owned())
+            ("hash", "this token applies to clients that send no secret, so it cannot have a 'hash'".to_owned())
         } else if spec.expires.is_some_and(|expires| expires > Utc::now() + LIFETIME_MAX) {
-            ("expires", "'expires' is more than 10 years ahead; without it a token never expires".to_owned())
+            ("expires",
+                "'expires' is more than 10 years in the future; omit it for a token that never expires".to_owned())
         } else if spec.policies.len() > TOKEN_POLICIES_MAX {
-            ("policies", format!("it has {} policies; {TOKEN_POLICIES_MAX} are allowed", spec.policies.len()))
+            ("policies", format!("too many policies ({}); the limit is {TOKEN_POLICIES_MAX}", spec.policies.len()))
         } else {
             return Ok(());
         };
@@ -168,7 +172,7 @@ impl Tokens {
     fn rules_of(&self, spec: &TokenSpec) -> Result<Vec<Rule>, Fault> {
         let mut rules = Vec::new();
         for name in &spec.policies {
-            let missing = || Fault::new(&["policies", name], format!("there is no policy {name:?}"));
+            let missing = || Fault::new(&["policies", name], format!("policy {name:?} is not defined"));
             rules.extend_from_slice(self.policies.get(name).ok_or_else(missing)?);
         }
         for name in &spec.services {
@@ -185,7 +189,7 @@ impl Tokens {
         if rules.len() > TOKEN_RULES_MAX {
             return Err(Fault::new(
                 &[],
-                format!("it has {} rules; {TOKEN_RULES_MAX} are allowed", rules.len()),
+                format!("too many rules ({}); the limit is {TOKEN_RULES_MAX}", rules.len()),
             ));
         }
         Ok(rules)

@@ -61,7 +61,7 @@ fn each_once(list: &str, mut names: Vec<String>) -> Result<Vec<String>, String> 
             return Err(format!("{list} has a name of {} bytes; at most {NAME_MAX} are allowed", name.len()));
         }
         if name.chars().any(char::is_control) {
-            return Err(format!("{list} has the name {name:?}; it must be printable"));
+            return Err(format!("{list} has the name {name:?}, which contains control characters"));
         }
     }
     Ok(names)
@@ -141,7 +141,7 @@ mod tests {
             (App::new("a".into(), many, Vec::new()), "providers has 257 services; at most 256 are allowed"),
             (
                 App::new("a".into(), texts(&["a\nb"]), Vec::new()),
-                "providers has the name \"a\\nb\"; it must be printable",
+                "providers has the name \"a\\nb\", which contains control characters",
             ),
         ];
         for (app, expected) in cases {

@@ -145,7 +145,7 @@ impl Blued {
         let apps = match self.0.file.open(path) {
             Ok(apps) => apps,
             Err(error) => {
-                self.warn(format_args!("apps of an earlier run are lost: {error}"));
+                self.warn(format_args!("failed to restore the apps from the previous run: {error}"));
                 return;
             }
         };
@@ -165,7 +165,7 @@ impl Blued {
 
     async fn persist(&self) {
         if let Err(error) = self.0.file.write(&self.0.apps).await {
-            self.warn(format_args!("a restart will lose apps: {error}"));
+            self.warn(format_args!("failed to save apps, so they will be lost on restart: {error}"));
         }
     }
 
@@ -190,7 +190,7 @@ impl Blued {
             }
         }
         if !self.0.routers.remote.replace(&routers) {
-            self.warn(format_args!("not all routers can be remembered"));
+            self.warn(format_args!("remote app table is full: ignoring some routers"));
         }
     }
 
@@ -221,7 +221,7 @@ impl Blued {
         let _guard = self.address_lock(&app.addr).lock().await;
         if !apps.has_room(&app.addr) {
             let max = apps::APPS_MAX;
-            return Err(Refusal::Full(format!("this agent holds {max} apps and may not hold more")));
+            return Err(Refusal::Full(format!("this agent has reached its limit of {max} apps")));
         }
         let before = apps.known(&app.addr);
         let had: BTreeSet<&String> = before.iter().flat_map(|app| &app.providers).collect();
@@ -253,7 +253,7 @@ impl Blued {
         for provider in providers {
             let command = RegistryCommand::Deregister(app::instance_id(addr, provider));
             if let Err(error) = self.0.control.node().register(command).await {
-                self.warn(format_args!("'{provider}' of '{addr}' stays: {error}"));
+                self.warn(format_args!("failed to deregister '{provider}' of '{addr}': {error}"));
             }
         }
     }

@@ -47,7 +47,7 @@ impl DecodeError {
                 let mut known: Vec<String> = known.iter().map(|names| key(names)).collect();
                 known.sort();
                 known.dedup();
-                format!("unknown key '{field}'; allowed are {}", known.join(", "))
+                format!("unknown key '{field}'; valid keys are {}", known.join(", "))
             }
         }
     }
@@ -75,7 +75,7 @@ fn type_name(kind: &str) -> &'static str {
         go::OBJECT => "an object",
         go::LIST => "a list of objects",
         go::DURATION => "a duration such as \"10s\", or a number of nanoseconds",
-        _ => "an object with a value for each name",
+        _ => "an object that maps names to values",
     }
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn body(bytes: &[u8]) -> Result<Value, DecodeError> {
     })?;
     if is_lossy && let Some(field) = replaced_in("body", &value) {
         return Err(DecodeError::Json(format!(
-            "{field:?} has text that is not valid UTF-8; send the body as UTF-8"
+            "{field:?} contains invalid UTF-8; send the body as UTF-8"
         )));
     }
     Ok(value)
@@ -421,7 +421,7 @@ mod tests {
                 "time: missing unit in duration \"15\"",
                 "'ttl': time: missing unit in duration \"15\"; a duration is a number with a unit, such as 10s or 1m30s",
             ),
-            ("json: unknown field \"Y\"", "unknown key 'Y'; allowed are ex, meta, port, tags, ttl"),
+            ("json: unknown field \"Y\"", "unknown key 'Y'; valid keys are ex, meta, port, tags, ttl"),
         ];
         for (error, (to_clients, in_a_file)) in errors.iter().zip(expected) {
             assert_eq!((&*error.to_string(), &*error.in_a_file()), (to_clients, in_a_file));

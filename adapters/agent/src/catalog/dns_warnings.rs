@@ -9,14 +9,14 @@ const LABEL_MAX: usize = 63;
 
 /// The warning for a node with this address, if any.
 pub(crate) fn warning_of(address: &str) -> Option<String> {
-    Some(format!("DNS has no answer for address {address:?}: {}", wrong(address)?))
+    Some(format!("address {address:?} cannot be served over DNS: {}", wrong(address)?))
 }
 
 /// The warnings for an instance, one sentence each.
 pub(crate) fn warnings(service: &Service) -> Vec<String> {
     let name = &*service.name;
     let unasked = if name.contains('.') {
-        Some("has a dot, which separates tag and name there")
+        Some("contains a dot, which DNS lookups treat as the separator between tag and service")
     } else if name.len() > LABEL_MAX {
         Some("is longer than 63 bytes")
     } else {
@@ -26,7 +26,7 @@ pub(crate) fn warnings(service: &Service) -> Vec<String> {
     let mut addresses: Vec<&str> = tagged.chain([&*service.address]).collect();
     addresses.sort_unstable();
     addresses.dedup();
-    let unasked = unasked.map(|why| format!("service {name:?} cannot be found by DNS: its name {why}"));
+    let unasked = unasked.map(|why| format!("service {name:?} cannot be looked up over DNS: its name {why}"));
     unasked.into_iter().chain(addresses.into_iter().filter_map(warning_of)).collect()
 }
 
@@ -41,13 +41,13 @@ fn wrong(address: &str) -> Option<&'static str> {
         return None;
     }
     Some(if address.contains("://") {
-        "it is a URL; register the host and the port alone"
+        "it is a URL; register only the host and the port"
     } else if address.starts_with('[') && address.ends_with(']') {
-        "an IPv6 address stands without brackets here"
+        "write an IPv6 address without brackets"
     } else if address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) {
-        "the port has a field of its own"
+        "it includes a port; set the port in its separate field"
     } else {
-        "it is neither an IP address nor the name of a host"
+        "it is neither an IP address nor a hostname"
     })
 }
 
@@ -66,10 +66,10 @@ mod tests {
         for (name, address, expected) in [
             ("web", "http://10.0.0.6", "address \"http://10.0.0.6\": it is a URL"),
             ("web", "[fd00::1]", "without brackets"),
-            ("web", "h:80", "the port has a field of its own"),
-            ("web", "[fd00::1]:80", "the port has a field of its own"),
-            ("web", "a b", "neither an IP address nor the name of a host"),
-            ("a.b.c", "", "service \"a.b.c\" cannot be found by DNS: its name has a dot"),
+            ("web", "h:80", "set the port in its separate field"),
+            ("web", "[fd00::1]:80", "set the port in its separate field"),
+            ("web", "a b", "neither an IP address nor a hostname"),
+            ("a.b.c", "", "service \"a.b.c\" cannot be looked up over DNS: its name contains a dot"),
         ] {
             let found = of(name, address);
             assert!(found.len() == 1 && found[0].contains(expected), "{found:?}\nfor {expected}");

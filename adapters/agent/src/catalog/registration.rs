@@ -76,7 +76,7 @@ impl RegistrationError {
             RegistrationError::Body(error) => error.in_a_file(),
             RegistrationError::Invalid(message) | RegistrationError::Refused(message) => message.clone(),
             RegistrationError::Port(port) => {
-                format!("Invalid Port {port}: a port is a number from 1 to 65535")
+                format!("Invalid Port {port}: must be a number from 1 to 65535")
             }
             RegistrationError::Status => "Status for checks must 'passing', 'warning', 'critical'".to_owned(),
             RegistrationError::ScriptsOff => {
@@ -160,7 +160,7 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
     for (what, text) in [("name", &name), ("ID", &id)] {
         if text.chars().any(char::is_control) {
             return Err(message(format!(
-                "Service {what} {} has control characters, which no path can name",
+                "Service {what} {} contains control characters, which are not allowed in URL paths",
                 Quoted(text)
             )));
         }
@@ -169,7 +169,7 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
         return Err(message("Invalid service address"));
     }
     if kind == "connect-proxy" {
-        return Err(message("a connect-proxy needs a service mesh, which is not part of this agent"));
+        return Err(message("connect-proxy services are not supported: this agent has no service mesh"));
     }
     check_meta(&meta).map_err(|what| message(format!("Invalid Service Meta: {what}")))?;
     let several = checks.len() > 1;
@@ -218,7 +218,7 @@ fn port(fields: &mut Fields) -> Result<i64, RegistrationError> {
         (0, _) => Ok(port),
         (1, 0) => number_of_port(&mut ports.remove(0)),
         _ => Err(message(
-            "Ports is not supported by this agent, where an instance has one Port: register a service for each",
+            "Ports is not supported: an instance has a single Port, so register a separate service for each port",
         )),
     }
 }
@@ -373,8 +373,8 @@ fn check(
     // Without a lower number, a failing check is critical without having been a warning.
     if before_warning > 0 && before_warning < failures.unwrap_or(0) {
         return Err(message(
-            "Invalid check: FailuresBeforeWarning is not supported by this agent: a check that fails is critical \
-             after FailuresBeforeCritical times, and passing until then",
+            "Invalid check: FailuresBeforeWarning is not supported by this agent: a check stays passing until \
+             it has failed FailuresBeforeCritical times, and then becomes critical",
         ));
     }
     let threshold = |number: Option<i64>| u32::try_from(number.unwrap_or(0).max(0)).unwrap_or(u32::MAX);

@@ -95,7 +95,7 @@ async fn read(
             return Ok(ProbeResponse { status: head.status, location: head.location, body });
         }
         if received.len() > HEAD_MAX {
-            return Err(format!("malformed HTTP response: its head has more than {HEAD_MAX} bytes"));
+            return Err(format!("malformed HTTP response: headers exceed {HEAD_MAX} bytes"));
         }
     }
 }
@@ -259,7 +259,7 @@ mod tests {
             assert_eq!(of(&[answer]).await, Err(expected.to_owned()), "{answer}");
         }
         let endless = format!("HTTP/1.1 200 OK\r\nA: {}", "x".repeat(300 << 10));
-        assert!(of(&[&endless]).await.unwrap_err().contains("more than 262144 bytes"));
+        assert!(of(&[&endless]).await.unwrap_err().contains("exceed 262144 bytes"));
     }
 
     #[tokio::test]

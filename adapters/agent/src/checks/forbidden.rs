@@ -26,10 +26,12 @@ pub(super) async fn remove(control: &Control, config: &AgentConfig) -> Vec<Arc<C
     for id in forbidden.iter().map(|spec| &spec.id).filter(|id| !defined.contains_key(*id)) {
         control.log().warn(
             "agent",
-            format_args!("check '{id}' is removed: it runs a program, and 'enable_script_checks' is off now"),
+            format_args!("removing script check '{id}' because 'enable_script_checks' is now disabled"),
         );
         if let Err(error) = control.node().register(RegistryCommand::DeregisterCheck(id.clone())).await {
-            control.log().error("agent", format_args!("check '{id}' may come back: {error}"));
+            control.log().error("agent", format_args!(
+                "failed to deregister check '{id}', so it may reappear: {error}"
+            ));
         }
     }
     forbidden

@@ -62,7 +62,7 @@ async fn fetch(target: &str, trust: Option<Trust<'_>>, deadline: Instant) -> Res
     };
     let failed = |error: hyper::Error| {
         let cause = error.source().map_or_else(|| error.to_string(), ToString::to_string);
-        format!("no answer in HTTP/2: {cause}")
+        format!("no HTTP/2 response: {cause}")
     };
     let (mut sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.map_err(failed)?;
@@ -76,7 +76,7 @@ async fn fetch(target: &str, trust: Option<Trust<'_>>, deadline: Instant) -> Res
         .map_err(|error| error.to_string())?;
     let (head, body) = sender.send_request(request).await.map_err(failed)?.into_parts();
     if head.status != StatusCode::OK {
-        return Err(format!("the server answers with HTTP status {}", head.status.as_u16()));
+        return Err(format!("the server responded with HTTP status {}", head.status.as_u16()));
     }
     let body = Limited::new(body, ANSWER_MAX).collect().await.map_err(|error| error.to_string())?;
     // A response without a message has its status in the headers.
@@ -201,7 +201,7 @@ mod tests {
             ("/zero", Health::Critical, "the server reports UNKNOWN, not SERVING"),
             ("/missing", Health::Critical, "rpc error: code = NotFound desc = unknown service"),
             ("/odd", Health::Critical, "malformed health check response"),
-            ("/teapot", Health::Critical, "the server answers with HTTP status 418"),
+            ("/teapot", Health::Critical, "the server responded with HTTP status 418"),
         ] {
             let target = format!("{addr}{service}");
             let expected = Outcome::new(status, format!("gRPC check {target}: {expected}"));

@@ -189,7 +189,7 @@ async fn connect(url: &Url, trust: Trust<'_>, deadline: Instant) -> Result<Conne
     let stream = dial::tcp(&format!("{host}:{port}"), deadline).await?;
     if url.scheme() == "https" {
         let secured = timeout_at(deadline, tls::connect(stream, host, trust, b"http/1.1")).await;
-        secured.map_err(|_| "tls: the server is silent (i/o timeout)".to_owned())?
+        secured.map_err(|_| "tls: no handshake response from the server (i/o timeout)".to_owned())?
     } else {
         Ok(Box::new(stream))
     }

@@ -87,10 +87,10 @@ fn is_script(spec: &CheckSpec) -> bool {
 
 async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Outcome {
     let Probe::Run { timeout, action, .. } = &spec.probe else {
-        return Outcome::critical("there is nothing to probe");
+        return Outcome::critical("the check has no probe to run");
     };
     let Ok(Ok(_permit)) = tokio::time::timeout(*timeout, permits.acquire()).await else {
-        return Outcome::critical(format!("too many checks run at the same time (more than {RUNNING_MAX})"));
+        return Outcome::critical(format!("too many checks are running concurrently (the limit is {RUNNING_MAX})"));
     };
     probe(spec, action, *timeout, catalog).await
 }

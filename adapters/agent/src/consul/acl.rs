@@ -33,7 +33,9 @@ fn tokens(api: &ConsulApi) -> Result<Arc<Tokens>, Response> {
 }
 
 fn in_configuration() -> Response {
-    let message = "tokens stand in the configuration: `tidings token create` prints an entry for it";
+    let message =
+        "ACLs are defined in configuration files and cannot be changed through the API: run `tidings token \
+         create` to generate a token entry";
     Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
@@ -53,7 +55,7 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, 
         (&Method::GET, "replication") => return Ok(Response::json(replication())),
         (&Method::GET, _) => caller.require(Level::Read, Resource::Acl, "")?,
         (_, "bootstrap") => {
-            let reason = "ACL bootstrap no longer allowed: operators stand in the configuration";
+            let reason = "ACL bootstrap no longer allowed: management tokens are defined in configuration files";
             return Err(Denied::Lacks(reason.to_owned()).into());
         }
         _ => {
@@ -103,7 +105,9 @@ pub(super) async fn authorize(api: &ConsulApi, request: &Request) -> Result<Resp
     let questions = match decode::body(&request.body).map_err(RegistrationError::Body)? {
         Value::Array(list) if list.len() <= QUESTIONS_MAX => list,
         _ => {
-            return Err(Response::bad(format!("Bad request: send a list of {QUESTIONS_MAX} rights at most")));
+            return Err(Response::bad(format!(
+                "Bad request: the body must be a list of at most {QUESTIONS_MAX} permissions"
+            )));
         }
     };
     questions

@@ -48,8 +48,8 @@ impl WaitLimits {
         let (max, permits) = &self.border;
         permits.try_acquire().map_err(|_| {
             let reason = format!(
-                "{max} requests wait at this gateway, which takes no more: add a gateway, or raise its limit of open \
-                 files (LimitNOFILE)"
+                "this gateway has reached its limit of {max} pending requests: add a gateway, or raise its \
+                 open file limit (LimitNOFILE)"
             );
             self.conditions.on_refusal(&reason);
             reason
@@ -96,13 +96,13 @@ pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request
             reply.answer(write_answer(Response::written(response::written(&found))));
         }
         Ok(request) => for_store(&api, &limits, request, reply).await,
-        Err(error) => reply.refuse(format!("the request cannot be read: {error}")),
+        Err(error) => reply.refuse(format!("cannot decode the request: {error}")),
     }
 }
 
 async fn for_other_datacenter(api: &ConsulApi, fetch: Fetch, mut reply: MemberReply) {
     if api.federation.gateway().is_none() {
-        return reply.refuse("it is no gateway");
+        return reply.refuse("it is not a gateway");
     }
     tokio::select! {
         Some(fetched) = api.federation.serve(fetch) => reply.answer(fetched.encode()),
@@ -114,7 +114,7 @@ async fn for_other_datacenter(api: &ConsulApi, fetch: Fetch, mut reply: MemberRe
 async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, mut reply: MemberReply) {
     if request.params.get(STORE_ID).zip(api.control.store().own_id()).is_some_and(|(meant, own)| meant != own)
     {
-        return reply.refuse("it has a new store, not the one that the cluster has been using");
+        return reply.refuse("it hosts a new store, not the one that the cluster has been using");
     }
     request.params = std::mem::take(&mut request.params).without(&[STORE_ID]);
     if api.announces() && request.path == replication::PATH {
@@ -124,14 +124,14 @@ async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, m
         || replication::is_change(&request)
         || super::store::store_host::is_requested(&request);
     if !api.announces() || !is_stored {
-        return reply.refuse("it has no store for that");
+        return reply.refuse("it does not host a store that can serve this request");
     }
     let waits = matches!(request.params.waiting(), Ok(Some(_)));
     let (max, permits) = &limits.store;
     let permit = if waits { permits.try_acquire().ok() } else { None };
     if waits && permit.is_none() {
         let reason = format!(
-            "{max} requests of other agents wait for changes at the agent with the store, which takes no more \
+            "the store host has reached its limit of {max} blocking queries from other agents \
              (timings.requests.open_max)"
         );
         limits.conditions.on_refusal(&reason);

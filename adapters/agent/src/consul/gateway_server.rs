@@ -38,8 +38,8 @@ pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request
     };
     let fetch = match Fetch::decode(&body) {
         Ok(Some(fetch)) => fetch,
-        Ok(None) => return reply.refuse("the request names no datacenter"),
-        Err(error) => return reply.refuse(format!("the request cannot be read: {error}")),
+        Ok(None) => return reply.refuse("the request does not specify a datacenter"),
+        Err(error) => return reply.refuse(format!("cannot decode the request: {error}")),
     };
     let datacenter = api.registry.datacenter.as_str().into();
     tokio::select! {
@@ -56,7 +56,7 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
     }
     let mut request = match read_request(&fetch.question, from) {
         Ok(request) => request,
-        Err(error) => return unavailable(format!("the question cannot be read: {error}")),
+        Err(error) => return unavailable(format!("cannot decode the forwarded HTTP request: {error}")),
     };
     // A gateway answers for its own datacenter only, so that no question can circle.
     request.params = request.params.without(&["dc"]);
@@ -95,13 +95,13 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
 fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) -> Option<Response> {
     let what = match (is_stored, is_restricted) {
         _ if api.control.gate().mode() == access::Mode::Enforced => return None,
-        (true, _) => "keys are read and written across datacenters only with access control",
-        (_, true) => "this client may not read every node and service at home",
+        (true, _) => "cross-datacenter KV access requires ACLs",
+        (_, true) => "this client's read access to nodes and services is restricted in its local datacenter",
         _ => return None,
     };
     let (name, datacenter) = (api.name(), &api.registry.datacenter);
     let message =
-        format!("Permission denied: {what}, and gateway {name:?} of {datacenter} enforces no 'access' rules");
+        format!("Permission denied: {what}, but gateway {name:?} in {datacenter} does not enforce ACLs ('access')");
     Some(Response::error(StatusCode::FORBIDDEN, message))
 }
 

@@ -47,12 +47,12 @@ pub(super) fn target(api: &ConsulApi, params: &Params) -> Option<String> {
 pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Response {
     let routes = api.federation.routes();
     let reason = if routes.get(datacenter).is_some() {
-        format!("datacenter {datacenter:?} has no live gateway, or this one has none that reaches it")
+        format!("datacenter {datacenter:?} has no live gateway, or no local gateway can reach it")
     } else {
         let others = routes.by_distance().into_iter().map(|(name, _)| &**name);
         let known: Vec<&str> = [&*api.registry.datacenter].into_iter().chain(others).collect();
         let name: String = datacenter.escape_default().take(80).collect();
-        format!("datacenter \"{name}\" is unknown; these are known: {}", known.join(", "))
+        format!("unknown datacenter \"{name}\"; known datacenters: {}", known.join(", "))
     };
     Response::refused(BorderError::NoPath.to_string()).with("x-tidings-warning", reason)
 }
@@ -61,7 +61,8 @@ pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Response {
 pub(super) fn local_only_error(what: &str, datacenter: &str, member: Option<String>) -> Response {
     let such_as = member.map(|host| format!(", such as the one on {host}")).unwrap_or_default();
     Response::bad(format!(
-        "{what} is not passed to other datacenters, and nothing was done: send it to an agent of {datacenter}{such_as}"
+        "{what} cannot be forwarded to another datacenter, so nothing was done: send it to an agent in \
+         {datacenter}{such_as}"
     ))
 }
 
@@ -139,7 +140,7 @@ pub(super) async fn passed(
 
 fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -> Result<Response, Response> {
     let unreadable =
-        |error| Response::refused(format!("the answer of the other datacenter cannot be read: {error}"));
+        |error| Response::refused(format!("cannot decode the response from the remote datacenter: {error}"));
     let mut answer = read_answer(body).map_err(unreadable)?;
     // Another datacenter must not set cookies or redirect this agent's clients.
     answer
@@ -147,7 +148,7 @@ fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -
         .retain(|(name, _)| ["x-consul-", "x-tidings-"].iter().any(|it| name.as_str().starts_with(it)));
     if answer.status == StatusCode::FORBIDDEN && api.lookups.withholds_token(request.credentials) {
         return Err(Response::refused(
-            "a token is not passed on to a gateway while this agent's gossip is not encrypted: set 'encrypt_key'",
+            "cannot forward the token to a gateway because this agent's gossip is not encrypted: set 'encrypt_key'",
         ));
     }
     if let Body::Text(text) = &mut answer.body

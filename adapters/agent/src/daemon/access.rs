@@ -57,8 +57,8 @@ impl Agent {
         }
         announce(&self.control).await;
         if gate.mode() != before {
-            let state = if access.is_enforced() { "enforced" } else { "on trial (enforce = false)" };
-            self.control.log().info("access", format_args!("The rules are now {state}"));
+            let state = if access.is_enforced() { "enforced" } else { "in audit mode (enforce = false)" };
+            self.control.log().info("access", format_args!("ACLs are now {state}"));
             self.parts.announce_store(&self.control).await;
         }
     }

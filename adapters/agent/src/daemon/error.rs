@@ -150,7 +150,7 @@ fn cause(error: &SpawnError) -> String {
             format!("Error starting gossip: listen {network} {addr}: bind: {}", reason(error))
         }
         SpawnError::NoPrivateAddress => {
-            format!("{error}: give the address by which others reach this host with -advertise or -bind")
+            format!("{error}: specify an address that other members can reach with -advertise or -bind")
         }
         other => format!("Failed to start the Serf agent: {other}"),
     }
@@ -160,15 +160,15 @@ fn bind_hint(flag: &str, addr: SocketAddr, error: &io::Error) -> Option<String> 
     let (ip, port) = (addr.ip(), addr.port());
     Some(match error.kind() {
         io::ErrorKind::AddrInUse => format!(
-            "Port {port} is taken: give it another port with {flag}. Agents on one host also need a -node, \
-             addresses and files of their own"
+            "Port {port} is already in use: choose another port with {flag}. Each agent on a host also needs \
+             its own -node name, addresses and files"
         ),
         io::ErrorKind::AddrNotAvailable => {
-            format!("This host has no address {ip}: give one that it has with {flag}")
+            format!("{ip} is not an address of this host: specify a local address with {flag}")
         }
         io::ErrorKind::PermissionDenied => format!(
-            "Port {port} is for privileged programs: allow it with the capability CAP_NET_BIND_SERVICE, or give \
-             another one with {flag}"
+            "Port {port} is privileged: grant the agent the CAP_NET_BIND_SERVICE capability, or choose another \
+             port with {flag}"
         ),
         _ => return None,
     })
@@ -177,14 +177,17 @@ fn bind_hint(flag: &str, addr: SocketAddr, error: &io::Error) -> Option<String> 
 fn socket_hint(path: &str, error: &io::Error) -> Option<String> {
     Some(match error.kind() {
         io::ErrorKind::AddrInUse => {
-            "Another agent listens there: give this one another path with -rpc-addr".to_owned()
+            "Another agent is listening on that socket: choose another path with -rpc-addr".to_owned()
         }
-        io::ErrorKind::AlreadyExists => format!("Move or delete {path}, or give another path with -rpc-addr"),
+        io::ErrorKind::AlreadyExists => format!("Move or delete {path}, or choose another path with -rpc-addr"),
         io::ErrorKind::NotFound => {
-            format!("The directory of {path} must be there: make it, or give another path with -rpc-addr")
+            format!("The parent directory of {path} does not exist: create it, or choose another path with -rpc-addr")
         }
         io::ErrorKind::PermissionDenied => {
-            format!("The directory of {path} must be writable for this user, and a socket there its own")
+            format!(
+                "This user must be able to write to the parent directory of {path}, and must own any existing \
+                 socket there"
+            )
         }
         _ => return None,
     })
@@ -196,8 +199,9 @@ fn socket_hint(path: &str, error: &io::Error) -> Option<String> {
 pub enum ServicesError {
     /// The registry is disabled.
     #[error(
-        "this agent was started without a registry: services in configuration files need it to be started with \
-         them, or with one of -http-addr, -rest-addr, -dns-addr and -data-dir"
+        "cannot register the services in the configuration files because this agent was started without a \
+         registry: restart it with the services defined, or with -http-addr, -rest-addr, -dns-addr or \
+         -data-dir"
     )]
     NoRegistry,
     /// The list of definitions could not be written to the data directory.
@@ -205,8 +209,8 @@ pub enum ServicesError {
     Note(#[from] FileError),
     /// The definitions exceed the agent's record limit. Nothing has changed.
     #[error(
-        "Services of configuration files: with them the agent would hold {count} registrations (services, checks and \
-         its node); at most {max} are allowed (timings.registry.own_records_max)"
+        "Cannot register the services in the configuration files: the agent would have {count} registrations \
+         (services, checks and its node); at most {max} are allowed (timings.registry.own_records_max)"
     )]
     #[non_exhaustive]
     TooMany {
@@ -216,7 +220,8 @@ pub enum ServicesError {
         max: usize,
     },
     /// The registry refuses one of them.
-    #[error("Services of configuration files: {refused}{}", describe_rollback(.undo.as_deref()))]
+    #[error(
+        "Cannot register the services in the configuration files: {refused}{}", describe_rollback(.undo.as_deref()))]
     Refused {
         /// The first refused definition.
         refused: Refused,

@@ -145,7 +145,9 @@ impl MainLoop<'_> {
 
     /// Takes the place of a leave on the store host. A leave would remove the store, but a signal usually means a reboot.
     async fn stop_store(&self, agent: &Agent) {
-        let text = "This agent hosts the store, so it stays a member while it is down. `tidings leave` removes the store";
+        let text =
+            "This agent hosts the store, so it remains a cluster member while it is down. To remove the store, \
+             use `tidings leave`";
         self.log.info("agent", format_args!("{text}"));
         agent.parts.announce_store_stop(agent.control()).await;
         if agent.control().node().view().len() > 1 {
@@ -228,14 +230,15 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
         return log.warn(
             "agent",
             format_args!(
-                "'encrypt_key' is not applied: it would cut this agent off from those without a key. Set \
-                 encrypt_verify_incoming and encrypt_verify_outgoing to false first, or restart it"
+                "'encrypt_key' was not applied: it would cut this agent off from members that have no gossip \
+                 key. Set encrypt_verify_incoming and encrypt_verify_outgoing to false first, or restart the \
+                 agent"
             ),
         );
     }
     if was_encrypted && before.key != now.key {
-        let how = "a reload does not change keys; `tidings keys -rotate` changes them on all members";
-        log.warn("agent", format_args!("'encrypt_key' has changed without effect: {how}"));
+        let how = "a reload cannot change gossip keys; use `tidings keys -rotate` to change them on all members";
+        log.warn("agent", format_args!("Ignoring the changed 'encrypt_key': {how}"));
     }
     let changed = match now.checked() {
         Ok(encryption) => node.command(Command::Encrypt(encryption)).await.map_err(|error| error.to_string()),
@@ -252,12 +255,12 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
         Ok(_) => log.info(
             "agent",
             format_args!(
-                "Encryption of gossip: verify_incoming is {}, verify_outgoing {}",
+                "Gossip encryption: verify_incoming is {}, verify_outgoing is {}",
                 on(now.verify_incoming),
                 on(now.verify_outgoing)
             ),
         ),
-        Err(error) => log.error("agent", format_args!("Encryption of gossip is unchanged: {error}")),
+        Err(error) => log.error("agent", format_args!("Failed to update gossip encryption: {error}")),
     }
 }
 

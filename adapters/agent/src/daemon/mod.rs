@@ -117,7 +117,8 @@ impl Agent {
             log.warn(
                 "agent.ipc",
                 format_args!(
-                    "any client that reaches {rpc_addr} can control this agent: set rpc_auth, or bind it to 127.0.0.1"
+                    "any client that can reach {rpc_addr} can control this agent: set rpc_auth, or bind RPC to \
+                     127.0.0.1"
                 ),
             );
         }

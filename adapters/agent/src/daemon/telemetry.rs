@@ -109,7 +109,7 @@ impl Sink {
                 log.error("agent", format_args!("Error sending metrics to {name} at {addr}: {error}"));
             }
         } else if self.outage_logged {
-            log.info("agent", format_args!("Metrics are sent to {name} at {addr} again"));
+            log.info("agent", format_args!("Resumed sending metrics to {name} at {addr}"));
         }
         self.outage_logged = sent.is_err();
     }

@@ -120,7 +120,7 @@ mod addressed {
             _ => None,
         });
         let from = message.address.as_ref().and_then(address);
-        let from = from.ok_or_else(|| io::Error::other("a datagram without a sender"))?;
+        let from = from.ok_or_else(|| io::Error::other("received a datagram without a source address"))?;
         Ok((message.bytes, ClientAddrs { from, at }))
     }
 

@@ -94,7 +94,7 @@ fn enlarge_buffer(socket: &StdSocket) {
 
 /// The names of nodes and services in this domain would be longer than DNS allows.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("the names in domain '{0}' are too long")]
+#[error("domain '{0}' is too long: node and service names under it would exceed the DNS length limit")]
 pub struct NamesTooLong(pub String);
 
 /// The configuration and dependencies of a [`Server`].

@@ -161,7 +161,7 @@ async fn request(node: &Handle, member: &str, body: Bytes) -> Result<Bytes, Requ
     let mut response = BytesMut::new();
     while let Some(part) = parts.next().await.map_err(failed)? {
         if response.len() + part.len() > RESPONSE_MAX {
-            return Err(lost(format!("it has more than {} MiB", RESPONSE_MAX >> 20)));
+            return Err(lost(format!("the response exceeds {} MiB", RESPONSE_MAX >> 20)));
         }
         response.extend_from_slice(&part);
     }

@@ -163,7 +163,7 @@ impl Gateway {
                 _ if route.is_disputed => self.log.warn(
                     "wan",
                     format_args!(
-                        "Datacenter {name} is not asked: the gateways of several clusters claim that name"
+                        "Not forwarding requests to datacenter {name}: gateways from several clusters claim that name"
                     ),
                 ),
                 _ => self.log.warn("wan", format_args!("Datacenter {name} has no live gateway")),
@@ -176,7 +176,7 @@ impl Gateway {
         let now: Vec<String> =
             strangers(&wan, &lan, datacenter).iter().map(|it| it.name().to_owned()).collect();
         for name in now.iter().filter(|name| !known.contains(name)) {
-            let text = "claims the name of this datacenter, but is no member of this cluster";
+            let text = "claims this datacenter's name but is not a member of this cluster";
             self.log
                 .warn("wan", format_args!("Gateway {name:?} {text}: each cluster needs its own -datacenter"));
         }
@@ -201,7 +201,8 @@ impl Gateway {
                 conditions.on_refusal(&format!("Refused {}: {}", refused.source.ip(), refused.reason));
             }
             Event::Conflict { existing, addr } => conditions.on_refusal(&format!(
-                "Gateway {:?} is at {}, and another at {addr} claims its name: each cluster needs its own -datacenter",
+                "Gateway {:?} is at {}, but another gateway at {addr} claims the same name: each cluster needs \
+                 its own -datacenter",
                 existing.name(),
                 existing.addr()
             )),
@@ -216,7 +217,8 @@ impl Gateway {
             round.failures.iter().filter(|it| !known.iter().any(|known| known.address == it.address))
         {
             let advice =
-                "retrying; check that it is a gateway's -wan-bind, and that both have the same -wan-encrypt";
+                "retrying. Check that the address is a gateway's -wan-bind address and that both gateways use \
+                 the same -wan-encrypt key";
             self.log.warn("wan", format_args!("{failure}; {advice}"));
         }
         known.clone_from(&round.failures);

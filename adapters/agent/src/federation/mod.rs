@@ -116,7 +116,7 @@ impl Federation {
         if was_gateway && let Err(error) = node.register(withdrawal).await {
             log.error(
                 "wan",
-                format_args!("Failed to announce that this agent is no gateway any more: {error}"),
+                format_args!("Failed to announce that this agent is no longer a gateway: {error}"),
             );
         }
         catalog.synced().await;
@@ -188,10 +188,10 @@ impl Federation {
                 self.local_gateways().into_iter().filter(|it| caller.sees(Resource::Node, &*it.name));
             let names: Vec<String> = visible.map(|it| format!("{:?}", it.name)).collect();
             if names.is_empty() {
-                "this agent is no gateway, and none of its cluster is known: start one with -wan-bind"
+                "this agent is not a gateway and knows of none in its cluster: start one with -wan-bind"
                     .to_owned()
             } else {
-                format!("this agent is no gateway: ask one of {}", names.join(", "))
+                format!("this agent is not a gateway; send the request to one of these: {}", names.join(", "))
             }
         })
     }

@@ -97,7 +97,7 @@ pub struct FilterError(pub Problem);
 #[non_exhaustive]
 pub enum Problem {
     /// The expression is too long: it has this many bytes.
-    #[error("the expression has {0} bytes, and {EXPRESSION_BYTES_MAX} are allowed")]
+    #[error("the expression is {0} bytes long; the limit is {EXPRESSION_BYTES_MAX}")]
     TooLong(usize),
     /// It has too many regular expressions.
     #[error("the expression has more than {PATTERNS_MAX} regular expressions")]

@@ -100,7 +100,7 @@ impl HandlerSpec {
         }
         match parse_object(text)? {
             (None, plan) => Ok(plan),
-            (Some(_), _) => Err("a filter stands before the '=' or as 'filter', not both".to_owned()),
+            (Some(_), _) => Err("specify the filter either before the '=' or in 'filter', not both".to_owned()),
         }
     }
 
@@ -118,7 +118,7 @@ impl HandlerSpec {
         ];
         let mut actions = actions.into_iter().flatten();
         let (Some(action), None) = (actions.next(), actions.next()) else {
-            return Err("a handler has one of 'script', 'http' and 'socket'".to_owned());
+            return Err("a handler must have exactly one of 'script', 'http' or 'socket'".to_owned());
         };
         let usual = HandlerSpec::new(action?);
         let plan = HandlerSpec {
@@ -129,7 +129,7 @@ impl HandlerSpec {
             action: usual.action,
         };
         match fields.0.keys().next() {
-            Some(key) => Err(format!("unknown key '{key}'; allowed are {KEYS}")),
+            Some(key) => Err(format!("unknown key '{key}'; valid keys are {KEYS}")),
             None => Ok((filter, plan)),
         }
     }
@@ -203,7 +203,7 @@ pub(crate) fn read(spec: &str) -> Result<(Option<String>, HandlerSpec), String> 
 fn parse_object(text: &str) -> Result<(Option<String>, HandlerSpec), String> {
     match text::json(text).map_err(|error| text::explained(text, &error))? {
         Value::Object(object) => HandlerSpec::from_object(object),
-        other => Err(format!("{other} is no object")),
+        other => Err(format!("{other} is not a JSON object")),
     }
 }
 
@@ -234,7 +234,7 @@ impl Fields {
         match self.take(key) {
             None => Ok(None),
             Some(Value::String(given)) => Ok(Some(text::trimmed(&given).to_owned())),
-            Some(other) => Err(format!("'{key}' is {other}, but must be a text")),
+            Some(other) => Err(format!("'{key}' is {other}, but must be a string")),
         }
     }
 
@@ -253,7 +253,7 @@ impl Fields {
             .map_err(|error| format!("'{key}': {error}; {}", duration::SYNTAX))?;
         match u64::try_from(nanos) {
             Ok(nanos @ 1..) => Ok(Some(Duration::from_nanos(nanos))),
-            _ => Err(format!("'{key}' is {value}, but must be a duration above zero, such as \"30s\"")),
+            _ => Err(format!("'{key}' is {value}, but must be a positive duration, such as \"30s\"")),
         }
     }
 }
@@ -298,9 +298,12 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         for (spec, expected) in [
-            (r#"{"filter": "user"}"#, "a handler has one of 'script', 'http' and 'socket'"),
-            (r#"{"script": "a", "http": "http://h"}"#, "a handler has one of 'script', 'http' and 'socket'"),
-            (r#"{"script": 5}"#, "'script' is 5, but must be a text"),
+            (r#"{"filter": "user"}"#, "a handler must have exactly one of 'script', 'http' or 'socket'"),
+            (
+                r#"{"script": "a", "http": "http://h"}"#,
+                "a handler must have exactly one of 'script', 'http' or 'socket'",
+            ),
+            (r#"{"script": 5}"#, "'script' is 5, but must be a string"),
             (r#"{"http": "ftp://h"}"#, "'http': unsupported protocol scheme \"ftp\""),
             (
                 r#"{"script": "a", "timeout": "5"}"#,
@@ -308,7 +311,7 @@ mod tests {
             ),
             (
                 r#"{"script": "a", "timeout": "0s"}"#,
-                "'timeout' is \"0s\", but must be a duration above zero, such as \"30s\"",
+                "'timeout' is \"0s\", but must be a positive duration, such as \"30s\"",
             ),
             (
                 r#"{"script": "a", "concurrency": 0}"#,
@@ -317,13 +320,13 @@ mod tests {
             (r#"{"script": "a", "retry": "x"}"#, "'retry' is \"x\", but must be a number from 0 to 100"),
             (
                 r#"{"script": "a", "every": "1s"}"#,
-                "unknown key 'every'; allowed are filter, script, http, socket, timeout, concurrency, retry, queue",
+                "unknown key 'every'; valid keys are filter, script, http, socket, timeout, concurrency, retry, queue",
             ),
-            (r#"{"script": "a", "script": "b"}"#, "the key 'script' stands there twice at line 1 column 24"),
+            (r#"{"script": "a", "script": "b"}"#, "duplicate key 'script' at line 1 column 24"),
             (r#"{"script": "a""#, "EOF while parsing an object at line 1 column 14"),
             (
                 r#"user={"filter": "query", "script": "a"}"#,
-                "a filter stands before the '=' or as 'filter', not both",
+                "specify the filter either before the '=' or in 'filter', not both",
             ),
         ] {
             assert_eq!(read_as(spec).unwrap_err(), expected, "{spec}");

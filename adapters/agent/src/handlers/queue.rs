@@ -140,7 +140,8 @@ impl Queue {
         let is_first = oldest.is_some() && state.dropped == 1;
         drop(state);
         if is_first {
-            let text = format_args!("{most} events wait for '{}', dropping the oldest", self.plan.action);
+            let text = format_args!(
+                "Queue for handler '{}' is full ({most} events), dropping the oldest", self.plan.action);
             self.context.log.warn("agent", text);
         }
     }
@@ -154,7 +155,7 @@ impl Queue {
         };
         if !forgotten.is_empty() {
             let (count, action) = (forgotten.len(), &self.plan.action);
-            let text = format_args!("{count} events that waited for '{action}' are dropped: it was removed");
+            let text = format_args!("Handler '{action}' was removed, dropping its queued events ({count})");
             self.context.log.warn("agent", text);
         }
     }
@@ -176,7 +177,7 @@ impl Queue {
             let dropped = std::mem::take(&mut state.dropped);
             drop(state);
             if dropped > 0 {
-                let text = format_args!("{dropped} events were not handed to '{}'", self.plan.action);
+                let text = format_args!("Handler '{}' caught up; events dropped: {dropped}", self.plan.action);
                 self.context.log.warn("agent", text);
             }
         }
@@ -204,7 +205,7 @@ impl Queue {
             let (action, pause) = (&self.plan.action, duration::format(gap));
             self.context
                 .log
-                .warn("agent", format_args!("'{action}' is tried again in {pause}; attempts left: {left}"));
+                .warn("agent", format_args!("Retrying '{action}' in {pause}; attempts left: {left}"));
             sleep(gap).await;
             gap = LONGEST_GAP.min(2 * gap);
         }
@@ -274,7 +275,7 @@ impl Queue {
         let Some(reply) = queued.reply.filter(|_| outcome.output.total > 0) else { return };
         if outcome.output.is_cut() {
             let action = &self.plan.action;
-            let text = format_args!("'{action}' does not answer: that takes {ANSWER_MAX} bytes at most");
+            let text = format_args!("Query response from '{action}' exceeds {ANSWER_MAX} bytes and was not sent");
             return self.context.log.warn("agent", text);
         }
         reply.answer(outcome.output.bytes);

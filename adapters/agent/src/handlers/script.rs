@@ -42,7 +42,7 @@ pub(super) async fn run(task: Task<'_>) -> Outcome {
     match execute(task).await {
         Ok((Some(status), output)) => {
             let failure = (!status.success()).then(|| match missing_interpreter(script, status) {
-                Some(name) => format!("{}: its interpreter {name:?} is not there", status_text(status)),
+                Some(name) => format!("{}: interpreter {name:?} not found", status_text(status)),
                 None => status_text(status),
             });
             Outcome { output, failure }
@@ -51,12 +51,13 @@ pub(super) async fn run(task: Task<'_>) -> Outcome {
             let limit = duration::format(timeout.unwrap_or_default());
             Outcome {
                 output,
-                failure: Some(format!("not done after {limit}, ended with all that it started")),
+                failure: Some(format!("timed out after {limit}; killed the script and its child processes")),
             }
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound && !Path::new(SHELL).exists() => {
             Outcome::failed(format!(
-                "there is no {SHELL} here, which runs scripts: add one to the image, or use a handler that needs none"
+                "script handlers require {SHELL}, which was not found: add a shell to the image, or use an \
+                 HTTP or socket handler"
             ))
         }
         Err(error) => Outcome::failed(crate::util::errors::reason(&error)),
@@ -249,7 +250,7 @@ mod tests {
         // The script writes without end.
         let script = format!("yes & echo $! > {pid}; trap '' TERM; wait");
         let outcome = run_within(&script, b"", Some(Duration::from_secs(1))).await;
-        assert_eq!(outcome.failure.as_deref(), Some("not done after 1s, ended with all that it started"));
+        assert_eq!(outcome.failure.as_deref(), Some("timed out after 1s; killed the script and its child processes"));
         assert!(outcome.output.total > 8192);
         let status = format!("/proc/{}/stat", std::fs::read_to_string(&pid).unwrap().trim());
         let runs = || match std::fs::read_to_string(&status) {

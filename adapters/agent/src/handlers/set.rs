@@ -29,7 +29,9 @@ const ADDED_MAX: usize = 256;
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why an agent cannot run handlers on changes of services.
-const NO_CATALOG: &str = "handlers for services need the catalog, which this agent does not have: start it with -http-addr or -data-dir";
+const NO_CATALOG: &str =
+    "service handlers require the catalog, which is not enabled on this agent: start the agent with -http-addr \
+     or -data-dir";
 
 /// An event to dispatch to the matching handlers.
 #[derive(Debug)]
@@ -204,8 +206,8 @@ impl Handlers {
         }
         if !self.programs && !matches!(plan.action, Action::Http(_)) {
             return Err(
-                "this agent runs no programs for its clients: start it with -enable-script-checks, or put \
-                        the handler into its configuration, and then `tidings reload`"
+                "this agent does not let clients add script or socket handlers: start it with \
+                 -enable-script-checks, or add the handler to its configuration and run `tidings reload`"
                     .to_owned(),
             );
         }
@@ -213,7 +215,7 @@ impl Handlers {
         let new_entries: Vec<EventScript> = entries.into_iter().filter(|entry| !state.has(entry)).collect();
         if state.added.len() + new_entries.len() > ADDED_MAX {
             return Err(format!(
-                "clients have added {} handlers, and {ADDED_MAX} is the most",
+                "too many handlers: clients have already added {}, and the limit is {ADDED_MAX}",
                 state.added.len()
             ));
         }

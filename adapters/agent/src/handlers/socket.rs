@@ -66,7 +66,7 @@ impl Socket {
                 Ok(Err(error)) if !is_new && is_disconnect(&error) => {}
                 Ok(Err(error)) => return Err(reason(&error)),
                 Err(_) => {
-                    let what = if expects_answer { "no answer" } else { "not read" };
+                    let what = if expects_answer { "no response" } else { "the event was not read" };
                     return Err(format!("{what} within {}", duration::format(timeout)));
                 }
             }
@@ -104,12 +104,12 @@ impl Socket {
         loop {
             let len = stream.read(&mut chunk).await?;
             if len == 0 {
-                return Err(io::Error::other("the connection was closed without an answer"));
+                return Err(io::Error::other("the connection was closed without a response"));
             }
             let end = chunk[..len].iter().position(|byte| *byte == b'\n');
             answer.extend_from_slice(&chunk[..end.unwrap_or(len)]);
             if answer.len() > self.answer_max {
-                return Err(io::Error::other(format!("the answer has more than {} bytes", self.answer_max)));
+                return Err(io::Error::other(format!("the response exceeds {} bytes", self.answer_max)));
             }
             if end.is_some() {
                 return Ok(answer);
@@ -205,9 +205,9 @@ mod tests {
         let delivery = socket.send(b"query\n", true, short).await;
         assert_eq!(delivery.unwrap_err(), "connect: no such file or directory");
         let listener = UnixListener::bind(&path).unwrap();
-        assert_eq!(socket.send(b"query\n", true, short).await.unwrap_err(), "no answer within 100ms");
+        assert_eq!(socket.send(b"query\n", true, short).await.unwrap_err(), "no response within 100ms");
         let large = vec![b'x'; 8 << 20];
-        assert_eq!(socket.send(&large, false, short).await.unwrap_err(), "not read within 100ms");
+        assert_eq!(socket.send(&large, false, short).await.unwrap_err(), "the event was not read within 100ms");
         let flood = async {
             // The earlier connections were abandoned.
             for _ in 0..2 {
@@ -225,6 +225,6 @@ mod tests {
             },
             flood
         );
-        assert_eq!(delivery.unwrap_err(), "the answer has more than 100 bytes");
+        assert_eq!(delivery.unwrap_err(), "the response exceeds 100 bytes");
     }
 }

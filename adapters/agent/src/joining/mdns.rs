@@ -121,7 +121,7 @@ impl Search<'_> {
             let wait = match self.send_query(&mut network).await {
                 Ok(()) => {
                     if std::mem::take(&mut is_unavailable) {
-                        log.info("agent.mdns", format_args!("Looking for members again"));
+                        log.info("agent.mdns", format_args!("Resumed mDNS discovery"));
                         interval = FIRST_INTERVAL;
                     }
                     self.unanswered_queries = self.unanswered_queries.saturating_add(1);
@@ -134,9 +134,9 @@ impl Search<'_> {
                 }
                 Err(problem) => {
                     network = Network::default();
-                    let reason = format!("Cannot look for members on the local network: {problem}");
+                    let reason = format!("Cannot discover members on the local network: {problem}");
                     if !std::mem::replace(&mut is_unavailable, true) {
-                        log.warn("agent.mdns", format_args!("{reason}; trying again every 5s"));
+                        log.warn("agent.mdns", format_args!("{reason}; retrying every 5s"));
                     }
                     self.unanswered_queries = 0;
                     let failure = JoinFailure { address: self.mdns.cluster.clone(), reason };
@@ -303,7 +303,7 @@ impl NetworkInterface {
         };
         let Some(found) = found else {
             return match name {
-                Some(name) => Err(format!("no interface '{name}' with an address")),
+                Some(name) => Err(format!("interface '{name}' does not exist or has no address")),
                 // The advertised address is not local, as behind NAT.
                 None => Ok(NetworkInterface { v4: Ipv4Addr::UNSPECIFIED, index: 0 }),
             };

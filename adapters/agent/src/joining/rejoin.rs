@@ -20,7 +20,7 @@ const SEEDS: usize = 32;
 const HEAD_START: Duration = Duration::from_millis(500);
 /// Probe intervals that members which restart together have to come back, before they are reported as failed.
 const GRACE_PROBES: u32 = 10;
-/// Missing members that the warning names.
+/// Maximum number of missing members listed in the warning.
 const NAMES_MAX: usize = 8;
 
 /// Rejoins in the background.
@@ -52,7 +52,7 @@ async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Opti
         control.log().warn(
             "serf",
             format_args!(
-                "Members of the snapshot that have not come back ({count}): {}",
+                "Members in the snapshot that have not rejoined ({count}): {}",
                 EscapedText(&names)
             ),
         );

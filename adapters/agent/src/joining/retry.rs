@@ -72,8 +72,8 @@ impl<'a> Search<'a> {
             self.log.info("agent", format_args!("joined: {contacted} nodes"));
             self.log.info("agent", format_args!("Join completed. Synced with {contacted} initial agents"));
         } else if alone && itself && !std::mem::replace(&mut self.first, true) {
-            let text = "no other agent is there yet; this one goes on looking";
-            self.log.info("agent", format_args!("{text}, next in {next}"));
+            let text = "no other agents found yet";
+            self.log.info("agent", format_args!("{text}, retrying in {next}"));
         }
         if !alone {
             // Once joined, an unreachable seed is not a failure.

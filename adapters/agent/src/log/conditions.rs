@@ -77,7 +77,7 @@ impl ConditionLog {
         };
         self.log.info(
             self.source,
-            format_args!("No longer refusing requests, after {refusals} refusals: {reason}"),
+            format_args!("No longer refusing requests ({refusals} refused): {reason}"),
         );
         true
     }
@@ -105,7 +105,7 @@ mod tests {
         let now = Instant::now();
         assert!(!conditions.end("a is full", now));
         assert!(conditions.end("a is full", now + QUIET));
-        let end = "agent.http: No longer refusing requests, after 1000 refusals: a is full";
+        let end = "agent.http: No longer refusing requests (1000 refused): a is full";
         assert_eq!(lines()[2..], [end]);
         conditions.on_refusal("a is full");
         assert_eq!(lines().len(), 4, "it begins again");

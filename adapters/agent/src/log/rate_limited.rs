@@ -51,7 +51,7 @@ impl RateLimitedLog {
         let count = std::mem::take(&mut *lock(&self.count));
         if count > LINES_MAX {
             let (more, seconds) = (count - LINES_MAX, WINDOW.as_secs());
-            self.log.warn(self.source, format_args!("{more} more {} in {seconds} s", self.what));
+            self.log.warn(self.source, format_args!("Suppressed {more} more {} in the last {seconds}s", self.what));
         }
     }
 }
@@ -70,7 +70,7 @@ mod tests {
         }
         assert_eq!(lines().len(), 10);
         client_log.sum_up();
-        assert!(lines()[10].text.ends_with("990 more complaints about clients in 10 s"));
+        assert!(lines()[10].text.ends_with("Suppressed 990 more complaints about clients in the last 10s"));
         client_log.write(Level::Warn, format_args!("refusing one more"));
         assert_eq!(lines().len(), 12);
         client_log.sum_up();

@@ -52,7 +52,9 @@ impl Renderer {
             ),
             Event::DeclaredFailed { .. } => self.log.warn(
                 "memberlist",
-                format_args!("Other members declared this agent failed: it was frozen, cut off or too slow"),
+                format_args!(
+                    "Other members declared this agent failed: it was paused, unreachable or too slow to respond"
+                ),
             ),
             Event::Refused(refused) => self.refused(refused),
             Event::QueueWarning { queue, depth, dropped: 0 } => {
@@ -67,8 +69,8 @@ impl Renderer {
             Event::Unasked { query, members } => self.log.warn(
                 "serf",
                 format_args!(
-                    "Query {} of time {} fits no datagram, and did not reach {}: see whether this agent can connect \
-                     to their gossip ports by TCP",
+                    "Query {} (Lamport time {}) is too large for UDP and did not reach {}: check that this \
+                     agent can connect to their gossip ports over TCP",
                     query.id,
                     query.ltime.0,
                     EscapedText(&members.join(", "))
@@ -83,15 +85,16 @@ impl Renderer {
             Event::NodeClaimLost { node, to } => self.log.warn(
                 "registry",
                 format_args!(
-                    "agent {to:?} owns node {node:?} now: its records that existed only here were removed"
+                    "node {node:?} is now owned by agent {to:?}: removed the node's records that existed only \
+                     on this agent"
                 ),
             ),
             Event::Renamed { before, registrations } => self.log.warn(
                 "registry",
                 format_args!(
-                    "this agent was called {before:?} when it last ran; its registrations ({registrations}) go on as \
-                     {:?}. What others know of {before:?} stays until that node is forgotten, or removed with \
-                     'tidings force-leave'",
+                    "this agent was named {before:?} when it last ran; its registrations ({registrations}) now \
+                     belong to {:?}. Other members keep their records of {before:?} until that node is reaped \
+                     or removed with 'tidings force-leave'",
                     self.own_name
                 ),
             ),
@@ -123,7 +126,7 @@ impl Renderer {
             Decision::PortClosed { member, from } => swim(
                 Level::Info,
                 format_args!(
-                    "The gossip port of {} is closed (found by {})",
+                    "The gossip port of {} is closed (detected by {})",
                     EscapedText(member),
                     EscapedText(from)
                 ),
@@ -176,7 +179,7 @@ impl Renderer {
                 if let Some(before) = before.filter(|before| *before != member.addr()) {
                     let addr = member.addr();
                     let text = format_args!(
-                        "The address of this host has changed: {addr} is advertised, no more {before}"
+                        "The address of this host has changed: now advertising {addr} instead of {before}"
                     );
                     self.log.warn("agent", text);
                 }
@@ -227,7 +230,7 @@ impl Renderer {
         if self.window_start.elapsed() >= WINDOW {
             if self.suppressed > 0 {
                 let n = self.suppressed;
-                self.log.warn("memberlist", format_args!("Refused input {n} more times in the last while"));
+                self.log.warn("memberlist", format_args!("Refused input {n} more times (log lines suppressed)"));
             }
             (self.window_start, self.in_window, self.suppressed) = (Instant::now(), 0, 0);
         }

@@ -73,7 +73,7 @@ fn interpolated(text: &str, variables: &Variables<'_>) -> Result<String, String>
             rest = after;
             continue;
         }
-        let (expression, after) = after.split_once('}').ok_or("'${' without a '}'")?;
+        let (expression, after) = after.split_once('}').ok_or("'${' has no closing '}'")?;
         out += before;
         out += variables.value(expression.trim())?;
         rest = after;
@@ -95,7 +95,8 @@ impl Variables<'_> {
             _ => match group() {
                 Some(number) => Ok(self.matches.get(number).copied().unwrap_or_default()),
                 None => Err(format!(
-                    "'{expression}' is none of name.full, name.prefix, name.suffix, agent.segment and match(N)"
+                    "unknown variable '{expression}'; expected name.full, name.prefix, name.suffix, \
+                     agent.segment or match(N)"
                 )),
             },
         }
@@ -142,8 +143,8 @@ mod tests {
     fn what_is_no_template_is_refused_with_the_reason() {
         for (regexp, service, expected) in [
             ("(", "a", "Bad Regexp: "),
-            ("", "${name", "Bad format '${name' in Service: '${' without a '}'"),
-            ("", "${name.first}", "Bad format '${name.first}' in Service: 'name.first' is none of"),
+            ("", "${name", "Bad format '${name' in Service: '${' has no closing '}'"),
+            ("", "${name.first}", "Bad format '${name.first}' in Service: unknown variable 'name.first'; expected"),
         ] {
             let error = check(&template(regexp, service, &[])).unwrap_err();
             assert!(error.starts_with(expected), "{error}");

@@ -154,7 +154,7 @@ impl DataDir {
         let saved = self.path.join("queries.damaged");
         fs::rename(&path, &saved).map_err(|error| FileError::new("rename", &path, error))?;
         Ok(Some(format!(
-            "{}: {reason}; the agent starts without prepared queries, and the file is saved as {}",
+            "{}: {reason}; starting without prepared queries, and the damaged file was moved to {}",
             path.display(),
             saved.display()
         )))
@@ -169,7 +169,7 @@ impl DataDir {
         let has_content = fs::metadata(&path).is_ok_and(|log| log.len() > 0);
         if !has_content && self.path.join(STORE_ID).exists() {
             let path = path.display();
-            log.warn("store", format_args!("{path} is missing or empty: the store starts without keys"));
+            log.warn("store", format_args!("{path} is missing or empty: starting with an empty store"));
         }
         let id = self.id(STORE_ID, !has_content)?;
         Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, id))
@@ -208,7 +208,7 @@ impl RegistrationLog {
             // The node then replaces the log.
             Some(_) if !self.path.exists() => Err(io::Error::other("the file was removed")),
             Some(file) => file.append(bytes, true).map_err(|error| error.source),
-            None => Err(io::Error::other("the log was not begun")),
+            None => Err(io::Error::other("the log has not been opened")),
         };
         written.map_err(|error| {
             let fault = FileError::new("write", &self.path, error).to_string();
@@ -300,7 +300,7 @@ mod tests {
         drop(log);
         let (bytes, warning) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
         assert_eq!(bytes, [empty_log(), entry(b"a")].concat());
-        assert!(warning.unwrap().contains("cut short"));
+        assert!(warning.unwrap().contains("incomplete last write"));
     }
 
     #[test]

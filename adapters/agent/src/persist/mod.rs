@@ -77,7 +77,7 @@ pub enum DataError {
     #[error("data directory {} is in use by another agent", .0.display())]
     InUse(PathBuf),
     /// The registration log has an unknown version or format. It is not overwritten.
-    #[error("cannot read {}: {fault}; rename it to start without it", path.display())]
+    #[error("cannot read {}: {fault}; move the file aside to start without it", path.display())]
     Unreadable {
         /// The log.
         path: PathBuf,
@@ -85,7 +85,7 @@ pub enum DataError {
         fault: Fault,
     },
     /// The file at the snapshot path is not a snapshot. It is not overwritten.
-    #[error("{} is not a snapshot: name another file, or rename it", .0.display())]
+    #[error("{} is not a snapshot: choose another path, or move the file aside", .0.display())]
     NoSnapshot(PathBuf),
     /// The log of keys and sessions cannot be used.
     #[error(transparent)]

@@ -67,7 +67,7 @@ pub(crate) fn restore(dir: &Path, backup: Backup, source: Option<&str>) -> Resul
             let copy = path.with_extension("damaged");
             stage(copy.clone(), &old)?;
             Some(format!(
-                "the previous {} was damaged ({fault}), and is saved as {}",
+                "the previous {} was damaged ({fault}); a copy was saved as {}",
                 disk::LOG,
                 copy.display()
             ))

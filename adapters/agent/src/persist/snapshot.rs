@@ -67,12 +67,12 @@ impl SnapshotFile {
         }
         if restored.ignored > 0 || restored.torn {
             let backup = match files::set_aside(path) {
-                Ok(backup) => format!("the file is saved as {}", backup.display()),
-                Err(error) => format!("the backup failed: {error}"),
+                Ok(backup) => format!("the original file was saved as {}", backup.display()),
+                Err(error) => format!("failed to back up the file: {error}"),
             };
             let lost = match restored.ignored {
-                0 => "its truncated last line is ignored".to_owned(),
-                ignored => format!("{ignored} invalid lines are ignored"),
+                0 => "ignoring the truncated last line".to_owned(),
+                ignored => format!("ignoring invalid lines ({ignored})"),
             };
             log.warn("serf", format_args!("{}: {lost}; {backup}", path.display()));
             // Forces a rewrite before the next append.
@@ -81,10 +81,10 @@ impl SnapshotFile {
         if restored.left && rejoin {
             log.info("serf", format_args!("Ignoring previous leave in snapshot"));
         } else if restored.left {
-            let advice = "join it with -join or -retry-join; -rejoin keeps the members across a leave";
+            let advice = "use -join or -retry-join to join again, or -rejoin to keep the known members after a leave";
             log.warn(
                 "agent",
-                format_args!("The snapshot is void, since this agent left its cluster: {advice}"),
+                format_args!("Ignoring the members in the snapshot because this agent left its cluster: {advice}"),
             );
         }
         let delivered = DeliveredEvents::read(&bytes, rejoin);
@@ -155,7 +155,7 @@ impl SnapshotFile {
             return Err(FileError::new(
                 "write",
                 &self.path,
-                io::Error::other("the file there is not a snapshot"),
+                io::Error::other("the existing file is not a snapshot"),
             ));
         }
         let lines =

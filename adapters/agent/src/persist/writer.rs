@@ -59,7 +59,7 @@ impl Writer {
                 }
                 Some(_) => {}
                 None if failing && !self.registrations.as_ref().is_some_and(RegistrationLog::has_failed) => {
-                    self.log.info("agent", format_args!("Files can be written again"));
+                    self.log.info("agent", format_args!("Writes to disk are succeeding again"));
                     failing = false;
                 }
                 None => {}
@@ -73,7 +73,7 @@ impl Writer {
         let (mut failure, mut snapshot, mut flushes) = (None, Ok(()), false);
         match self.registrations.as_mut().map_or(Ok(false), RegistrationLog::restore) {
             Ok(true) => {
-                self.log.warn("agent", format_args!("registrations.log was removed, and is written again"))
+                self.log.warn("agent", format_args!("registrations.log was removed and has been recreated"))
             }
             Ok(false) => {}
             Err(error) => failure = Some(error),

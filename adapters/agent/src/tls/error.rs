@@ -16,7 +16,7 @@ pub enum CertificateError {
     #[error("Invalid key file: {0}")]
     Key(PemError),
     /// The key is that of another certificate.
-    #[error("The certificate in {} and the key in {} do not go together: {error}", cert.display(), key.display())]
+    #[error("The certificate in {} does not match the key in {}: {error}", cert.display(), key.display())]
     Mismatch {
         /// The file with the certificate.
         cert: PathBuf,

@@ -114,7 +114,7 @@ mod tests {
                 "a.crt",
                 "Invalid key file: DIR/a.crt: no private key in it; PEM with 'BEGIN PRIVATE KEY' is expected".to_owned(),
             ),
-            ("a.crt", "b.key", "The certificate in DIR/a.crt and the key in DIR/b.key do not go together: ".to_owned()),
+            ("a.crt", "b.key", "The certificate in DIR/a.crt does not match the key in DIR/b.key: ".to_owned()),
         ] {
             let error = Certificates::load(&at(cert), &at(key)).unwrap_err().to_string();
             let expected = expected.replace("DIR", &dir.path().display().to_string());

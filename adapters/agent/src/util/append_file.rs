@@ -82,14 +82,14 @@ pub(crate) fn back_up_damaged(
 ) -> Result<(Level, String), FileError> {
     let path_shown = path.display();
     if fault.defect == Defect::Torn {
-        let message = format!("{path_shown}: the last write was cut short and is dropped ({fault})");
+        let message = format!("{path_shown}: discarded an incomplete last write ({fault})");
         return Ok((Level::Warn, message));
     }
     let backup = path.with_extension("damaged");
     files::replace_now(&backup, bytes)?;
     let (lost, backup) = (bytes.len() - good_len, backup.display());
     let message =
-        format!("{path_shown}: {fault}; the {lost} bytes from there on are lost, with a backup in {backup}");
+        format!("{path_shown}: {fault}; discarded the remaining {lost} bytes and saved the original file as {backup}");
     Ok((Level::Err, message))
 }
 

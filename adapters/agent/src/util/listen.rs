@@ -137,7 +137,7 @@ pub(crate) fn unix(path: &Path, mode: u32) -> Result<RpcListener, ListenError> {
     let failed = |source| ListenError::Unix { path: path.to_owned(), source };
     let open = || {
         if !path.is_absolute() {
-            let message = "the path of a socket begins with a slash: unix:///run/tidings.sock";
+            let message = "the socket path must be absolute, as in unix:///run/tidings.sock";
             return Err(io::Error::new(ErrorKind::InvalidInput, message));
         }
         clear(path)?;
@@ -162,7 +162,7 @@ fn clear(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
         Ok(found) if !found.file_type().is_socket() => {
-            return Err(io::Error::new(ErrorKind::AlreadyExists, "there is a file that is no socket"));
+            return Err(io::Error::new(ErrorKind::AlreadyExists, "the path exists and is not a socket"));
         }
         Ok(_) => {}
     }
@@ -244,13 +244,13 @@ mod tests {
         assert!(!path.exists(), "it goes with its door");
 
         fs::write(&path, "notes").unwrap();
-        assert_eq!(refused(), format!("{at}there is a file that is no socket"));
+        assert_eq!(refused(), format!("{at}the path exists and is not a socket"));
         assert_eq!(fs::read(&path).unwrap(), b"notes");
         let missing = format!("{}/no/rpc.sock", dir.path().display());
         let error = rpc(&missing, 0o600).map(|_| ()).unwrap_err().to_string();
         assert_eq!(error, format!("listen unix {missing}: bind: no such file or directory"));
         let error = rpc("unix://run/rpc.sock", 0o600).map(|_| ()).unwrap_err().to_string();
-        assert!(error.ends_with("begins with a slash: unix:///run/tidings.sock"), "{error}");
+        assert!(error.ends_with("must be absolute, as in unix:///run/tidings.sock"), "{error}");
         assert!(rpc("off", 0o600).unwrap().is_none());
     }
 

@@ -18,7 +18,7 @@ pub(crate) fn check_expression(expression: &str) -> Result<(), String> {
     filter::check_expression(expression).map_err(|error| {
         // The last line has the reason; those before show the position.
         let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-        format!("{} is no regular expression: {reason}", Quoted(expression))
+        format!("{} is not a valid regular expression: {reason}", Quoted(expression))
     })
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn explained(text: &str, error: &serde_json::Error) -> String {
 /// The cause of a syntax error in JSON, and what to write instead. It quotes nothing, since the text may be secret.
 pub(crate) fn cause(text: &str, error: &serde_json::Error) -> Option<String> {
     if text.trim().is_empty() {
-        return Some("it is empty".to_owned());
+        return Some("the input is empty".to_owned());
     }
     let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
     let at = error.column().saturating_sub(1);
@@ -46,13 +46,13 @@ pub(crate) fn cause(text: &str, error: &serde_json::Error) -> Option<String> {
     let rest = &line[found.filter(|_| error.is_syntax())?.0..];
     let starts_with = |starts: &[&str]| starts.iter().any(|start| rest.starts_with(start));
     let cause = if error.to_string().starts_with("invalid escape") {
-        r"a backslash is written \\"
+        r"write a backslash as \\"
     } else if starts_with(&["//", "/*", "#"]) {
-        "JSON has no comments; remove this one"
+        "JSON does not allow comments; remove this one"
     } else if starts_with(&["'"]) {
-        "JSON has strings in double quotes"
+        "JSON strings must use double quotes"
     } else if starts_with(&["NaN", "Infinity"]) {
-        "JSON has no NaN or Infinity; write a number"
+        "JSON does not allow NaN or Infinity; write a number"
     } else if starts_with(&["True", "TRUE", "False", "FALSE", "None"]) {
         "write true, false or null"
     } else {
@@ -65,9 +65,9 @@ pub(crate) fn cause(text: &str, error: &serde_json::Error) -> Option<String> {
 pub(crate) fn pasted(rest: &str) -> Option<String> {
     match rest.chars().next()? {
         '`' if rest.starts_with("```") => {
-            Some("this is a code fence of Markdown; remove the lines with ```".to_owned())
+            Some("this is a Markdown code fence; remove the lines with ```".to_owned())
         }
-        '\u{1b}' => Some("this is a colour code of a terminal; remove it".to_owned()),
+        '\u{1b}' => Some("this is a terminal color code; remove it".to_owned()),
         c => meant(c),
     }
 }
@@ -78,11 +78,11 @@ pub(crate) fn meant(c: char) -> Option<String> {
         '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' | '\u{2033}' => ("a typographic quote", "'\"'"),
         '\u{2018}'..='\u{201b}' | '\u{2032}' => ("a typographic quote", "'\"'"),
         '\u{a0}' | '\u{202f}' => ("a no-break space", "' '"),
-        '\u{2000}'..='\u{200b}' | '\u{3000}' | '\u{feff}' => ("no plain space", "' '"),
+        '\u{2000}'..='\u{200b}' | '\u{3000}' | '\u{feff}' => ("a nonstandard space", "' '"),
         '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "'-'"),
         _ => return None,
     };
-    Some(format!("the character U+{:04X} there is {name}; write {meant}", u32::from(c)))
+    Some(format!("character U+{:04X} is {name}; replace it with {meant}", u32::from(c)))
 }
 
 /// An integer, also as `8080.0`, which spreadsheets and template engines write.
@@ -151,7 +151,7 @@ impl<'de> Visitor<'de> for Values {
         let mut map = Map::new();
         while let Some(key) = entries.next_key::<String>()? {
             if map.contains_key(&key) {
-                return Err(de::Error::custom(format_args!("the key '{key}' stands there twice")));
+                return Err(de::Error::custom(format_args!("duplicate key '{key}'")));
             }
             let Unique(value) = entries.next_value()?;
             map.insert(key, value);
@@ -174,8 +174,8 @@ mod tests {
     #[test]
     fn characters_that_only_look_right_are_named() {
         for (text, expected) in [
-            ("{\n\u{a0}\"a\": 1}", Some("a no-break space; write ' '")),
-            ("{\"a\": \u{201c}x\u{201d}}", Some("U+201C there is a typographic quote")),
+            ("{\n\u{a0}\"a\": 1}", Some("a no-break space; replace it with ' '")),
+            ("{\"a\": \u{201c}x\u{201d}}", Some("U+201C is a typographic quote")),
             ("{\"a\": \u{2212}1}", Some("a typographic dash")),
             ("{\"a\": x}", None),
         ] {
@@ -192,7 +192,7 @@ mod tests {
         let text = r#"{"a": [1, -2, 3.5, null, true, {"b": "c"}], "d": 18446744073709551615}"#;
         assert_eq!(json(text).unwrap(), json!({"a": [1, -2, 3.5, null, true, {"b": "c"}], "d": u64::MAX}));
         for (text, expected) in [
-            (r#"{"a": {"b": 1, "b": 2}}"#, "the key 'b' stands there twice at line 1 column 18"),
+            (r#"{"a": {"b": 1, "b": 2}}"#, "duplicate key 'b' at line 1 column 18"),
             ("{} {}", "trailing characters at line 1 column 4"),
         ] {
             assert_eq!(json(text).unwrap_err().to_string(), expected);
@@ -202,16 +202,16 @@ mod tests {
     #[test]
     fn habits_of_other_languages_are_named() {
         for (text, expected) in [
-            ("// ours\n{}", "line 1 column 1: JSON has no comments"),
-            ("{\r\n\"ü\": 1 # one\r\n}", "no comments"),
-            ("{} /* end */", "no comments"),
+            ("// ours\n{}", "line 1 column 1: JSON does not allow comments"),
+            ("{\r\n\"ü\": 1 # one\r\n}", "does not allow comments"),
+            ("{} /* end */", "does not allow comments"),
             ("```json\n{}\n```", "code fence"),
             ("{'a': 1}", "double quotes"),
-            (r#"{"a": -Infinity}"#, "no NaN or Infinity"),
+            (r#"{"a": -Infinity}"#, "does not allow NaN or Infinity"),
             (r#"{"a": True}"#, "write true"),
             (r#"{"a": "C:\data"}"#, "a backslash"),
-            ("\u{1b}[1m{}", "colour code"),
-            ("\r\n", "it is empty"),
+            ("\u{1b}[1m{}", "color code"),
+            ("\r\n", "the input is empty"),
         ] {
             let message = explained(text, &json(text).unwrap_err());
             assert!(message.contains(expected), "{text}: {message}");

@@ -24,7 +24,8 @@ const REFUSED_MAX: usize = 32;
 /// A connection that is idle for less may have a request on its way.
 const IDLE_MIN: Duration = Duration::from_secs(1);
 
-const FEW_FILES: &str = "the agent has few files left to open: raise its limit (LimitNOFILE, or ulimit -n)";
+const FEW_FILES: &str =
+    "the agent is running out of file descriptors: raise its open file limit (LimitNOFILE or ulimit -n)";
 
 /// The limits of one listener.
 pub(super) struct Admission {
@@ -145,7 +146,9 @@ impl Admitted {
             let most = 2 * admission.waiting_max;
             let is_full = lock(&admission.addresses).get(&ip).is_some_and(|usage| usage.connections >= most);
             if is_full && admission.clients.evict_idle(Some(&self.slot.from), IDLE_MIN).is_none() {
-                let reason = format!("{ip} has {most} connections in use (limits.http_max_conns_per_client)");
+                let reason = format!(
+                    "{ip} has reached its limit of {most} active connections (limits.http_max_conns_per_client)"
+                );
                 admission.conditions.on_refusal(&reason);
                 return Err(too_many(&reason));
             }
@@ -199,8 +202,7 @@ impl UnderWay {
             return Ok(());
         }
         let full = format!(
-            "{ip} has {most} requests that wait for changes, and may have no more \
-             (limits.http_max_conns_per_client)"
+            "{ip} has reached its limit of {most} concurrent blocking queries (limits.http_max_conns_per_client)"
         );
         let reason = if may_wait { &full } else { FEW_FILES };
         self.admission.conditions.on_refusal(reason);

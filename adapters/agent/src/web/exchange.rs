@@ -153,7 +153,7 @@ async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Response> {
             Ok(Some(Err(error))) => return Err(Response::bad(format!("cannot read the body: {error}"))),
             Err(_) => {
                 let message =
-                    format!("the body has stalled, or is sent too slowly: {} bytes received", bytes.len());
+                    format!("timed out reading the request body: {} bytes received", bytes.len());
                 return Err(Response::error(StatusCode::REQUEST_TIMEOUT, message));
             }
         }

@@ -47,15 +47,15 @@ impl Rules {
     ) -> Result<Rules, String> {
         let line = |(name, value): (&String, &String)| {
             let wrong = |what: &str| format!("Invalid http_config.response_headers: '{name}': {what}");
-            let name = HeaderName::try_from(name).map_err(|_| wrong("this is no name of a header"))?;
-            let value = HeaderValue::try_from(value).map_err(|_| wrong("its value cannot be sent"))?;
+            let name = HeaderName::try_from(name).map_err(|_| wrong("not a valid header name"))?;
+            let value = HeaderValue::try_from(value).map_err(|_| wrong("not a valid header value"))?;
             Ok::<_, String>((name, value))
         };
         let network = |text: &String| {
             Network::parse(text).ok_or_else(|| {
                 format!(
-                    "Invalid http_config.allow_write_http_from: '{text}': it must be an address and the \
-                     number of its bits that count, such as 10.0.0.0/8"
+                    "Invalid http_config.allow_write_http_from: '{text}': it must be a network in CIDR \
+                     notation, such as 10.0.0.0/8"
                 )
             })
         };
@@ -188,8 +188,8 @@ mod tests {
         );
         let header =
             |name: &str, value: &str| Rules::new(&[(name.to_owned(), value.to_owned())].into(), &[], &[]);
-        assert!(header("a b", "").unwrap_err().contains("no name of a header"));
-        assert!(header("a", "\n").unwrap_err().contains("cannot be sent"));
+        assert!(header("a b", "").unwrap_err().contains("not a valid header name"));
+        assert!(header("a", "\n").unwrap_err().contains("not a valid header value"));
         assert_eq!(header("Access-Control-Allow-Origin", "*").unwrap().headers().len(), 1);
     }
 }

@@ -72,8 +72,12 @@ async fn accept<A: Api>(
             _ = restore.tick(), if has_file => {
                 let (restored, log) = (listener.restore(), api.log());
                 match &restored {
-                    Ok(true) => log.warn("agent.http", format_args!("The socket file was removed, and is there again")),
-                    Err(error) if !is_lost => log.error("agent.http", format_args!("The socket file was removed: {error}")),
+                    Ok(true) => log.warn("agent.http", format_args!(
+                        "The socket file was removed and has been recreated"
+                    )),
+                    Err(error) if !is_lost => log.error("agent.http", format_args!(
+                        "Failed to recreate the removed socket file: {error}"
+                    )),
                     _ => {}
                 }
                 is_lost = restored.is_err();

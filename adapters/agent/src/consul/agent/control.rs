@@ -19,7 +19,7 @@ pub(crate) fn has(path: &str) -> bool {
 }
 
 fn operator(api: &ConsulApi) -> Result<&Operator, Response> {
-    let off = "this agent takes no commands over HTTP ('http_control')";
+    let off = "control commands over HTTP are disabled on this agent (see 'http_control')";
     let operator = api.operator.as_ref().filter(|_| api.config.rules.has_control());
     operator.ok_or_else(|| Response::error(StatusCode::FORBIDDEN, off))
 }

@@ -211,7 +211,7 @@ pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Response {
     let Some(level) = level else {
         return Response::bad(format!("Bad request: Unknown log level: {name}"));
     };
-    let lines = api.control.log().subscribe(level, "a monitor over HTTP".into()).live;
+    let lines = api.control.log().subscribe(level, "an HTTP monitor client".into()).live;
     let lines = authorize::while_allowed(lines, request.caller.clone(), Need::Read(Resource::Agent));
     Response::new(StatusCode::OK, Body::Log { lines, json: params.has("logjson") })
 }

@@ -17,7 +17,8 @@ pub(in crate::consul) fn require_new(caller: &Caller, query: &PreparedQuery) -> 
     }
     if !query.token.is_empty() && caller.is_enforced() {
         let message =
-            "a prepared query takes no Token, which would be stored: it runs with the rights of its caller";
+            "a prepared query cannot include a Token, because the secret would be stored: omit it, and the \
+             query runs with the caller's permissions";
         return Err(Response::bad(message));
     }
     Ok(())

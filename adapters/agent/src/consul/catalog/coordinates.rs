@@ -39,7 +39,7 @@ pub(crate) async fn update(api: &ConsulApi, request: &Request) -> Result<Respons
         api.lookups.external_coordinates.retain(external);
         if !api.lookups.external_coordinates.put(node, coordinate) {
             return Err(Response::refused(format!(
-                "this agent stores the coordinates of {EXTERNAL_MAX} nodes at most"
+                "this agent has reached its limit of {EXTERNAL_MAX} external node coordinates"
             )));
         }
     }

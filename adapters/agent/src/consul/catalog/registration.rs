@@ -232,7 +232,7 @@ impl ConsulApi {
         if name.is_empty() || name == self.registry.datacenter {
             Ok(())
         } else if self.federation.knows(&name) {
-            Err(remote_dc::local_only_error("A change of the catalog", &name, None))
+            Err(remote_dc::local_only_error("A catalog update", &name, None))
         } else {
             Err(remote_dc::no_path(self, &name))
         }

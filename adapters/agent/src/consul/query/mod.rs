@@ -173,7 +173,8 @@ pub(super) fn read(body: &[u8]) -> Result<PreparedQuery, RegistrationError> {
     let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
     if !fields.text(&["Session"])?.is_empty() {
         return Err(invalid(
-            "a query cannot be tied to a session here: leave out Session, and delete the query when it is no longer needed",
+            "tying a query to a session is not supported: omit Session, and delete the query when it is no \
+             longer needed",
         ));
     }
     let mut template = fields.object(&["Template"])?.unwrap_or_default();

@@ -130,7 +130,9 @@ pub(crate) async fn change(
         keep(api, after).await;
         return Ok(());
     }
-    Err(Response::refused("other agents keep changing prepared queries, and nothing was done: try again"))
+    Err(Response::refused(
+        "the change was not applied because other agents are updating prepared queries concurrently: try again"
+    ))
 }
 
 fn new_version(condition: Condition) -> Result<Operation, Response> {
@@ -152,7 +154,8 @@ fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Respons
         }
     }
     if is_written && bytes > BYTES_MAX {
-        let message = format!("all prepared queries together may have {} MiB: delete some", BYTES_MAX >> 20);
+        let message = format!(
+            "prepared queries would exceed the total size limit of {} MiB: delete some first", BYTES_MAX >> 20);
         return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
     Ok(operations)
@@ -162,7 +165,7 @@ async fn keep(api: &ConsulApi, queries: QuerySet) {
     if let Err(error) = api.lookups.queries.set_shared(queries).await {
         api.control
             .log()
-            .error("store", format_args!("Failed to save the copy of prepared queries: {error}"));
+            .error("store", format_args!("Failed to save the local copy of the prepared queries: {error}"));
     }
 }
 
@@ -182,7 +185,7 @@ pub(crate) async fn load(api: &ConsulApi) -> Result<String, Response> {
         let count = copy.len();
         api.control
             .log()
-            .warn("store", format_args!("The store is new: giving it this agent's {count} prepared queries"));
+            .warn("store", format_args!("The store is new: uploading this agent's cached prepared queries ({count})"));
         let take_back = |own: &mut QuerySet, _| {
             copy.iter().for_each(|(id, query)| _ = own.entry(id.clone()).or_insert_with(|| query.clone()));
             Ok(())
@@ -253,10 +256,10 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
         };
         api.lookups.queries.change_own(drop_taken).await.map_err(Response::refused)?;
         for (id, query) in batch.iter().filter(|(id, _)| !shared.contains_key(*id)) {
-            let (name, why) = (&query.name, "the store has another of that name, or is full");
-            let advice = "Delete it here to use that of the store";
+            let (name, why) = (&query.name, "the store is full or already has a query with that name");
+            let advice = "Delete it on this agent to use the store's version";
             let line =
-                format_args!("Prepared query {name:?} ({id}) stays at this agent alone: {why}. {advice}");
+                format_args!("Prepared query {name:?} ({id}) was not replicated: {why}. {advice}");
             api.control.log().warn("store", line);
         }
         let own = api.lookups.queries.own();
@@ -311,7 +314,7 @@ pub(crate) async fn follow(api: Arc<ConsulApi>) {
             if let Body::Text(why) = body {
                 api.control
                     .log()
-                    .debug("store", format_args!("Prepared queries are not in step with the store: {why}"));
+                    .debug("store", format_args!("Failed to sync prepared queries with the store: {why}"));
             }
             sleep(RETRY_PAUSE).await;
         }

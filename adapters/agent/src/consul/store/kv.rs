@@ -37,7 +37,7 @@ pub(crate) async fn keys(_: &ConsulApi, request: &Request) -> Response {
 pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let path = request.path.strip_prefix(KEYS).unwrap_or_default();
     if !is_escaped_well(path) {
-        return Err(Response::bad("a percent sign in a path must have two hexadecimal digits behind it"));
+        return Err(Response::bad("invalid URL escape in the path: '%' must be followed by two hexadecimal digits"));
     }
     if let Some(clean) = hidden(&request.path).and_then(|path| cleaned(&path)) {
         return Ok(moved(request, clean));
@@ -184,7 +184,7 @@ async fn page(
     cursor: &str,
 ) -> Result<Response, Response> {
     let invalid =
-        |_| Response::bad("page must be empty, or the header X-Tidings-Next-Page of the page before");
+        |_| Response::bad("page must be empty or the X-Tidings-Next-Page value from the previous response");
     let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
     let is_full = |entries: &[Entry]| entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
     let target = |from| visible.target(ReadTarget::Page { prefix: prefix.clone(), from });

@@ -74,7 +74,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
             Some(api.store_backend()?.raise(above).await?)
         }
         Some(above) => {
-            return Err(Response::bad(format!("above={above} is too large, {INDEX_MAX} is the most")));
+            return Err(Response::bad(format!("above={above} is too large; the maximum is {INDEX_MAX}")));
         }
     };
     let mut results = Vec::new();
