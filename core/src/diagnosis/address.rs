@@ -38,9 +38,10 @@ fn find(analysis: &mut Analysis<'_>, who: usize, by: usize, seen: String, advice
 fn lost(analysis: &mut Analysis<'_>) {
     for (who, _) in analysis.present() {
         let Some(lost) = network(analysis, who).lost else { continue };
-        let seen = format!("Its host no longer has the address {lost}, which its agent uses.");
-        let advice = "Give the address back to the host, or restart the agent with the new one (-bind, -advertise). \
-                      An agent that is given no address follows that of its host.";
+        let seen = format!("The agent uses the address {lost}, which is no longer assigned to its host.");
+        let advice = "Assign the address to the host again, or restart the agent with the new address (-bind, \
+                      -advertise). If you do not configure an address, the agent follows changes to the host's \
+                      address automatically.";
         find(analysis, who, who, seen, advice);
     }
 }
@@ -60,11 +61,12 @@ fn loopback(analysis: &mut Analysis<'_>) {
     }
     for who in local {
         let seen = format!(
-            "It advertises the loopback address {}, which no other host can reach.",
+            "This member advertises the loopback address {}, which no other host can reach.",
             ip(analysis, who)
         );
-        let advice = "Restart its agent with an address of its network (-bind, -advertise). If a host name is given \
-                      there, /etc/hosts resolves it to this address, as Debian and Ubuntu do by default.";
+        let advice = "Restart the agent with an address that other hosts can reach (-bind, -advertise). If you \
+                      configured a hostname, /etc/hosts resolves it to this loopback address, which is the default \
+                      on Debian and Ubuntu.";
         find(analysis, who, analysis.originator, seen, advice);
     }
 }
@@ -82,8 +84,10 @@ fn foreign(analysis: &mut Analysis<'_>) {
         if analysis.open_reports().any(misses_acks) && analysis.partners(who).is_empty() {
             let addr = member.addr;
             let seen =
-                format!("It advertises {addr}, which is no address of its host, and receives no acks there.");
-            let advice = "Correct its -advertise. Behind NAT or in a container, forward that port to it for UDP and TCP.";
+                format!("This member advertises {addr}, which is not assigned to its host, and receives no UDP acks \
+                         at that address.");
+            let advice = "Correct the agent's -advertise address. If the agent is behind NAT or in a container, \
+                          forward the advertised port to it for both UDP and TCP.";
             find(analysis, who, who, seen, advice);
         }
     }
@@ -125,10 +129,11 @@ fn families(analysis: &mut Analysis<'_>) {
     let (odd, others) = (Vec::from_iter(odd), Vec::from_iter(others));
     let (rare, common) = if is_v6_rare { ("IPv6", "IPv4") } else { ("IPv4", "IPv6") };
     let (few, many) = (analysis.listed(&odd), analysis.listed(&others));
-    let seen = format!("No datagram passes between {rare} ({few}) and {common} ({many}).");
+    let seen = format!("UDP traffic fails between members that use {rare} ({few}) and members that use {common} \
+        ({many}).");
     let advice = format!(
-        "Have {few} advertise {common} as well (-bind, -advertise), or give all hosts both kinds of address and \
-         let their agents listen on both (-bind=[::])."
+        "Switch {few} to {common} (-bind, -advertise), or give every host both an IPv4 and an IPv6 address and make \
+         the agents listen on both (-bind=[::])."
     );
     analysis.find(ProblemKind::AddressFamily, &odd, &by, seen, advice);
     for who in odd {

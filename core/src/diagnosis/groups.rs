@@ -41,7 +41,7 @@ impl Tcp {
             Tcp::NoConnection => "cannot connect",
             Tcp::NoResponse => "connects but gets no response",
             Tcp::Untested => "was not tested",
-            Tcp::Works => "passes",
+            Tcp::Works => "works",
         }
     }
 }
@@ -106,7 +106,7 @@ impl Groups {
         }
         let sentence = |(outcome, peers): (&Outcome, &Vec<usize>)| {
             let direction = if outcome.is_outbound { "To" } else { "From" };
-            let udp = if outcome.udp_passes { "passes" } else { "fails" };
+            let udp = if outcome.udp_passes { "works" } else { "fails" };
             format!("{direction} {}: UDP {udp}, TCP {}.", analysis.listed(peers), outcome.tcp.predicate())
         };
         self.0.iter().map(sentence).collect::<Vec<_>>().join(" ")

@@ -38,19 +38,19 @@ fn addresses(analysis: &mut Analysis<'_>) {
         let (there, departed): (Vec<usize>, Vec<usize>) = all.into_iter().partition(is_there);
         let by = [analysis.originator];
         if there.len() > 1 {
-            let seen = format!("{} advertise one address, {addr}.", analysis.listed(&there));
-            let advice = "Give each host an address that leads to it alone (-advertise), and agents on one host a port \
-                          each (-bind).";
+            let seen = format!("{} advertise the same address, {addr}.", analysis.listed(&there));
+            let advice = "Give each host a unique address (-advertise). Agents that share a host need different \
+                          ports (-bind).";
             analysis.find(ProblemKind::SharedAddress, &there, &by, seen, advice.to_owned());
         }
         if let [now, ..] = there[..] {
             for former in departed {
                 let (name, now) = (analysis.name(former), analysis.name(now));
-                let seen = format!("{name} is marked failed, and {now} is alive at its address, {addr}.");
+                let seen = format!("{name} is marked as failed, and {now} is now running at the same address, {addr}.");
                 // From here a renamed host looks the same as a living one whose address leads to another.
                 let advice = format!(
-                    "If {name} still runs, give it an address of its own (-advertise). If {now} is its new name, \
-                     nothing needs doing: the old one is forgotten after reconnect_timeout."
+                    "If {name} is still running, give it a unique address (-advertise). If it was renamed to {now}, \
+                     no action is needed: the old name is removed after `reconnect_timeout`."
                 );
                 analysis.find(ProblemKind::FormerName, &[former], &by, seen, advice);
             }
@@ -70,11 +70,12 @@ fn keys(analysis: &mut Analysis<'_>) {
     }
     if !without.is_empty() {
         let seen = format!(
-            "There is a key at {}, and none at {}.",
+            "Gossip encryption is enabled on {}, but not on {}.",
             analysis.listed(&with),
             analysis.listed(&without)
         );
-        let advice = "Give all of them the key (-encrypt): not all members can read what the others send.";
+        let advice = "Configure the same gossip key on every member (-encrypt). Members that have no key cannot \
+                      read encrypted gossip.";
         let (odd, by) = if without.len() <= with.len() { (&without, &with) } else { (&with, &without) };
         analysis.note(ProblemKind::Keys, odd, by, seen, advice.to_owned(), false);
     }
@@ -91,8 +92,8 @@ fn keys(analysis: &mut Analysis<'_>) {
             have.iter().filter(|(_, keys)| keys[0] == *key).map(|(who, _)| *who).collect();
         let lack = who(&lack);
         let (using, lacking) = (analysis.listed(&users), analysis.listed(&lack));
-        let seen = format!("A key that is in use at {using} is missing at {lacking}.");
-        let advice = "Install it everywhere: tidings keys -install KEY, on a member that has it.";
+        let seen = format!("The primary gossip key of {using} is not installed on {lacking}.");
+        let advice = "Install the key on all members: run `tidings keys -install KEY` on a member that has it.";
         let odd = if lack.len() <= users.len() { &lack } else { &users };
         analysis.note(ProblemKind::Keys, odd, &who(&have), seen, advice.to_owned(), false);
     }
@@ -104,10 +105,14 @@ fn keys(analysis: &mut Analysis<'_>) {
         let common = kinds.values().max_by_key(|who| (who.len(), Reverse(who.first().copied()))).cloned();
         let common = common.unwrap_or_default();
         let odd: Vec<usize> = kinds.into_values().flatten().filter(|who| !common.contains(who)).collect();
-        let seen =
-            format!("{} and {} differ in their keys.", analysis.listed(&common), analysis.listed(&odd));
+        let seen = format!(
+            "The gossip keyring on {} differs from the keyring on {}.",
+            analysis.listed(&common),
+            analysis.listed(&odd)
+        );
         let advice =
-            "A change of keys was not finished: install, use and remove them on all members (tidings keys).";
+            "A key rotation was left unfinished. Use `tidings keys` to install the new key, make it primary and \
+             remove the old key on all members.";
         analysis.note(ProblemKind::Keys, &odd, &common, seen, advice.to_owned(), false);
     }
 }
@@ -126,8 +131,8 @@ fn clocks(analysis: &mut Analysis<'_>) {
     let apart = |clock: i64| clock.saturating_sub(middle);
     let odd: Vec<_> =
         shown.iter().filter(|(clock, _)| apart(*clock).unsigned_abs() >= CLOCKS_APART_MIN).collect();
-    let advice = "See that a time service runs there (chrony, systemd-timesyncd). Gossip does not mind, certificates, \
-                  sessions and logs do.";
+    let advice = "Check that time synchronization (chrony or systemd-timesyncd) is running on the affected hosts. \
+                  Clock skew does not affect gossip, but it does affect certificates, sessions and logs.";
     if let ([(_, a), (_, b)], [(clock, _)]) = (&shown[..], &odd[..]) {
         let seen = format!("The clocks of {} are {} apart.", analysis.listed(&[*a, *b]), span(apart(*clock)));
         return analysis.note(ProblemKind::Clock, &[*a, *b], &[*a, *b], seen, advice.to_owned(), false);
@@ -135,7 +140,7 @@ fn clocks(analysis: &mut Analysis<'_>) {
     let even: Vec<usize> = shown.iter().filter(|it| !odd.contains(it)).map(|(_, who)| *who).collect();
     for (clock, who) in odd {
         let ahead = if apart(*clock) > 0 { "ahead of" } else { "behind" };
-        let seen = format!("Its clock is {} {ahead} the others.", span(apart(*clock)));
+        let seen = format!("This member's clock is {} {ahead} the rest of the cluster.", span(apart(*clock)));
         analysis.note(ProblemKind::Clock, &[*who], &even, seen, advice.to_owned(), false);
     }
 }

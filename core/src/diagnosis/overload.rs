@@ -34,26 +34,28 @@ fn slow(analysis: &mut Analysis<'_>) {
             let slowest =
                 analysis.reports.iter().filter(|it| it.about == who).map(|it| it.peer.slowest).max();
             let millis = slowest.unwrap_or_default().as_millis();
-            seen.push(format!("Its answers come late; the slowest just now took {millis} ms."));
+            seen.push(format!("This member is slow to respond to probes: the slowest response took {millis} ms."));
         }
         if let Some(report) = analysis.by_member.get(&who) {
             if report.stalls > STALLS_MAX || report.stalled > timeout * STALL_TIMEOUTS_MAX {
                 let (longest, times) = (report.stalled.as_millis(), report.stalls);
+                let plural = if times == 1 { "" } else { "s" };
                 seen.push(format!(
-                    "Its process did not get to run {times} times in the last minutes, for up to {longest} ms."
+                    "The agent process stalled {times} time{plural} in the last few minutes, for up to {longest} ms."
                 ));
             }
             if report.health * 2 > report.health_max {
                 let (score, most) = (report.health, report.health_max);
                 seen.push(format!(
-                    "It misses many expected messages: its health score is {score} of {most}."
+                    "This member is missing many messages that it expects: its health score is {score} out of \
+                     {most} (0 is healthy)."
                 ));
             }
         }
         let past = seen.is_empty();
         let accused = analysis.accused_by(who);
         if accused.len() >= ACCUSED_MIN {
-            seen.push(format!("It accused {} live members of having failed.", accused.len()));
+            seen.push(format!("This member wrongly reported {} live members as failed.", accused.len()));
             by.extend(accused);
         }
         if seen.is_empty() {
@@ -62,7 +64,7 @@ fn slow(analysis: &mut Analysis<'_>) {
         if by.is_empty() {
             by.push(who);
         }
-        let advice = "See how busy the host is: processor, memory, disk, and limits of its container.";
+        let advice = "Check the host's CPU, memory and disk load, and any container resource limits.";
         analysis.note(ProblemKind::Slow, &[who], &by, seen.join(" "), advice.into(), past);
     }
 }
@@ -71,10 +73,10 @@ fn slow(analysis: &mut Analysis<'_>) {
 fn full(analysis: &mut Analysis<'_>) {
     for (who, report) in analysis.by_member.clone().into_iter().filter(|(_, report)| !report.full.is_empty())
     {
-        let full = report.full.iter().map(|it| format!("{}: {} of at most {}", it.what, it.held, it.most));
-        let seen = format!("Nearly full: {}.", full.collect::<Vec<_>>().join(", "));
-        let advice = "What is beyond the bound is dropped. Look for the sender (tidings monitor), or whether the \
-                      member is cut off.";
+        let full = report.full.iter().map(|it| format!("{} ({} of {})", it.what, it.held, it.most));
+        let seen = format!("Queues or tables are filling up: {}.", full.collect::<Vec<_>>().join(", "));
+        let advice = "Entries over the limit are dropped. Use `tidings monitor` to find the source of the traffic, \
+                      and check whether the member is cut off from the cluster.";
         analysis.note(ProblemKind::Queue, &[who], &[who], seen, advice.into(), false);
     }
 }

@@ -57,9 +57,9 @@ fn unreached(analysis: &mut Analysis<'_>) {
     for index in down {
         let by = analysis.reporters_of(index, is_unacked);
         let addr = analysis.member(index).addr;
-        let seen = format!("Connections to {addr} are refused, and UDP gets no response.");
-        let advice = "Start its agent. If the agent is running, look for a firewall that rejects this port, and check \
-                      that it listens on the address that it advertises.";
+        let seen = format!("TCP connections to {addr} are refused, and UDP probes get no response.");
+        let advice = "Start the agent on that host. If it is already running, check that no firewall rejects this \
+                      port, and that the agent listens on the address that it advertises.";
         analysis.find(ProblemKind::Down, &[index], &by, seen, advice.to_owned());
     }
     if isolated(analysis, &hanging, &silent) {
@@ -67,9 +67,10 @@ fn unreached(analysis: &mut Analysis<'_>) {
     }
     for index in hanging {
         let by = analysis.reporters_of(index, is_unacked);
-        let seen = "Connections to it are accepted, and it answers by neither TCP nor UDP.".to_owned();
+        let seen = "This member accepts TCP connections, but does not respond over TCP or UDP.".to_owned();
         let advice =
-            "See whether its agent is stopped, hangs, or waits for its disk; its log would show a wrong key.";
+            "Check whether the agent process is suspended, hung or blocked on disk I/O. Also check its log for a \
+             gossip key mismatch.";
         analysis.find(ProblemKind::Hangs, &[index], &by, seen, advice.to_owned());
     }
     let mut by: Vec<usize> =
@@ -77,17 +78,17 @@ fn unreached(analysis: &mut Analysis<'_>) {
     by.sort_unstable();
     by.dedup();
     if !silent.is_empty() {
-        let seen = "Nothing comes back from there, by UDP nor by TCP.".to_owned();
+        let seen = "No response over UDP or TCP.".to_owned();
         let advice = if let [only] = silent[..] {
             let ip = analysis.member(only).addr.ip();
             format!(
-                "See whether the host is up, still has the address {ip}, and lets UDP and TCP in: tidings doctor \
-                 there shows its side."
+                "Check that the host is up, still has the address {ip}, and allows inbound UDP and TCP. Run \
+                 `tidings doctor` on that host to see the problem from its side."
             )
         } else {
             format!(
-                "See whether these hosts are up. If they are, the network between them and {} is cut: tidings doctor \
-                 on one of them shows the other side.",
+                "Check that these hosts are up. If they are, a network partition separates them from {}. Run \
+                 `tidings doctor` on one of the unreachable hosts to see the other side.",
                 analysis.listed(&by)
             )
         };
@@ -107,14 +108,19 @@ fn isolated(analysis: &mut Analysis<'_>, hanging: &[usize], silent: &[usize]) ->
     }
     let (seen, advice) = if hanging.len() > silent.len() {
         (
-            format!("{} others accept its connections, and none answers it.", hanging.len()),
-            "Compare its key (-encrypt, -keyring-file) and `cluster_name` with theirs: their logs show why they refuse \
-             it. Then see whether their agents hang.",
+            format!("{} other members accept this member's TCP connections, but none of them responds.", hanging.len()),
+            "Check that this member has the same gossip key (-encrypt, -keyring-file) and `cluster_name` as the \
+             others; their logs show why they reject it. If the settings match, check whether the other agents are \
+             hung.",
         )
     } else {
         (
-            format!("It reaches none of the {} others, by UDP nor by TCP.", analysis.present().count() - 1),
-            "Look at the network of this host first: interface, routes, firewall. Then see whether the others run.",
+            format!(
+                "This member cannot reach any of the other {} members over UDP or TCP.",
+                analysis.present().count() - 1
+            ),
+            "Check this host's network interface, routes and firewall first. Then check that the other agents are \
+             running.",
         )
     };
     analysis.find(ProblemKind::Isolated, &[originator], &[originator], seen, advice.to_owned());
@@ -145,7 +151,7 @@ fn datagrams(analysis: &mut Analysis<'_>) {
 
 /// The observation and the advice for a member that exchanges no datagrams with several peers.
 fn describe_blocked(analysis: &Analysis<'_>, who: usize) -> (String, String) {
-    const PLACES: &str = "firewall, security group, published port of a container";
+    const PLACES: &str = "Check firewalls, security groups and published container ports.";
     let addr = analysis.member(who).addr;
     let groups = Groups::around(analysis, who);
     let (port, results, protocols) = (addr.port(), groups.describe(analysis), groups.protocols());
@@ -154,23 +160,23 @@ fn describe_blocked(analysis: &Analysis<'_>, who: usize) -> (String, String) {
     if groups.is_partial() {
         let peers = analysis.listed(&groups.blocked());
         (
-            format!("Only some members reach it. {results}"),
-            format!("Allow {protocols} between {addr} and {peers}, in both directions: {PLACES}."),
+            format!("Only some members can reach this member. {results}"),
+            format!("Allow {protocols} between {addr} and {peers}, in both directions. {PLACES}"),
         )
     } else if sends && !receives {
         (
-            format!("It sends datagrams, and gets none. {results}"),
-            format!("Let {protocols} port {port} in at {addr}: {PLACES}."),
+            format!("This member can send UDP packets, but does not receive any. {results}"),
+            format!("Allow inbound {protocols} to {addr}. {PLACES}"),
         )
     } else if receives && !sends {
         (
-            format!("It gets datagrams, and what it sends by UDP does not arrive. {results}"),
-            format!("Let {protocols} out from there to port {port} of the others."),
+            format!("This member receives UDP packets, but the packets that it sends do not arrive. {results}"),
+            format!("Allow outbound {protocols} from this member to port {port} on the other members."),
         )
     } else {
         (
-            format!("No datagram to it is answered. {results}"),
-            format!("Let {protocols} port {port} in and out at {addr}: {PLACES}."),
+            format!("This member does not respond to UDP probes. {results}"),
+            format!("Allow inbound and outbound {protocols} on port {port} for {addr}. {PLACES}"),
         )
     }
 }
@@ -191,18 +197,19 @@ fn link(analysis: &mut Analysis<'_>, a: usize, b: usize) {
     if let Some((from, to)) = one_way {
         let (from_name, to_name, addr) = (analysis.name(from), analysis.name(to), analysis.member(from).addr);
         let seen =
-            format!("What {from_name} sends by UDP does not get to {to_name}; the other way it passes.{tcp}");
+            format!("UDP packets from {from_name} do not reach {to_name}, but the opposite direction works.{tcp}");
         let advice = format!(
-            "Look at what stands between them, and at the firewall of {to_name}: it has to let {addr} in."
+            "Check the network path between them, and make sure that the firewall on {to_name} allows traffic from \
+             {addr}."
         );
         return analysis.note(ProblemKind::OneWay, &[from, to], &by, seen, advice, false);
     }
-    let seen = format!("No datagram passes between {} and {}.{tcp}", analysis.name(a), analysis.name(b));
+    let seen = format!("UDP fails in both directions between {} and {}.{tcp}", analysis.name(a), analysis.name(b));
     let advice = if analysis.present().count() > 2 {
-        "Both reach other members: look at the routes and firewalls between the two.".to_owned()
+        "Both can reach other members, so check the routes and firewalls between these two hosts.".to_owned()
     } else {
         format!(
-            "Let {protocols} pass between the two: firewalls, security groups, published ports of containers."
+            "Allow {protocols} between the two hosts. Check firewalls, security groups and published container ports."
         )
     };
     analysis.note(ProblemKind::Udp, &[a, b], &by, seen, advice, false);
@@ -216,16 +223,16 @@ fn streams(analysis: &mut Analysis<'_>) {
     };
     note_directions(analysis, ProblemKind::Tcp, failed, |direction| match direction {
         Direction::To(KnownMember { addr, .. }) => (
-            "No connection to it is answered. UDP passes.".to_owned(),
-            format!("Let TCP port {} in at {addr}, as UDP.", addr.port()),
+            "TCP connections to this member fail, but UDP works.".to_owned(),
+            format!("Allow inbound TCP to {addr}. Gossip uses the same port for UDP and TCP."),
         ),
         Direction::From(member) => (
-            "None of its connections to others is answered. UDP passes.".to_owned(),
-            format!("Let TCP out from there to port {} of the others.", member.addr.port()),
+            "TCP connections from this member to the others fail, but UDP works.".to_owned(),
+            format!("Allow outbound TCP from this member to port {} on the other members.", member.addr.port()),
         ),
         Direction::Between { from, to, port } => (
-            format!("No connection from {from} to {to} is answered. UDP passes."),
-            format!("Allow TCP from {from} to port {port} of {to}."),
+            format!("TCP connections from {from} to {to} fail, but UDP works."),
+            format!("Allow TCP from {from} to port {port} on {to}."),
         ),
     });
 }
@@ -233,15 +240,16 @@ fn streams(analysis: &mut Analysis<'_>) {
 /// Full datagrams that are lost where small ones pass.
 fn full_datagrams(analysis: &mut Analysis<'_>) {
     let failed = |peer: &Peer| (peer.small > 1).then_some(peer.full == 0);
-    let advice = "Something on the way carries smaller packets (a tunnel, a VPN, an overlay network) and drops larger \
-                  ones: give the interfaces its MTU, and let ICMP pass for path MTU discovery.";
+    let advice = "A link on the path, such as a tunnel, VPN or overlay network, has a smaller MTU and drops large \
+                  packets. Lower the MTU of the hosts' interfaces to match, and allow ICMP so that path MTU \
+                  discovery works.";
     note_directions(analysis, ProblemKind::Mtu, failed, |direction| {
         let path = match direction {
-            Direction::To(_) => "to it".to_owned(),
-            Direction::From(_) => "from it".to_owned(),
+            Direction::To(_) => "to this member".to_owned(),
+            Direction::From(_) => "from this member".to_owned(),
             Direction::Between { from, to, .. } => format!("from {from} to {to}"),
         };
-        (format!("Full datagrams {path} are lost, small ones pass."), advice.to_owned())
+        (format!("Large UDP packets {path} are dropped, but small ones get through."), advice.to_owned())
     });
 }
 
@@ -309,8 +317,9 @@ fn losses(analysis: &mut Analysis<'_>) {
     // A single one is lost everywhere.
     let real = |pair: Pair| Pair { failed: if pair.failed < 2 { 0 } else { pair.failed }, ..pair };
     let (faulty, links) = find_faulty(analysis.pairs(weigh).into_iter().map(real).collect(), few);
-    let share = |lost: u32, sent: u32| format!("{lost} of {sent} datagrams were lost, or their answers.");
-    let advice = "Look at errors and drops of its interfaces (ip -s link) and at how busy the host and its network are.";
+    let share = |lost: u32, sent: u32| format!("{lost} of {sent} UDP probes got no response.");
+    let advice = "Check the host's network interfaces for errors and dropped packets (`ip -s link`), and check \
+                  whether the host or its network is overloaded.";
     for who in faulty {
         let reports = analysis.open_reports().filter(|it| it.from == who || it.about == who);
         let (mut lost, mut sent, mut is_share) = (0, 0, false);
@@ -325,9 +334,9 @@ fn losses(analysis: &mut Analysis<'_>) {
         }
     }
     for Pair { a, b, failed, tried } in links.into_iter().filter(|pair| pair.failed < pair.tried) {
-        let seen = format!("Between {} and {} {}", analysis.name(a), analysis.name(b), share(failed, tried));
+        let seen = format!("Between {} and {}, {}", analysis.name(a), analysis.name(b), share(failed, tried));
         let advice =
-            "Look at the errors and drops of the interfaces on the way between the two (ip -s link).";
+            "Check the network interfaces between the two hosts for errors and dropped packets (`ip -s link`).";
         analysis.note(ProblemKind::Loss, &[a, b], &[a, b], seen, advice.to_owned(), false);
     }
 }
@@ -339,14 +348,15 @@ fn past(analysis: &mut Analysis<'_>) {
     let is_well = |peer: &Peer| peer.tries > 0 && peer.small == peer.tries;
     let weigh = |peer: &Peer| if is_well(peer) { (missed(peer), 8) } else { (0, 0) };
     let (faulty, links) = find_faulty(analysis.pairs(weigh), |failed, _| failed < 3);
-    let advice = "If it recurs, run tidings doctor while it lasts for more detail.";
+    let advice = "If this happens again, run `tidings doctor` during the outage for more detail.";
     for who in faulty {
         let by = analysis.reporters_of(who, |peer| missed(peer) > 0);
-        let seen = "In the last minutes it was missed at times. It answers now.".to_owned();
+        let seen = "This member missed some probes in the last few minutes, but is responding now.".to_owned();
         analysis.note(ProblemKind::Unsteady, &[who], &by, seen, advice.to_owned(), true);
     }
     for Pair { a, b, .. } in links {
-        let seen = "In the last minutes one of them missed the other at times. They reach each other now."
+        let seen = "Some probes between these members failed in the last few minutes, but they can reach each other \
+                    now."
             .to_owned();
         analysis.note(ProblemKind::Unsteady, &[a, b], &[a, b], seen, advice.to_owned(), true);
     }

@@ -59,7 +59,7 @@ fn outvoted_reporters(analysis: &mut Analysis<'_>) -> BTreeSet<(usize, Mismatch)
                 continue;
             }
             let seen = format!(
-                "It refuses what {count} others send, and exchanges gossip with no member: {reason}."
+                "This member rejects traffic from {count} other agents and is not gossiping with any member: {reason}."
             );
             analysis.find(kind, &[who], &[who], seen, format!("If it belongs to their cluster, {advice}."));
             analysis.discredit(who);
@@ -74,27 +74,30 @@ fn describe_outvoted(why: Mismatch) -> Option<(ProblemKind, &'static str, &'stat
     Some(match why {
         Mismatch::Key => (
             ProblemKind::Keys,
-            "they do not encrypt with its key",
-            "start it with their key (-encrypt, -keyring-file); if they have none, turn encryption on there",
+            "the other agents use a different gossip key, or no encryption",
+            "restart it with their gossip key (-encrypt, -keyring-file); if they have no key, enable encryption on \
+             them",
         ),
         Mismatch::Encrypted => (
             ProblemKind::Keys,
-            "it has no key, and they seem to encrypt",
-            "start it with their key (-encrypt, -keyring-file)",
+            "it has no gossip key, and their traffic appears to be encrypted",
+            "restart it with their gossip key (-encrypt, -keyring-file)",
         ),
         Mismatch::Label => {
             (ProblemKind::Refused, "its cluster name differs from theirs", "give it the same `cluster_name`")
         }
-        Mismatch::Version => {
-            (ProblemKind::Refused, "its protocol version is not theirs", "start it with their -protocol")
-        }
+        Mismatch::Version => (
+            ProblemKind::Refused,
+            "its protocol version is incompatible with theirs",
+            "restart it with the same -protocol",
+        ),
         Mismatch::Datacenter => {
-            (ProblemKind::Refused, "its datacenter is not theirs", "start it with their -datacenter")
+            (ProblemKind::Refused, "its datacenter name differs from theirs", "restart it with the same -datacenter")
         }
         Mismatch::Network => (
             ProblemKind::Refused,
-            "they are outside its allowed networks",
-            "compare its list of networks with theirs",
+            "their addresses are outside its allowed networks",
+            "compare its list of allowed networks with theirs",
         ),
         Mismatch::Plain | Mismatch::Address | Mismatch::Name | Mismatch::Damaged => return None,
     })
@@ -156,63 +159,67 @@ fn describe_mismatch(
     let (kind, seen, advice) = match why {
         Mismatch::Key => (
             ProblemKind::Keys,
-            format!("{who} sends what no key of {by} opens: it encrypts with another key, or not at all."),
+            format!("{by} cannot decrypt gossip from {who}, which uses a different gossip key or no encryption."),
             format!(
-                "If {who} belongs here, start it with the key of the others (-encrypt, -keyring-file); tidings keys \
-                 -list shows theirs."
+                "If {who} belongs to this cluster, restart it with the cluster's gossip key (-encrypt, \
+                 -keyring-file); `tidings keys -list` shows the installed keys."
             ),
         ),
         Mismatch::Plain => (
             ProblemKind::Keys,
-            format!("{who} sends without encryption to {by}, where it is required."),
-            format!("If {who} belongs here, start it with the key of the others (-encrypt)."),
+            format!("{by} rejected unencrypted gossip from {who}, because encryption is required."),
+            format!("If {who} belongs to this cluster, restart it with the cluster's gossip key (-encrypt)."),
         ),
         Mismatch::Encrypted => (
             ProblemKind::Keys,
-            format!("{who} encrypts what it sends to {by}, where there is no key."),
+            format!("{who} sends encrypted gossip, but no gossip key is configured on {by}."),
             format!(
-                "If {who} belongs here, give its key to all members that have none (-encrypt); else take this \
-                 cluster's addresses from it."
+                "If {who} belongs to this cluster, configure its gossip key on every member that has none \
+                 (-encrypt). Otherwise, remove this cluster's addresses from its join addresses."
             ),
         ),
         Mismatch::Name => (
             ProblemKind::SharedName,
-            format!("Another host, at {endpoint}, calls itself {about}, too."),
-            "Give each host a name of its own (-node).".to_owned(),
+            format!("Another host, at {endpoint}, is also using the node name {about}."),
+            "Give each host a unique node name (-node).".to_owned(),
         ),
         Mismatch::Label => (
             ProblemKind::Refused,
             format!("{who} has a different cluster name than {by}."),
             format!(
-                "If {who} belongs here, give it the same `cluster_name`. Otherwise remove this cluster's addresses from its seeds."
+                "If {who} belongs to this cluster, give it the same `cluster_name`. Otherwise, remove this \
+                 cluster's addresses from its join addresses."
             ),
         ),
         Mismatch::Version => (
             ProblemKind::Refused,
-            format!("{about}, gossiped by {who}, speaks no protocol version that all members understand."),
+            format!("{who} is gossiping about {about}, whose protocol version is not supported by all members."),
             format!(
-                "Start {about} with a -protocol that the others have; tidings members -detailed shows theirs."
+                "Restart {about} with a -protocol version that the other members support; `tidings members \
+                 -detailed` lists their versions."
             ),
         ),
         Mismatch::Datacenter => (
             ProblemKind::Refused,
-            format!("{who} gossips about {about}, which belongs to another datacenter."),
+            format!("{who} is gossiping about {about}, which belongs to a different datacenter."),
             format!(
-                "Two clusters know an address of each other: take those of this one out of what {who} joins."
+                "Agents in different datacenters are trying to join each other. Correct `datacenter` on {about}, or \
+                 remove this cluster's addresses from the join addresses of {who} (`retry_join`, `start_join`)."
             ),
         ),
         Mismatch::Network => (
             ProblemKind::Refused,
-            format!("{who} is in a network that is not allowed at {by}."),
-            "If it belongs here, give it an address in an allowed network; else keep it from joining."
+            format!("{who} is outside the networks allowed by {by}."),
+            "If it belongs to this cluster, give it an address in an allowed network. Otherwise, stop it from \
+             trying to join."
                 .to_owned(),
         ),
         Mismatch::Damaged => (
             ProblemKind::Refused,
-            format!("What {who} sends to {by} is no gossip, or arrives damaged."),
+            format!("{by} received corrupted or non-gossip traffic from {who}."),
             format!(
-                "See what runs at {endpoint}. If it is an agent, it encrypts with a key that is missing here, or \
-                 something on the way damages packets."
+                "Check what is running at {endpoint}. If it is an agent, either it uses a gossip key that this \
+                 cluster does not have, or the network is corrupting its packets."
             ),
         ),
         // That follows from the members' addresses.

@@ -175,7 +175,10 @@ fn the_direction_is_reported_if_it_is_known() {
             }
         })
     };
-    for (gets, seen) in [(false, "It sends datagrams, and gets none."), (true, "It gets datagrams")] {
+    for (gets, seen) in [
+        (false, "This member can send UDP packets, but does not receive any."),
+        (true, "This member receives UDP packets"),
+    ] {
         let diagnosis = diagnose(&scenario(gets).evidence);
         let [finding] = &diagnosis.findings[..] else { panic!("{diagnosis:#?}") };
         assert!(finding.seen.starts_with(seen), "{finding:#?}");
@@ -447,7 +450,7 @@ fn clocks_are_compared_with_the_middle_one() {
     Scenario::of(5).edit_report(3, |said| said.clock = Duration::ZERO).assert_findings(&[]);
     Scenario::of(2).edit_report(1, fast).assert_findings(&[("clock", "ab")]);
     let diagnosis = diagnose(&Scenario::of(5).edit_report(3, fast).evidence);
-    assert_eq!(diagnosis.findings[0].seen, "Its clock is 90.0 s ahead of the others.");
+    assert_eq!(diagnosis.findings[0].seen, "This member's clock is 90.0 s ahead of the rest of the cluster.");
 }
 
 #[test]
@@ -457,7 +460,7 @@ fn queues_that_are_nearly_full() {
     scenario.assert_findings(&[("queue", "b")]);
     assert_eq!(
         diagnose(&scenario.evidence).findings[0].seen,
-        "Nearly full: event queue: 4000 of at most 4096."
+        "Queues or tables are filling up: event queue (4000 of 4096)."
     );
 }
 

@@ -60,13 +60,13 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Delivery
     let Request { name, payload, payload_base64, coalesce, wait } = request;
     authorize::require_event(&operator.caller, &name)?;
     if name.is_empty() {
-        return Err(OperationError::Invalid("\"name\" is missing: the name of the event".to_owned()));
+        return Err(OperationError::Invalid("\"name\" is required: specify the name of the event".to_owned()));
     }
     let payload = match payload_base64.as_str() {
         "" => payload.into_bytes(),
         _ if !payload.is_empty() => {
             return Err(OperationError::Invalid(
-                "give \"payload\" or \"payload_base64\", not both".to_owned(),
+                "specify either \"payload\" or \"payload_base64\", not both".to_owned(),
             ));
         }
         text => STANDARD.decode(text).map_err(|error| {
@@ -75,14 +75,14 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Delivery
     };
     let within = if wait.is_empty() { Ok(std::time::Duration::ZERO) } else { duration::parse(&wait) };
     let within = within.map_err(|error| {
-        OperationError::Invalid(format!("\"wait\" is not a duration such as \"5s\": {error}"))
+        OperationError::Invalid(format!("\"wait\" must be a duration such as \"5s\": {error}"))
     })?;
     let log = operator.control.log();
     log.debug("agent", format_args!("Requesting user event send: {name}, with receipts"));
     let command = Command::Announce { name, payload: payload.into(), coalesce, within };
     match operator.control.node().command(command).await {
         Ok(Reply::Heard(report)) => Ok(DeliveryReport::from(*report)),
-        Ok(other) => Err(OperationError::Failed(format!("an unexpected answer: {other:?}"))),
+        Ok(other) => Err(OperationError::Failed(format!("internal error: unexpected reply from the node: {other:?}"))),
         Err(error) => {
             log.warn("agent", format_args!("failed to send user event: {error}"));
             Err(error.into())

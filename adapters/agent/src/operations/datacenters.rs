@@ -120,12 +120,12 @@ pub(super) async fn findings(operator: &Operator) -> Vec<Finding> {
     let alive: Vec<_> = local.iter().filter(|gateway| gateway.is_alive).map(|it| it.name.clone()).collect();
     if alive.is_empty() && !local.is_empty() {
         let members = local.iter().map(|gateway| gateway.name.to_string()).collect();
-        let seen = "All gateways of this datacenter have failed: other datacenters cannot be asked.";
+        let seen = "All gateways in this datacenter have failed, so remote datacenters are unreachable.";
         return vec![Finding::new(
             "gateway",
             members,
             seen,
-            "Start one of them, or another agent with -wan-bind.",
+            "Restart one of the gateways, or start another agent with -wan-bind.",
         )];
     }
     let mut requests = JoinSet::new();
@@ -172,7 +172,8 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
             "The gateway at {} claims the name of this datacenter, {own}, but is no member of this cluster.",
             member.addr()
         );
-        let advice = "Give its cluster another -datacenter; or, if it belongs here, join it to this cluster.";
+        let advice = "Give that gateway's cluster a different -datacenter name. If the gateway belongs to this \
+                      cluster, join it to this cluster instead.";
         found.push(Finding::new("datacenter-name", vec![member.name().to_owned()], seen, advice));
     }
     for (name, route) in
@@ -181,16 +182,17 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
         let members = vec![name.to_string()];
         found.push(if route.is_disputed {
             let seen = "The gateways of several clusters claim this name, so none is asked.";
-            Finding::new("datacenter-name", members, seen, "Give each cluster its own -datacenter.")
+            Finding::new("datacenter-name", members, seen, "Give each cluster a unique -datacenter name.")
         } else {
-            let advice = "Check its gateways and the link, by UDP and TCP. If it is closed for good, remove each \
-                          gateway with `tidings force-leave -prune NODE.DATACENTER` at a gateway.";
+            let advice = "Check that the datacenter's gateways are running and reachable over UDP and TCP. If it \
+                          has been decommissioned, remove each of them by running `tidings force-leave -prune \
+                          NODE.DATACENTER` on a local gateway.";
             Finding::new("datacenter", members, "No gateway of this datacenter is alive.", advice)
         });
     }
     for failure in gateway.join_failures() {
-        let advice = "Check that it is a gateway's -wan-bind, open for UDP and TCP, and that both have the same \
-                      -wan-encrypt.";
+        let advice = "Check that this is the -wan-bind address of a gateway, that firewalls allow UDP and TCP to \
+                      it, and that both gateways have the same -wan-encrypt key.";
         let seen = format!("{failure}.");
         found.push(Finding::new("wan-join", vec![failure.address], seen, advice));
     }
@@ -208,7 +210,8 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
 
 /// Advice about a cluster, with the flags of the WAN pool.
 fn for_wan(advice: &str) -> String {
-    let advice = advice.replace(", -keyring-file", "").replace("; tidings keys -list shows theirs", "");
+    let advice =
+        advice.replace(", -keyring-file", "").replace("; `tidings keys -list` shows the installed keys", "");
     let rename = |advice: String, flag: &&str| {
         advice
             .replace(&format!(" {flag}"), &format!(" -wan{flag}"))

@@ -19,7 +19,7 @@ pub(super) fn read(text: String, base64: &str) -> Result<Bytes, OperationError> 
             .map(Bytes::from)
             .map_err(|error| OperationError::Invalid(format!("payload_base64: {error}"))),
         (false, false) => Err(OperationError::Invalid(
-            "payload and payload_base64 are mutually exclusive: give one of them".to_owned(),
+            "payload and payload_base64 are mutually exclusive: specify only one".to_owned(),
         )),
     }
 }
@@ -44,7 +44,7 @@ mod tests {
             let text = |name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
             assert_eq!(read(text("payload"), &text("payload_base64")).unwrap(), bytes);
         }
-        assert!(read("a".into(), "YQ==").unwrap_err().to_string().contains("give one of them"));
+        assert!(read("a".into(), "YQ==").unwrap_err().to_string().contains("specify only one"));
         assert!(read(String::new(), "a").unwrap_err().to_string().starts_with("payload_base64: "));
     }
 }

@@ -62,7 +62,7 @@ impl From<RemovalReport> for RemovalSummary {
 
 pub(crate) async fn run(operator: Operator, request: Request) -> Result<RemovalSummary, OperationError> {
     if request.name.is_empty() {
-        return Err(OperationError::Invalid("\"name\" is missing: the member to remove".to_owned()));
+        return Err(OperationError::Invalid("\"name\" is required: specify the member to remove".to_owned()));
     }
     let control = operator.federation.control_of(&operator.control, &request.name);
     let store_removed = control.store().force_leave(&request.name);

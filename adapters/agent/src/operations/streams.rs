@@ -24,7 +24,7 @@ use crate::util::duration;
 const LINES_WAITING: usize = 64;
 
 /// The client's name in log messages about lagging.
-const CLIENT: &str = "a client of HTTP";
+const CLIENT: &str = "an HTTP client";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -22,8 +22,8 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Version
     let node = operator.control.node();
     if !node.config().registry.enabled {
         return Err(OperationError::Failed(
-            "versions travel with the catalog, which this agent does not have: start it with -http-addr or \
-                    -data-dir"
+            "member versions come from the catalog, which is not enabled on this agent: start the agent with \
+             -http-addr or -data-dir"
                 .to_owned(),
         ));
     }

@@ -7,7 +7,7 @@ use crate::access::{Caller, Level, Resource};
 use crate::blued::Blued;
 
 /// The error if the REST interface is off.
-const OFF: &str = "this agent serves no REST for apps; start it with -rest-addr";
+const OFF: &str = "the REST API for apps is not enabled on this agent; start it with -rest-addr";
 
 impl Connection<'_> {
     /// Handles a command. Clients always read a list after the header, so one is sent even with an error.

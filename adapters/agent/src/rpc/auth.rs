@@ -157,7 +157,7 @@ impl Connection<'_> {
                 self.admission = Admission::Key(current);
             }
             Admission::Open | Admission::Key(_) | Admission::NextKey(_) => {
-                let line = format_args!("'rpc_auth' has changed, closing: {}", self.from);
+                let line = format_args!("Closing connection because 'rpc_auth' has changed: {}", self.from);
                 self.shared.client_log.write(Level::Warn, line);
                 (self.admission, self.credentials.identity) = (Admission::None, Identity::Anonymous);
                 self.end();

@@ -14,8 +14,8 @@ use crate::access::Resource::{Agent, Service};
 use crate::access::{Caller, Denied, Identity};
 use crate::operations::{self, authorize, members};
 
-const KEY_NOT_IN_EFFECT: &str = "Permission denied: this key is in the agent's configuration files, but is not in \
-                                 effect yet; run `tidings reload` with it";
+const KEY_NOT_IN_EFFECT: &str = "Permission denied: this RPC key is in the agent's configuration files, but is not \
+    in effect yet; run `tidings reload` with this key to apply it";
 
 /// A command's permission, and whether it changes something or reveals a secret. Serf's commands take both from the
 /// operation of the same name.

@@ -206,7 +206,7 @@ impl Connection<'_> {
 
     fn too_many(&self) -> Option<String> {
         (self.streams.len() >= STREAMS_MAX)
-            .then(|| format!("{STREAMS_MAX} streams and queries are open on this connection; stop some"))
+            .then(|| format!("this connection has {STREAMS_MAX} open streams and queries; stop one first"))
     }
 }
 
@@ -264,7 +264,7 @@ async fn call(operator: Option<Operator>, caller: Caller, request: protocol::Cal
         body: encoded(&protocol::CallResponse { body: Bytes::new() }),
         ..Done::default()
     };
-    let Some(operator) = operator else { return refused(&"this agent has no operations") };
+    let Some(operator) = operator else { return refused(&"this agent does not support the `call` command") };
     let _record = CallRecord(caller.clone(), &request.name);
     match operations::run(Operator { caller, ..operator }, &request.name, request.body).await {
         Ok(operations::Done { body, last }) => {

@@ -186,7 +186,7 @@ impl<'a> Connection<'a> {
         let others = all.fetch_add(bytes, Ordering::Relaxed).saturating_sub(before);
         all.fetch_sub(before, Ordering::Relaxed);
         if bytes > before && bytes > AHEAD_BYTES_MAX && others + bytes > UNFINISHED_BYTES_MAX {
-            return Err(self.close_on(format_args!("no room for so many unfinished requests, closing")));
+            return Err(self.close_on(format_args!("closing connection: too much unfinished request data")));
         }
         Ok(())
     }
@@ -200,10 +200,10 @@ impl<'a> Connection<'a> {
             Admission::Open | Admission::Key(_) | Admission::Token => false,
         };
         if !self.handshake_done || must_authenticate {
-            return Some((handshake, "No handshake or key in time, closing:"));
+            return Some((handshake, "Timed out waiting for handshake or authentication, closing connection:"));
         }
         if self.out.len() - self.sent > UNREAD_BYTES_MAX {
-            return Some((self.last_read + REQUEST_TIME, "An answer is not read, closing:"));
+            return Some((self.last_read + REQUEST_TIME, "Client is not reading its responses, closing connection:"));
         }
         let awaited = self.awaiting.is_some() || !self.inbox.is_empty();
         if self.ending || self.pending.is_some() || !self.has_room() || !awaited {
@@ -211,7 +211,7 @@ impl<'a> Connection<'a> {
             return None;
         }
         let begun = *self.begun.get_or_insert_with(Instant::now);
-        Some((begun + REQUEST_TIME, "A request is not finished in time, closing:"))
+        Some((begun + REQUEST_TIME, "Timed out reading a request, closing connection:"))
     }
 
     /// Waits for one I/O event, result, record or time-out, and handles it.

@@ -117,7 +117,7 @@ impl Server {
             Some(operator) => operator.process.clone(),
             None => Process::new(mpsc::channel(1).0),
         };
-        let client_log = RateLimitedLog::new(control.log().clone(), "agent.ipc", "complaints about clients");
+        let client_log = RateLimitedLog::new(control.log().clone(), "agent.ipc", "client errors");
         let shared = Arc::new(Shared {
             control,
             hub,
@@ -190,11 +190,11 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
                     Ok(true) => shared
                         .control
                         .log()
-                        .warn("agent.ipc", format_args!("The socket file was removed, and is there again")),
+                        .warn("agent.ipc", format_args!("Recreated the RPC socket file after it was deleted")),
                     Ok(false) => {}
                     Err(error) => shared
                         .client_log
-                        .write(Level::Err, format_args!("The socket file was removed: {error}")),
+                        .write(Level::Err, format_args!("Failed to recreate deleted RPC socket file: {error}")),
                 }
                 continue;
             }
@@ -209,11 +209,11 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
         };
         let clients = shared.clients.count();
         if clients >= CLIENTS_MAX || !socket.has_spare_fds() {
-            let what = if clients >= CLIENTS_MAX { "" } else { "few files are left: " };
+            let what = if clients >= CLIENTS_MAX { "" } else { "running out of file descriptors: " };
             let idle = shared.clients.evict_idle(None, Duration::ZERO);
             let (done, client) = match &idle {
-                Some(idle) => ("closing an idle one", &idle.from),
-                None => ("refusing", &from),
+                Some(idle) => ("closing idle connection", &idle.from),
+                None => ("rejecting new connection", &from),
             };
             shared
                 .client_log

@@ -27,8 +27,8 @@ fn each_group_of_peers_gets_its_own_result() {
         scenario.assert_findings(&[("udp", "a")]);
         let Finding { seen, advice, by, .. } = only_finding(&scenario);
         let expected = std::format!(
-            "Only some members reach it. From b, c and d: UDP fails, TCP is refused. From {others}: UDP passes, TCP \
-             passes."
+            "Only some members can reach this member. From b, c and d: UDP fails, TCP is refused. From {others}: \
+             UDP works, TCP works."
         );
         assert_eq!(seen, expected);
         assert!(advice.starts_with("Allow UDP and TCP between 10.0.0.1:7946 and b, c and d,"), "{advice}");
@@ -39,7 +39,7 @@ fn each_group_of_peers_gets_its_own_result() {
 #[test]
 fn a_peer_without_a_report_is_grouped_by_the_probe_that_it_received() {
     let seen = only_finding(&rejecting(6, &[1, 2, 3]).silent(&[3])).seen;
-    assert!(seen.contains("From b and c: UDP fails, TCP is refused. To d: UDP fails, TCP passes."), "{seen}");
+    assert!(seen.contains("From b and c: UDP fails, TCP is refused. To d: UDP fails, TCP works."), "{seen}");
 }
 
 #[test]
@@ -52,10 +52,11 @@ fn tcp_is_said_to_pass_only_for_the_peers_that_connected() {
         });
         only_finding(&scenario).seen
     };
-    assert_eq!(without_udp(|_| StreamTrial::Answered), "No datagram to it is answered. TCP passes.");
+    assert_eq!(without_udp(|_| StreamTrial::Answered), "This member does not respond to UDP probes. TCP works.");
     assert_eq!(
         without_udp(|from| if from == 3 { StreamTrial::Answered } else { StreamTrial::Silent }),
-        "No datagram to it is answered. From b and c: UDP fails, TCP cannot connect. From d: UDP fails, TCP passes."
+        "This member does not respond to UDP probes. From b and c: UDP fails, TCP cannot connect. From d: UDP \
+         fails, TCP works."
     );
 }
 
@@ -63,7 +64,7 @@ fn tcp_is_said_to_pass_only_for_the_peers_that_connected() {
 fn a_single_link_has_a_tcp_result_for_each_direction() {
     assert_eq!(
         only_finding(&rejecting(5, &[1])).seen,
-        "No datagram passes between a and b. TCP from b to a is refused. TCP from a to b passes."
+        "UDP fails in both directions between a and b. TCP from b to a is refused. TCP from a to b works."
     );
 }
 
@@ -79,11 +80,11 @@ fn connections_that_fail_for_some_peers_name_those_peers() {
     };
     assert_eq!(
         without_tcp(5, |from, to| to == 0 && from < 4),
-        "No connection from b, c and d to a is answered. UDP passes. Traffic from e is not affected."
+        "TCP connections from b, c and d to a fail, but UDP works. Traffic from e is not affected."
     );
     assert_eq!(
         without_tcp(5, |from, to| from == 0 && to < 3),
-        "No connection from a to b and c is answered. UDP passes. Traffic to d and e is not affected."
+        "TCP connections from a to b and c fail, but UDP works. Traffic to d and e is not affected."
     );
 }
 
@@ -96,5 +97,6 @@ fn a_member_that_sends_pings_is_not_down_although_it_refuses_connections() {
         }
     });
     scenario.assert_findings(&[("udp", "c")]);
-    assert_eq!(only_finding(&scenario).seen, "It sends datagrams, and gets none. TCP is refused.");
+    assert_eq!(only_finding(&scenario).seen, "This member can send UDP packets, but does not receive any. TCP is \
+        refused.");
 }

@@ -22,14 +22,14 @@ use crate::util::quote::EscapedText;
     override_usage = "tidings event [options] name payload"
 )]
 pub(crate) struct Flags {
-    /// Let receivers coalesce events of this name that arrive close together into the newest
+    /// Let receivers deliver only the newest of several events with this name that arrive close together
     #[arg(long, switch = true)]
     coalesce: bool,
     /// Output format for -wait: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// Wait up to this time (10s if omitted) until every live member has received the event, and print how many have;
-    /// the exit status is 1 if some have not
+    /// Wait up to TIME (10s if omitted) for every live member to receive the event, and print how many did; exits with
+    /// status 1 if any did not
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, value_parser = parse_wait)]
     wait: Option<Duration>,
     #[command(flatten)]
@@ -45,7 +45,7 @@ fn parse_wait(text: &str) -> Result<Duration, &'static str> {
         _ => duration::parse(text)
             .ok()
             .filter(|time| !time.is_zero())
-            .ok_or("parse error: it takes a time, such as 5s"),
+            .ok_or("parse error: expected a duration such as 5s"),
     }
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let (name, payload) = name_and_payload(&words, "An event name must be specified.")?;
     if wait.is_some() && words.len() > 1 && duration::parse(&name).is_ok() {
         // Fail before sending: an event cannot be recalled.
-        let why = format!("Error: -wait takes its time after an equals sign: -wait={name}");
+        let why = format!("Error: -wait needs an equals sign before its value: -wait={name}");
         return Err(Failure::Line(why));
     }
     let Some(format) = Format::from_name(&format) else {
@@ -95,16 +95,16 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 /// The receipts of an event, in one line.
 fn summary(answer: &DeliveryReport) -> String {
     let DeliveryReport { members, have, lack, silent, cannot_say, .. } = answer;
-    let mut text = format!("{have} of {members} members have it");
-    for (what, names) in [("not yet", lack), ("no answer", silent)] {
+    let mut text = format!("{have} of {members} members received the event");
+    for (what, names) in [("not received yet", lack), ("no response", silent)] {
         if !names.is_empty() {
             text += &format!("; {what}: {}", EscapedText(&names.join(", ")));
         }
     }
     match cannot_say.len() {
         0 => text,
-        1 => text + "; 1 more runs Serf, which sends no receipts",
-        more => format!("{text}; {more} more run Serf, which sends no receipts"),
+        1 => text + "; 1 other member runs Serf and cannot confirm delivery",
+        more => format!("{text}; {more} other members run Serf and cannot confirm delivery"),
     }
 }
 
@@ -134,14 +134,21 @@ mod tests {
     fn receipts_are_summarised_in_one_line() {
         let names = |names: &[&str]| names.iter().map(ToString::to_string).collect();
         for (have, lack, silent, cannot_say, expected) in [
-            (5, &[][..], &[][..], &[][..], "5 of 5 members have it"),
-            (1, &[], &[], &["s"], "1 of 1 members have it; 1 more runs Serf, which sends no receipts"),
+            (5, &[][..], &[][..], &[][..], "5 of 5 members received the event"),
+            (
+                1,
+                &[],
+                &[],
+                &["s"],
+                "1 of 1 members received the event; 1 other member runs Serf and cannot confirm delivery",
+            ),
             (
                 2,
                 &["c", "d"],
                 &["e"],
                 &["s", "t"],
-                "2 of 5 members have it; not yet: c, d; no answer: e; 2 more run Serf, which sends no receipts",
+                "2 of 5 members received the event; not received yet: c, d; no response: e; 2 other members run \
+                 Serf and cannot confirm delivery",
             ),
         ] {
             let members = have + lack.len() + silent.len();

@@ -17,18 +17,20 @@ const FAILED: &str = "Error force leaving";
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Forces a failed member into the state \"left\", so that no member tries to reconnect to it. A\n  \
-             live member refutes this and stays. Waits until all members agree, and prints the result on\n  \
-             stderr. Exits with status 1 after a refutation, or if members still disagree after 40 s.\n\n  \
-             If the member was the store host and no longer serves that store, this also removes the store, so\n  \
-             that agents accept a new one. That succeeds even if the member is alive or was reaped.",
+    about = "Forces a failed member into the \"left\" state, so that other members stop trying to reconnect\n  \
+             to it. A member that is still alive refutes this and stays in the cluster. The command waits\n  \
+             until all members agree, and prints the result to stderr. It exits with status 1 if the member\n  \
+             refutes the removal, or if members still disagree after 40 seconds.\n\n  \
+             If the member was the store host and no longer serves that store, the command also removes the\n  \
+             store from the cluster, so that agents accept a new one. Removing the store succeeds even if the\n  \
+             member is alive or has already been reaped.",
     override_usage = "tidings force-leave [options] name"
 )]
 pub(crate) struct Flags {
     /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// Forget the member at once, instead of after the tombstone time-out
+    /// Remove the member from the member list immediately, instead of after the tombstone timeout
     #[arg(long, switch = false)]
     prune: bool,
     #[command(flatten)]
@@ -64,7 +66,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(answer.status())
         }
         (None, Format::Json) => {
-            let why = "this agent does not report the outcome, which -format=json needs; nothing was done";
+            let why = "-format=json is not supported because this agent does not report the result; the member was \
+                       not removed";
             Err(Failure::because(FAILED, why))
         }
         (None, Format::Text) => force_leave_unverified(&client, node, flags.prune).await,
@@ -78,7 +81,7 @@ async fn force_leave_unverified(client: &Client, node: &str, prune: bool) -> Res
     // Others may know a member that this agent has forgotten.
     client.force_leave(node, prune).await.context(FAILED)?;
     if known.is_empty() {
-        let why = "this agent knows no such member; `tidings members` lists all";
+        let why = "no such member is known to this agent; run `tidings members` to list the members";
         return Err(Failure::Line(format!("{FAILED}: {}: {why}", Quoted(node))));
     }
     Ok(0)
@@ -95,12 +98,12 @@ impl RemovalSummary {
 fn summary(answer: &RemovalSummary, prune: bool) -> String {
     let RemovalSummary { name, status, objected, asked, agree, differ, silent, store_removed } = answer;
     let state = match status.as_str() {
-        _ if *objected => "is alive and has objected: it stays a member",
-        "none" if prune => "is forgotten",
+        _ if *objected => "is alive and refuted the removal, so it remains a member",
+        "none" if prune => "was removed from the member list",
         "none" | "left" => "has left",
-        "leaving" => "is leaving: it has neither completed its leave nor been declared failed",
-        "failed" => "has failed",
-        _ => "is still held alive",
+        "leaving" => "is still leaving: it has not finished leaving or been marked as failed",
+        "failed" => "is still marked as failed",
+        _ => "is still marked as alive",
     };
     let mut text = format!("{} {state}", EscapedText(name));
     if *store_removed {
@@ -115,8 +118,8 @@ fn summary(answer: &RemovalSummary, prune: bool) -> String {
         }
     };
     let held = differ.iter().map(|held| format!("{} ({})", EscapedText(&held.by), held.status));
-    list(&mut text, "otherwise at", held.collect());
-    list(&mut text, "no answer from", silent.iter().map(|name| EscapedText(name).to_string()).collect());
+    list(&mut text, "different status reported by", held.collect());
+    list(&mut text, "no response from", silent.iter().map(|name| EscapedText(name).to_string()).collect());
     text
 }
 
@@ -137,11 +140,11 @@ mod tests {
         };
         for (answer, prune, expected) in [
             (answer("left", false), false, "web-1 has left; 3 of 3 members agree"),
-            (answer("none", false), true, "web-1 is forgotten; 3 of 3 members agree"),
+            (answer("none", false), true, "web-1 was removed from the member list; 3 of 3 members agree"),
             (
                 answer("alive", true),
                 true,
-                "web-1 is alive and has objected: it stays a member; 3 of 3 members agree",
+                "web-1 is alive and refuted the removal, so it remains a member; 3 of 3 members agree",
             ),
             (
                 RemovalSummary {
@@ -151,7 +154,7 @@ mod tests {
                     ..answer("left", false)
                 },
                 false,
-                "web-1 has left; 1 of 3 members agree; otherwise at a\\n (failed); no answer from b",
+                "web-1 has left; 1 of 3 members agree; different status reported by a\\n (failed); no response from b",
             ),
         ] {
             assert_eq!(summary(&answer, prune), expected);

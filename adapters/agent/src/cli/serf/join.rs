@@ -11,15 +11,15 @@ use crate::config::SeedList;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Makes a running agent join a cluster through any of its members. An address is HOST, HOST:PORT\n  \
-             or NODE-NAME/HOST:PORT; without a port the agent's own is used.",
+    about = "Tells a running agent to join a cluster by contacting one or more existing members. An address\n  \
+             is HOST, HOST:PORT or NODE-NAME/HOST:PORT. The port defaults to the agent's own gossip port.",
     override_usage = "tidings join [options] address ..."
 )]
 pub(crate) struct Flags {
-    /// Deliver the user events of the time before the join as well
+    /// Replay user events that were sent before the join
     #[arg(long, switch = false)]
     replay: bool,
-    /// Join the pool of all datacenters' gateways; the agent must be one (-wan-bind)
+    /// Join the WAN pool, which connects datacenters; the agent must be a gateway (-wan-bind)
     #[arg(long, switch = false)]
     wan: bool,
     #[command(flatten)]
@@ -46,7 +46,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         client.join(seeds.valid, flags.replay).await.context("Error joining the cluster")? as u64
     };
     if joined == 0 {
-        let why = "only the agent itself answered there; name another member of the cluster";
+        let why = "the agent reached only itself; specify the address of another cluster member";
         return Err(Failure::because("Error joining the cluster", why));
     }
     terminal.line(format_args!("Successfully joined cluster by contacting {joined} nodes."))?;

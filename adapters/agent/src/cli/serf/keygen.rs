@@ -11,7 +11,8 @@ use crate::cli::terminal::Terminal;
 const KEY_BYTES: usize = 32;
 
 pub(crate) fn usage() -> String {
-    "Usage: tidings keygen\n\n  Generates a new key for -encrypt and the keyring: base64 of 32 random bytes.\n".to_owned()
+    "Usage: tidings keygen\n\n  Generates a gossip encryption key (32 random bytes, base64-encoded) for -encrypt or \
+     the keyring.\n".to_owned()
 }
 
 /// A new key in base64.

@@ -14,23 +14,24 @@ use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
 #[derive(Debug, Parser)]
 #[command(
     about = "Lists and changes the gossip encryption keys on all members. -rotate installs a new key, makes\n  \
-             it primary, removes the old ones, and verifies each step. It resumes an interrupted rotation.",
+             it primary and removes the old keys, verifying each step. If a rotation is interrupted, run\n  \
+             -rotate again to resume it.",
     override_usage = "tidings keys [options]..."
 )]
 pub(crate) struct Flags {
     /// Install a key on every member
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     install: String,
-    /// List the keys, with how many members have each
+    /// List the installed keys and the number of members that have each one
     #[arg(long, switch = false)]
     list: bool,
     /// Remove a key from every member; the primary key cannot be removed
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     remove: String,
-    /// Install a new primary key on all members, and remove all others
+    /// Install a new primary key on all members, and remove all other keys
     #[arg(long, switch = false)]
     rotate: bool,
-    /// The new key for -rotate [default: a random one]
+    /// The new key for -rotate [default: randomly generated]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     key: String,
     /// Make an installed key the primary key on every member
@@ -96,12 +97,12 @@ impl Action {
         let action = requested.next().ok_or(Failure::Usage(None))?;
         match requested.next() {
             None if !flags.key.is_empty() && !flags.rotate => {
-                Err(Failure::Line("Error: -key is the new key for -rotate, which is not given".to_owned()))
+                Err(Failure::Line("Error: -key can only be used with -rotate".to_owned()))
             }
             None => Ok(action),
             Some(_) if flags.rotate => {
-                let others = "-install, -use, -remove and -list";
-                Err(Failure::Line(format!("-rotate does it all: leave out {others}; -key names the new key")))
+                let others = "-install, -use, -remove or -list";
+                Err(Failure::Line(format!("-rotate cannot be combined with {others}; use -key to specify the new key")))
             }
             Some(_) => Err(Failure::Line("Only one of -install, -use, -remove, or -list allowed".to_owned())),
         }
@@ -138,7 +139,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             return Ok(status.max(u8::from(!report.error.is_empty())));
         }
         (_, Format::Json) => {
-            return Err(Failure::Line("Error: -format=json is for -list and -rotate".to_owned()));
+            return Err(Failure::Line("Error: -format=json can only be used with -list or -rotate".to_owned()));
         }
         _ => {}
     }

@@ -7,7 +7,7 @@ use crate::cli::terminal::{Context as _, Failure, Terminal};
 use crate::util::quote::Quoted;
 
 #[derive(Debug, Parser)]
-#[command(about = "Makes the agent leave its cluster gracefully and end.", override_usage = "tidings leave")]
+#[command(about = "Gracefully leaves the cluster and shuts down the agent.", override_usage = "tidings leave")]
 pub(crate) struct Flags {
     #[command(flatten)]
     rpc: RpcFlags,
@@ -17,7 +17,8 @@ pub(crate) struct Flags {
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     if let Some(name) = flags.words.first() {
-        let advice = "this makes the agent itself leave; `tidings force-leave NAME` is for others";
+        let advice = "this command makes the agent itself leave; to remove another member, use `tidings force-leave \
+                      NAME`";
         return Err(Failure::Line(format!("Error: Unexpected argument {}: {advice}", Quoted(name))));
     }
     let client = flags.rpc.connect(terminal).await?;

@@ -22,34 +22,34 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the members a running agent knows. Filters are regular expressions that must match the\n  \
-             complete value; all given filters must match. With -watch, each change follows: + added, -\n  \
-             removed, ~ changed.",
+    about = "Lists the cluster members known to a running agent. Filters are regular expressions that must\n  \
+             match the whole value, and a member is listed only if it matches every filter. With -watch,\n  \
+             changes are printed as they happen, marked + (added), - (removed) or ~ (changed).",
     override_usage = "tidings members [options]"
 )]
 pub(crate) struct Flags {
-    /// Show the version of each agent as well, and in text its protocol versions
+    /// Also show each agent's version and, in text output, its protocol versions
     #[arg(long, switch = false)]
     detailed: bool,
     /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// Only members whose name matches
+    /// List only members whose name matches
     #[arg(long, value_name = "REGEX", default_value = "", hide_default_value = true)]
     name: String,
-    /// Old form of -tag role=REGEX
+    /// Deprecated: use -tag role=REGEX instead
     #[arg(long, value_name = "REGEX", default_value = "", hide_default_value = true)]
     role: String,
-    /// Only members whose status matches: alive, leaving, left, failed or none
+    /// List only members whose status matches: alive, leaving, left, failed or none
     #[arg(long, value_name = "REGEX", default_value = "", hide_default_value = true)]
     status: String,
-    /// Only members whose tag matches; repeatable
+    /// List only members whose tag matches; repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
-    /// List the gateways of all datacenters instead; the agent must be one (-wan-bind)
+    /// List the WAN pool (the gateways of all datacenters); the agent must be a gateway (-wan-bind)
     #[arg(long, switch = false)]
     wan: bool,
-    /// Also print each change, until interrupted; in JSON, each line contains all members
+    /// Keep printing changes until interrupted; with -format=json, each line is the full member list
     #[arg(long, switch = false)]
     watch: bool,
     #[command(flatten)]
@@ -67,7 +67,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     if !flags.role.is_empty() {
         terminal.line("Deprecation warning: 'Role' has been replaced with 'Tags'")?;
         if tags.insert("role".to_owned(), flags.role).is_some() {
-            return Err(Failure::Line("Error: leave out one of -role and -tag=role=...".to_owned()));
+            return Err(Failure::Line("Error: -role and -tag=role=... cannot be used together".to_owned()));
         }
     }
     let filter = MembersFiltered { tags, status: flags.status, name: flags.name };
@@ -93,7 +93,7 @@ async fn versions(client: &Client, terminal: &mut Terminal<'_>) -> Option<Versio
     stats.get("runtime")?.get("version").filter(|version| version.starts_with("tidings"))?;
     let versions = rpc::operate(client, "versions", &versions::Request {}).await;
     versions
-        .inspect_err(|why| terminal.warn(format_args!("no versions are shown: {}", EscapedText(why))))
+        .inspect_err(|why| terminal.warn(format_args!("cannot show member versions: {}", EscapedText(why))))
         .ok()
 }
 
@@ -145,7 +145,7 @@ async fn watch(
         match found {
             Ok((connected, members)) => {
                 if client.is_none() {
-                    writeln!(terminal.stderr, "The agent answers again")?;
+                    writeln!(terminal.stderr, "Reconnected to the agent")?;
                 }
                 client = Some(connected);
                 let now = states(&members);
@@ -158,7 +158,7 @@ async fn watch(
             Err(failure) if known.is_none() => return Err(failure),
             Err(Failure::Line(why)) => {
                 if client.take().is_some() {
-                    writeln!(terminal.stderr, "{why}; retrying until it answers")?;
+                    writeln!(terminal.stderr, "{why}; retrying until the agent responds")?;
                 }
             }
             Err(failure) => return Err(failure),

@@ -11,12 +11,12 @@ use crate::cli::terminal::{Context as _, Failure, Terminal};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows the log of a running agent, its last lines first, and all events, until it is\n  \
-             interrupted.",
+    about = "Streams the log and all events of a running agent until interrupted, starting with recent log\n  \
+             lines.",
     override_usage = "tidings monitor [options]"
 )]
 pub(crate) struct Flags {
-    /// Show lines of this level and above: trace, debug, info, warn or err
+    /// Minimum log level to show: trace, debug, info, warn or err
     #[arg(long, value_name = "LEVEL", default_value = "INFO")]
     log_level: String,
     #[command(flatten)]

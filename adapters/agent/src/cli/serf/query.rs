@@ -25,12 +25,13 @@ const NAMED_MAX: usize = 10;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Sends a query to every member, or to those that match all filters, and prints the responses\n  \
-             until all have responded or have no handler for it, or until it times out.",
+    about = "Sends a query to every member, or to the members that match all filters, and prints the\n  \
+             responses. The query ends when it times out, or when every member that has a handler for it has\n  \
+             responded.",
     override_usage = "tidings query [options] name payload"
 )]
 pub(crate) struct Flags {
-    /// Output format: text, as responses arrive, or json, at the end
+    /// Output format: text (printed as responses arrive) or json (printed when the query ends)
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     /// Do not request acknowledgements
@@ -45,7 +46,7 @@ pub(crate) struct Flags {
     /// Query only nodes whose tag matches (anywhere in its value); repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
-    /// How long to wait for responses, such as 15s; 0: until all live members have responded or have no handler
+    /// How long to wait for responses, such as 15s; 0 waits until every live member with a handler has responded
     #[arg(long, value_name = "TIME", value_parser = timeout, default_value = "0s")]
     timeout: i64,
     #[command(flatten)]
@@ -56,7 +57,7 @@ pub(crate) struct Flags {
 
 /// Parses a duration into nanoseconds. Go's flags report only "parse error".
 fn timeout(text: &str) -> Result<i64, &'static str> {
-    duration::parse_nanos(text).map_err(|_| "parse error: a duration has a unit, such as 5s")
+    duration::parse_nanos(text).map_err(|_| "parse error: expected a duration such as 5s")
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
@@ -196,8 +197,8 @@ impl ResponsePrinter {
         let missing: Vec<&str> = live.filter(|name| !acked.contains(name)).collect();
         if !missing.is_empty() {
             terminal.warn(format_args!(
-                "not acknowledged by {}, alive, which may not have the query. One of this size travels by TCP: see \
-                 whether their gossip ports can be connected to",
+                "these live members did not acknowledge the query and may not have received it: {}. Queries of this \
+                 size are sent over TCP, so check that their gossip ports accept TCP connections",
                 listed(missing.iter().copied())
             ));
         }
@@ -207,9 +208,9 @@ impl ResponsePrinter {
     fn note_silent(&self, terminal: &mut Terminal<'_>) {
         if !self.silent.is_empty() {
             terminal.warn(format_args!(
-                "acknowledged, but not answered, by {}: no handler for it there, or it failed or printed nothing. \
-                 Serf's agents also drop an answer of more than 1024 bytes (query_response_size_limit), as their log \
-                 shows",
+                "{} acknowledged the query but did not respond. Either no handler matches the query, or the handler \
+                 failed or printed nothing. Serf agents also drop responses larger than 1024 bytes \
+                 (query_response_size_limit), as their logs show",
                 listed(self.silent.iter().map(String::as_str))
             ));
         }

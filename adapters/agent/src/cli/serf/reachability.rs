@@ -16,8 +16,8 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Tests that every live member receives gossip and can answer, by a query that all\n  \
-             acknowledge.",
+    about = "Tests network reachability by sending a query over gossip and checking that every live member\n  \
+             acknowledges it.",
     override_usage = "tidings reachability [options]"
 )]
 pub(crate) struct Flags {
@@ -108,7 +108,7 @@ async fn explain(client: &Client, missing: &[&String], terminal: &mut Terminal<'
         let known: Vec<String> =
             about.map(|it| format!("{} {}", EscapedText(&it.seen), EscapedText(&it.advice))).collect();
         let known = if known.is_empty() {
-            "All is well with it now: the query or its answer was lost on the way.".to_owned()
+            "This member looks healthy now. The query or its acknowledgement was lost in transit.".to_owned()
         } else {
             known.join(" ")
         };
@@ -159,7 +159,7 @@ fn report_missing_acks(
         std::cmp::Ordering::Greater => (
             "Received more acks than live nodes! Acks from non-live nodes:",
             acks.from.difference(live),
-            "This could mean Serf takes live nodes for failed ones due to a misconfiguration or network issue.",
+            "This could mean Serf is wrongly marking live nodes as failed due to a misconfiguration or network issue.",
         ),
         std::cmp::Ordering::Less => (
             "Received less acks than live nodes! Missing acks from:",

@@ -224,7 +224,7 @@ enum RotationError {
 impl std::fmt::Display for RotationError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const GOES_ON: &str =
-            "Until then all members go on understanding each other; run this again, and it goes on from here";
+            "Members can still communicate in the meantime. Run this command again to resume the rotation";
         let list = |names: &BTreeSet<String>| {
             names.iter().map(|name| EscapedText(name).to_string()).collect::<Vec<_>>().join(", ")
         };
@@ -235,31 +235,36 @@ impl std::fmt::Display for RotationError {
                 if messages.values().any(|it| it.contains("encryption not enabled")) =>
             {
                 let names: BTreeSet<String> = messages.keys().cloned().collect();
-                write!(f, "no encryption at {}: there is no key to rotate. Turn it on first", list(&names))
+                write!(
+                    f,
+                    "gossip encryption is not enabled on {}, so there is no key to rotate. Enable encryption first",
+                    list(&names)
+                )
             }
             RotationError::Refused(messages) => {
-                f.write_str("members refuse:")?;
+                f.write_str("some members reported errors:")?;
                 messages.iter().try_for_each(|(name, why)| {
                     write!(f, "\n    {}: {}", EscapedText(name), EscapedText(why))
                 })?;
                 write!(f, "\n{GOES_ON}")
             }
             RotationError::Silent(names) if names.is_empty() => {
-                write!(f, "not all members answer in time, though each can be reached. {GOES_ON}")
+                write!(f, "some members did not respond in time, although all of them are reachable. {GOES_ON}")
             }
             RotationError::Silent(names) => write!(
                 f,
-                "no answer from {}. See to it, or give it up with `tidings force-leave`. {GOES_ON}",
+                "no response from {}. Bring unresponsive members back online, or remove them with `tidings \
+                 force-leave`. {GOES_ON}",
                 list(names)
             ),
             RotationError::Failed(names) => write!(
                 f,
-                "{} failed, and could not come back with the old key alone. Start it again, or give it up with \
-                 `tidings force-leave`. {GOES_ON}",
+                "{} failed, and would be unable to rejoin with only the old key. Restart failed members, or remove \
+                 them with `tidings force-leave`. {GOES_ON}",
                 list(names)
             ),
             RotationError::Churn => {
-                write!(f, "members come and go with other keys all the time. {GOES_ON}")
+                write!(f, "members with other keys keep joining and leaving, so the rotation cannot finish. {GOES_ON}")
             }
         }
     }
@@ -304,7 +309,8 @@ pub(crate) async fn run(
             terminal.line("==> Successfully rotated key!")?;
             let _ = writeln!(
                 terminal.stderr,
-                "Agents without -keyring-file need the new key in their configuration: `tidings keys -list` shows it"
+                "Add the new key to the configuration of every agent that does not use -keyring-file. `tidings keys \
+                 -list` shows the key."
             );
             Ok(0)
         }
@@ -333,7 +339,7 @@ async fn rotate(
         Some(key) => key,
         None => keygen::key().map_err(Failure::Line)?,
     };
-    let how = if report.resumed { "Going on with the rotation of" } else { "Rotating" };
+    let how = if report.resumed { "Continuing to rotate" } else { "Rotating" };
     let plural = if usage.members == 1 { "" } else { "s" };
     print(format!("==> {how} the key of {} member{plural}...", usage.members))?;
     let mut rotation = Rotation::to(key.clone());
@@ -362,7 +368,7 @@ async fn rotate(
         report.steps.push(name);
         let unverified = usage.members.saturating_sub(usage.used.values().sum());
         let note = match (&step, unverified) {
-            (Step::Use, 1..) => format!(" ({unverified} confirmed, but not verifiable)"),
+            (Step::Use, 1..) => format!(" ({unverified} confirmed the change, but cannot report which key is primary)"),
             _ => String::new(),
         };
         print(format!("    {line}: {0}/{0}{note}", usage.members))?;
@@ -487,10 +493,11 @@ mod tests {
     fn errors_name_the_blocking_members_and_the_remedy() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let silent = RotationError::Silent(names(&["db-1", "db-2"])).to_string();
-        assert!(silent.starts_with("no answer from db-1, db-2. See to it"), "{silent}");
+        assert!(silent.starts_with("no response from db-1, db-2. Bring"), "{silent}");
         let failed = RotationError::Failed(names(&["db-3"])).to_string();
-        assert!(failed.contains("`tidings force-leave`") && failed.contains("run this again"), "{failed}");
+        assert!(failed.contains("`tidings force-leave`") && failed.contains("Run this command again"), "{failed}");
         let messages = [("db-4".to_owned(), "Keyring is empty (encryption not enabled)".to_owned())];
-        assert!(RotationError::Refused(messages.into()).to_string().starts_with("no encryption at db-4"));
+        let refused = RotationError::Refused(messages.into()).to_string();
+        assert!(refused.starts_with("gossip encryption is not enabled on db-4"), "{refused}");
     }
 }

@@ -31,7 +31,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let from = coordinate(&client, &first).await?;
     let to = coordinate(&client, &second).await?;
     let Some(rtt) = from.distance(&to) else {
-        return Err(Failure::Line("The two coordinates are not of one space".to_owned()));
+        return Err(Failure::Line("The two nodes have incompatible network coordinates".to_owned()));
     };
     let millis = rtt.as_secs_f64() * 1e3;
     terminal.line(format_args!("Estimated {first} <-> {second} rtt: {millis:.3} ms"))?;
@@ -41,7 +41,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 async fn own_name(client: &Client) -> Result<String, Failure> {
     let stats = client.stats().await.context("Error querying agent")?;
     let name = stats.get("agent").and_then(|agent| agent.get("name"));
-    name.cloned().ok_or_else(|| Failure::Line("Error querying agent: it does not report its name".to_owned()))
+    name.cloned().ok_or_else(|| Failure::Line("Error querying agent: no node name in response".to_owned()))
 }
 
 async fn coordinate(client: &Client, node: &str) -> Result<Coordinate, Failure> {

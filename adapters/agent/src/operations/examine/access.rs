@@ -17,10 +17,10 @@ pub(crate) fn finding(control: &Control) -> Option<Finding> {
     let state = control.store().state();
     let is_here = matches!(state, StoreState::Here { .. });
     if let Some(host) = if is_here { Some(&*control.node().config().name) } else { state.host() } {
-        seen += &format!(" Requests for keys and sessions are authorized by the store host, {host}.");
+        seen += &format!(" KV and session requests are authorized by the store host, {host}.");
     }
-    let advice = "Deploy the same `access` files to every agent, and run `tidings reload` on each. The largest group may be \
-                  the outdated one: `tidings token list` shows the tokens of an agent.";
+    let advice = "Deploy the same `access` files to every agent, and run `tidings reload` on each. The largest \
+                  group may be the outdated one, so check each agent's tokens with `tidings token list`.";
     let members = others.iter().flat_map(|group| group.hosts.iter().cloned()).collect();
     Some(Finding::new("access", members, seen, advice))
 }

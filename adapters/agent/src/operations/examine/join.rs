@@ -23,11 +23,11 @@ pub(crate) fn finding(control: &Control) -> Option<Finding> {
             .to_owned();
     if attempts.iter().any(|(_, attempt)| names_consul_port(attempt)) {
         advice +=
-            " Ports 8300 and 8301 are Consul's: join the gossip port of a Tidings or Serf agent instead.";
+            " Ports 8300 and 8301 belong to Consul. Join the gossip port of a Tidings or Serf agent instead.";
     }
     if attempts.iter().any(|(method, _)| *method == JoinMethod::Snapshot) {
         advice +=
-            " If the members of the snapshot are gone for good, remove them with `tidings force-leave`.";
+            " If the members listed in the snapshot are permanently gone, remove them with `tidings force-leave`.";
     }
     Some(Finding::new("join", vec![node.config().name.clone()], seen, advice))
 }
@@ -36,7 +36,7 @@ fn describe(method: JoinMethod, attempt: &Attempt) -> String {
     let source = match method {
         JoinMethod::RetryJoin => "retry_join",
         JoinMethod::StartJoin => "start_join",
-        JoinMethod::Snapshot => "Members of the snapshot",
+        JoinMethod::Snapshot => "Rejoin from snapshot",
         JoinMethod::Mdns => "mDNS",
         JoinMethod::Command => "Last join request",
     };

@@ -65,7 +65,7 @@ pub(super) async fn finding(control: &Control) -> Option<Finding> {
 
 /// What this agent knows to be wrong with the cluster's store, without contacting any other.
 pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
-    const ALL_FAIL: &str = "Requests for keys, sessions and locks fail.";
+    const ALL_FAIL: &str = "All KV, session and lock requests are failing.";
     let state = control.store().state();
     let details = as_sentence(&state.problem()?);
     let (trouble, members, seen) = match state {
@@ -76,7 +76,7 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
             ("store-duplicate", hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
         }
         StoreState::Replaced(replaced) => {
-            let seen = format!("Its store is not the one that the cluster has been using. {ALL_FAIL}");
+            let seen = format!("This host's store is not the one that the cluster has been using. {ALL_FAIL}");
             ("store-replaced", vec![replaced.host], seen)
         }
         StoreState::Here { .. } => (
@@ -106,9 +106,9 @@ async fn of_host(control: &Control, host: String) -> Option<Finding> {
         Err(_) => format!("no response within {} s", RESPONSE_TIMEOUT.as_secs()),
     };
     let own = &control.node().config().name;
-    let seen = format!("It hosts the store, but {own} cannot send requests to it: {reason}.");
+    let seen = format!("This member hosts the store, but {own} cannot send requests to it: {reason}.");
     let advice = format!(
-        "Check that its agent is running, and that firewalls allow TCP from {own} to its gossip port."
+        "Check that the store host's agent is running, and that firewalls allow TCP from {own} to its gossip port."
     );
     Some(Finding { by: vec![own.clone()], ..Finding::new(UNREACHABLE, vec![host], seen, advice) })
 }
@@ -130,12 +130,12 @@ async fn of_etcd(control: &Control, backend: &StoreBackend) -> Option<Finding> {
         ),
         EtcdHealth::Unreachable(reason) => (
             UNREACHABLE,
-            format!("It cannot reach etcd, or etcd has no quorum: {reason}."),
+            format!("The agent cannot reach etcd, or etcd has no quorum: {reason}."),
             "Check the endpoints in `store`, and run `etcdctl endpoint health` on this host.".to_owned(),
         ),
         EtcdHealth::Rejected(reason) => (
             WRITE_FAILED,
-            format!("etcd rejects its writes: {reason}."),
+            format!("etcd rejects this agent's writes: {reason}."),
             "Check this agent's etcd user, password and permissions, and run `etcdctl alarm list`.".to_owned(),
         ),
     };
