@@ -359,10 +359,10 @@ pub enum CommandError {
     Join(Vec<JoinFailure>),
     /// Only this node's own addresses answered. It is unchanged, and may be the first member of a cluster whose members
     /// share one join list.
-    #[error("no other member answered, only this node itself{}", others(.0))]
+    #[error("no other member responded; this node only reached itself{}", others(.0))]
     OnlyItself(Vec<JoinFailure>),
     /// The join succeeded, but a live member already has this node's name. Only one of the two will stay.
-    #[error("another living member is called '{name}': give each one a name of its own")]
+    #[error("another live member is already named '{name}': give each node a unique name")]
     NameTaken {
         /// The name of both.
         name: String,
@@ -373,10 +373,10 @@ pub enum CommandError {
     #[error("Serf can't Join after Leave or Shutdown")]
     JoinAfterLeave,
     /// The node has left, so no member would receive the event or query.
-    #[error("the node has left the cluster and sends nothing more")]
+    #[error("the node has left the cluster and can no longer send events or queries")]
     SendAfterLeave,
     /// Too many joins are under way at once.
-    #[error("too many joins under way; wait for one to finish")]
+    #[error("too many joins in progress; wait for one to finish")]
     TooManyJoins,
     /// A leave is under way already.
     #[error("Leave already in progress")]
@@ -391,7 +391,7 @@ pub enum CommandError {
     #[error("timed out broadcasting node removal")]
     RemovalTimedOut,
     /// Too many removals are in progress. This one was not gossiped.
-    #[error("too many removals under way; wait for some to finish")]
+    #[error("too many node removals in progress; wait for some to finish")]
     TooManyRemovals,
     /// The tag change did not get through in time; it stays in force locally.
     #[error("timeout waiting for update broadcast")]
@@ -424,7 +424,7 @@ pub enum CommandError {
     #[error("response exceeds limit of {0} bytes")]
     ResponseTooLarge(usize),
     /// Too many large answers of this node are still to be sent.
-    #[error("too many large responses wait to be sent")]
+    #[error("too many large responses are waiting to be sent")]
     TooManyResponses,
     /// The tags do not fit the wire.
     #[error("Encoded length of tags exceeds limit of 512 bytes")]

@@ -42,13 +42,13 @@ pub enum ConfigError {
 #[non_exhaustive]
 pub enum Misuse {
     /// Time went backwards; inputs must carry times that never decrease.
-    #[error("time went backwards: inputs must carry times that never decrease")]
+    #[error("time went backwards: an input's time must not be earlier than the previous input's")]
     TimeWentBack,
     /// An accepted stream carries a number of the core's own streams.
-    #[error("an accepted stream must be numbered by StreamId::accepted")]
+    #[error("the ID of an accepted stream must be created with StreamId::accepted")]
     StreamNotAccepted,
     /// An accepted stream carries the number of a stream that is still open.
-    #[error("a stream with this number is open already")]
+    #[error("a stream with this ID is already open")]
     StreamExists,
 }
 

@@ -80,8 +80,8 @@ pub enum Entry<'a> {
 /// An entry exceeds the size limits. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
-    "an entry with {key_bytes} bytes of key and {value_bytes} of value is too large for the log: \
-     at most {KEY_BYTES_MAX} and {VALUE_BYTES_MAX} are allowed"
+    "the entry is too large for the log: the key is {key_bytes} bytes (limit {KEY_BYTES_MAX}) and the value is \
+     {value_bytes} bytes (limit {VALUE_BYTES_MAX})"
 )]
 pub struct EntryTooLarge {
     /// Bytes of its key.
@@ -107,10 +107,10 @@ pub enum Defect {
     #[error("the log is cut short")]
     Torn,
     /// The file is another program's, or another kind of log. Users other than the registry supply their own message.
-    #[error("this is no log of registrations")]
+    #[error("not a registration log")]
     Foreign,
     /// It is a log of another version of the format.
-    #[error("the log has format version {0}, and only {known} can be read", known = HEADER[7])]
+    #[error("the log has format version {0}, but this release only reads version {known}", known = HEADER[7])]
     Version(u8),
     /// The length of an entry is damaged, so nothing behind it can be found.
     #[error("the checksum of an entry's length does not match")]
@@ -119,7 +119,7 @@ pub enum Defect {
     #[error("the checksum of an entry does not match")]
     BodyChecksum,
     /// An entry has a form that no version writes, though its checksums match: another program wrote it.
-    #[error("an entry is of no known form")]
+    #[error("an entry has an unknown format")]
     Form,
 }
 

@@ -72,7 +72,7 @@ async fn call(discovery: &Discovery) -> Result<(), Box<dyn Error>> {
                     println!("{}: {error}", instance.addr());
                 }
             },
-            None => println!("nobody is there"),
+            None => println!("no instances available"),
         }
         sleep(Duration::from_millis(500)).await;
     }

@@ -44,7 +44,7 @@ pub(crate) async fn dial(addr: &str, time_limit: Duration) -> Result<Halves, Dia
 async fn dial_unix(path: &Path, time_limit: Duration) -> Result<Halves, DialError> {
     let failed = |problem| DialError::Unix { path: path.to_owned(), problem };
     if !path.is_absolute() {
-        return Err(failed("the path of a socket begins with a slash: unix:///run/tidings.sock".to_owned()));
+        return Err(failed("the socket path must be absolute, as in unix:///run/tidings.sock".to_owned()));
     }
     let connected = timeout(time_limit, tokio::net::UnixStream::connect(path)).await;
     let stream = connected.map_err(|_| failed("i/o timeout".to_owned()))?;
@@ -54,7 +54,8 @@ async fn dial_unix(path: &Path, time_limit: Duration) -> Result<Halves, DialErro
 
 #[cfg(not(unix))]
 async fn dial_unix(path: &Path, _: Duration) -> Result<Halves, DialError> {
-    Err(DialError::Unix { path: path.to_owned(), problem: "there are no such sockets here".to_owned() })
+    let problem = "Unix sockets are not supported on this platform".to_owned();
+    Err(DialError::Unix { path: path.to_owned(), problem })
 }
 
 /// Connects to the first address of `addr` that answers.

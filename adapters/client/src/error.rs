@@ -28,14 +28,14 @@ pub enum Error {
     Closed,
     /// The agent's data is malformed, or larger than [`Limits::object_bytes_max`](crate::Limits::object_bytes_max); the
     /// connection is closed.
-    #[error("client closed: what the agent sent cannot be read: {0}")]
+    #[error("client closed: cannot decode data from the agent: {0}")]
     Garbled(Malformed),
     /// The response has an unexpected type; only this request fails.
-    #[error("the agent's answer could not be decoded: {0}")]
+    #[error("cannot decode the agent's response: {0}")]
     Answer(#[from] Malformed),
     /// The agent accepted the connection, but did not complete the handshake within
     /// [`Limits::connect`](crate::Limits::connect).
-    #[error("the agent does not answer: i/o timeout")]
+    #[error("the agent did not respond: i/o timeout")]
     Silent,
     /// A request was not written within [`Limits::write`](crate::Limits::write); the connection is closed.
     #[error("write tcp: i/o timeout")]

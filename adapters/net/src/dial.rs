@@ -124,7 +124,7 @@ pub(crate) async fn connect_unix(path: &str) -> Result<Connection, DialError> {
     #[cfg(unix)]
     let connected = tokio::net::UnixStream::connect(path).await.map(|stream| Box::new(stream) as Connection);
     #[cfg(not(unix))]
-    let connected = Err(io::Error::new(io::ErrorKind::Unsupported, "this system has no socket files"));
+    let connected = Err(io::Error::new(io::ErrorKind::Unsupported, "Unix sockets are not supported on this platform"));
     connected.map_err(|source| DialError::Unix { path: path.to_owned(), source })
 }
 

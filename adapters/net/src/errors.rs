@@ -50,10 +50,10 @@ pub fn not_started(program: &Path, error: &io::Error) -> String {
         |rest: &str| rest.trim_start_matches([' ', '\t']).split([' ', '\t', '\n']).next().map(str::to_owned);
     match line.strip_prefix("#!").and_then(name) {
         Some(interpreter) if interpreter.ends_with('\r') => {
-            format!("its interpreter {interpreter:?} is not there: save the script with Unix line ends (LF)")
+            format!("its interpreter {interpreter:?} was not found: save the script with Unix line endings (LF)")
         }
-        Some(interpreter) => format!("its interpreter {interpreter} is not there"),
-        None => "the file is there, but not what loads it: it was built for another system or C library"
+        Some(interpreter) => format!("its interpreter {interpreter} was not found"),
+        None => "the file exists, but its dynamic loader was not found: it was built for another system or C library"
             .to_owned(),
     }
 }
@@ -69,10 +69,10 @@ mod tests {
         let script = dir.join("script");
         std::fs::write(&script, "#!/no/such/shell -e\n").unwrap();
         let missing = io::Error::from_raw_os_error(2);
-        assert_eq!(not_started(&script, &missing), "its interpreter /no/such/shell is not there");
+        assert_eq!(not_started(&script, &missing), "its interpreter /no/such/shell was not found");
         std::fs::write(&script, "#! /bin/sh\r\ntrue\r\n").unwrap();
         let text = not_started(&script, &missing);
-        assert!(text.contains(r#""/bin/sh\r""#) && text.contains("line ends"), "{text}");
+        assert!(text.contains(r#""/bin/sh\r""#) && text.contains("line endings"), "{text}");
         assert_eq!(not_started(&dir.join("none"), &missing), "no such file or directory");
         std::fs::remove_dir_all(&dir).unwrap();
     }

@@ -27,10 +27,10 @@ pub fn unframed(received: &mut BytesMut) -> Result<Option<Bytes>, String> {
     let Some(&[compressed, a, b, c, d]) = received.first_chunk::<FRAME_HEAD>() else { return Ok(None) };
     let len = u32::from_be_bytes([a, b, c, d]) as usize;
     if compressed != 0 {
-        return Err("an answer is compressed, which was not requested".to_owned());
+        return Err("the response is compressed, but compression was not requested".to_owned());
     }
     if len > MESSAGE_MAX {
-        return Err(format!("an answer has {len} bytes, at most {MESSAGE_MAX} are taken"));
+        return Err(format!("an answer has {len} bytes, which exceeds the limit of {MESSAGE_MAX}"));
     }
     if received.len() < FRAME_HEAD + len {
         return Ok(None);

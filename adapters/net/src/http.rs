@@ -56,13 +56,13 @@ pub enum HttpError {
     #[error("{0}")]
     Tls(String),
     /// The server at this address did not respond in time.
-    #[error("{0} does not answer")]
+    #[error("{0} did not respond in time")]
     Timeout(String),
     /// The server at this address sent something other than HTTP on a connection without TLS.
     #[error("{0} does not speak plain HTTP; if it is served over TLS, use https://{0}")]
     NotHttp(String),
     /// The response exceeds the client's limit.
-    #[error("the response of {addr} is larger than the limit of {max} bytes")]
+    #[error("the response from {addr} is larger than the limit of {max} bytes")]
     TooLarge {
         /// The server's address.
         addr: String,
@@ -203,7 +203,7 @@ impl Client {
         let addr = &self.0.addr;
         let stream: Connection = match (self.socket(), &self.0.security) {
             (Some(_), Some(_)) => {
-                return Err(HttpError::Tls(format!("{addr} is a socket file, which is used without TLS")));
+                return Err(HttpError::Tls(format!("{addr} is a Unix socket, which cannot be used with TLS")));
             }
             (Some(path), None) => dial::connect_unix(path).await?,
             (None, None) => Box::new(dial::tcp(addr, deadline).await?),
@@ -279,7 +279,7 @@ mod tests {
         assert_eq!(connection_used(&client).await, "1");
         let error =
             client.send(Method::GET, "/silent", "", Duration::from_millis(50)).await.unwrap_err().to_string();
-        assert!(error.ends_with("does not answer"), "{error}");
+        assert!(error.ends_with("did not respond in time"), "{error}");
         assert_eq!(connection_used(&client).await, "2");
     }
 }

@@ -21,7 +21,7 @@ use crate::task::Request;
 const PRUNE_MIN: usize = 256;
 
 /// A running node with an actor. It dereferences to the node's [`Handle`], and is as cheap to clone.
-#[must_use = "the node stops with its last handle"]
+#[must_use = "the node stops when its last handle is dropped"]
 pub struct ActorHandle<A: Actor> {
     handle: Handle,
     actor: PhantomData<fn() -> A>,

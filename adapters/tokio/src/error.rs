@@ -41,10 +41,10 @@ pub enum SpawnError {
     )]
     SeedWithKeys,
     /// The configuration needs persistence, but no writer is set.
-    #[error("{0} is on, but `Options::persist` is not set: the records would not be written")]
+    #[error("{0} is enabled, but `Options::persist` is not set, so nothing would be saved")]
     NoPersist(&'static str),
     /// The system has no random bytes to give.
-    #[error("the system gives no random seed: {0}")]
+    #[error("cannot get a random seed from the operating system: {0}")]
     Random(io::Error),
     /// Not called from within a tokio runtime.
     #[error("a node must be spawned within a tokio runtime")]
@@ -58,7 +58,7 @@ pub enum SpawnError {
         error: io::Error,
     },
     /// A node with an actor was given another handler of requests.
-    #[error("the actor answers all requests of other members: leave `Options::requests` unset")]
+    #[error("the actor already handles all requests from other members: leave `Options::requests` unset")]
     TwoResponders,
 }
 

@@ -42,7 +42,7 @@ pub struct Joined {
 ///
 /// Any call may be cancelled. A command that was already sent is still executed.
 #[derive(Clone, Debug)]
-#[must_use = "the node stops with its last handle"]
+#[must_use = "the node stops when its last handle is dropped"]
 pub struct Handle {
     pub(crate) requests: mpsc::Sender<Request>,
     /// Weak, so that subscriptions end with the node and not with the last handle.
@@ -290,7 +290,7 @@ impl Handle {
     /// The node rejects the command, or has stopped.
     pub async fn command(&self, command: Command) -> Result<Reply, Error> {
         if let Command::Request(_) = command {
-            let words = "requests to other members need a reader of their answers: use Handle::ask_member";
+            let words = "Handle::command cannot return the response of another member: use Handle::ask_member";
             return Err(CommandError::Invalid(words.to_owned()).into());
         }
         self.request(command, None, None).await
@@ -458,5 +458,5 @@ impl Handle {
 }
 
 fn unexpected(reply: &Reply) -> ! {
-    panic!("the node answered another command than it was given: {reply:?}")
+    panic!("the node's reply does not match the command: {reply:?}")
 }

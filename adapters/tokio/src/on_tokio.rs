@@ -42,7 +42,9 @@ impl Runtime for Tokio {
             drop(tokio::time::sleep(Duration::ZERO));
             UdpSocket::from_std(socket)
         }));
-        taken.unwrap_or_else(|_| Err(io::Error::other("the runtime was built without time or I/O")))
+        taken.unwrap_or_else(|_| Err(io::Error::other(
+            "the tokio runtime was built without the time or I/O driver: call `enable_all` on its builder",
+        )))
     }
 
     fn listener(&self, listener: std::net::TcpListener) -> io::Result<TcpListener> {

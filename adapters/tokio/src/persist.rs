@@ -42,7 +42,7 @@ impl PersistReply {
 
 impl Drop for PersistReply {
     fn drop(&mut self) {
-        self.report(Err("the record was not written: its writer gave up".into()));
+        self.report(Err("the record was not written: the writer dropped it without reporting a result".into()));
     }
 }
 

@@ -172,15 +172,15 @@ impl Requests {
     fn hand_over(&mut self, id: RequestId, from: Arc<str>, body: Bytes) {
         let (sender, withdrawn) = oneshot::channel();
         let reply = MemberReply { id, completions: Some(self.completions.clone()), withdrawn };
-        let Some(answerer) = &self.answerer else { return reply.refuse("nothing answers requests there") };
+        let Some(answerer) = &self.answerer else { return reply.refuse("it has no request handler") };
         self.others.insert(id, sender);
         match answerer.try_send(MemberRequest { from, body, reply }) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(request)) => {
-                request.reply.refuse("too many requests wait there");
+                request.reply.refuse("its request queue is full");
             }
             Err(mpsc::error::TrySendError::Closed(request)) => {
-                request.reply.refuse("nothing answers requests there any more");
+                request.reply.refuse("its request handler has stopped");
             }
         }
     }

@@ -85,7 +85,7 @@ fn lock(path: &Path) -> io::Result<Lock> {
     locked.map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => io::Error::new(
             io::ErrorKind::ResourceBusy,
-            "another node uses it; give each node a file of its own",
+            "another node is using it; give each node its own file",
         ),
         _ => error,
     })

@@ -149,7 +149,9 @@ impl<R: Runtime> Streams<R> {
         });
         let Some(room) = room else {
             self.links.remove(&id);
-            return Err(format!("write: no room for {len} more bytes, the peer reads too slowly"));
+            return Err(format!(
+                "write: no room in the send buffer for {len} more bytes; the peer is reading too slowly"
+            ));
         };
         // Without a receiver the task has failed, and its report is on the way.
         let _ = link.commands.send(StreamCommand::Write(QueuedBytes { bytes, _room: room }));

@@ -24,12 +24,12 @@ const SLACK_BYTES: usize = 64 << 10;
 #[non_exhaustive]
 pub enum PersistError {
     /// The driver has no file for the actor.
-    #[error("the actor has no storage: give the driver a file for it (`actor_storage`)")]
+    #[error("the actor has no storage file: set `actor_storage` in the driver's options")]
     NoStorage,
     /// The key has more than 4 KiB, or the value more than 1 MiB.
     #[error(
-        "a key of {key_bytes} bytes with a value of {value_bytes} is too large: at most {KEY_BYTES_MAX} and \
-         {VALUE_BYTES_MAX} are allowed"
+        "the entry is too large: the key is {key_bytes} bytes (limit {KEY_BYTES_MAX}) and the value is \
+         {value_bytes} bytes (limit {VALUE_BYTES_MAX})"
     )]
     #[non_exhaustive]
     TooLarge {
@@ -48,13 +48,16 @@ pub enum PersistError {
 #[non_exhaustive]
 pub enum StorageError {
     /// It has other content.
-    #[error("it is not the storage of an actor: choose another file")]
+    #[error("not an actor storage file: choose another file")]
     Foreign,
     /// A later release wrote it, in the format of this number.
-    #[error("it has format {0}, and only {FORMAT} can be read: use the release that wrote it")]
+    #[error(
+        "the file has format version {0}, but this release only reads version {FORMAT}: use the \
+         release that wrote it"
+    )]
     Version(u8),
     /// It is damaged in a way that no crash explains.
-    #[error("it is damaged at byte {at}: restore a backup, or remove it to start with nothing")]
+    #[error("the file is damaged at byte {at}: restore a backup, or delete the file to start with empty storage")]
     #[non_exhaustive]
     Damaged {
         /// The offset of the first invalid entry.

@@ -34,19 +34,19 @@ impl Config {
     fn validate_names(&self) -> Result<(), ConfigError> {
         let name = self.name.as_str();
         if name.is_empty() || name.len() > crate::wire::limits::NAME_MAX {
-            return field("name", "must have 1 to 255 bytes");
+            return field("name", "must be 1 to 255 bytes long");
         }
         if self.members.validate_names && !valid_name(name) {
-            return field("name", "may hold letters, digits, '-' and '.', and 128 bytes at most");
+            return field("name", "must contain only letters, digits, '-' and '.', and be at most 128 bytes long");
         }
         if self.members.datacenter.len() > 255 {
-            return field("members.datacenter", "must have 255 bytes at most");
+            return field("members.datacenter", "must be at most 255 bytes long");
         }
         if self.security.label.len() > 255 {
-            return field("security.label", "must have 255 bytes at most");
+            return field("security.label", "must be at most 255 bytes long");
         }
         if self.security.allowed.iter().any(|(ip, bits)| *bits > if ip.is_ipv4() { 32 } else { 128 }) {
-            return field("security.allowed", "a prefix has 32 bits at most in IPv4 and 128 in IPv6");
+            return field("security.allowed", "the prefix length must be at most 32 for IPv4 and 128 for IPv6");
         }
         Ok(())
     }
@@ -66,7 +66,7 @@ impl Config {
             ("leave.broadcast_timeout", self.leave.broadcast_timeout),
         ];
         if let Some((name, _)) = positive.iter().find(|(_, d)| d.is_zero()) {
-            return field(name, "must be longer than zero");
+            return field(name, "must be greater than zero");
         }
         if self.probe.timeout > self.probe.interval {
             return field("probe.timeout", "must not be longer than `probe.interval`");
@@ -93,7 +93,7 @@ impl Config {
             if !(min..=max).contains(&value) {
                 return Err(ConfigError::Field {
                     field: name,
-                    problem: format!("is {value}, must be {min} to {max}"),
+                    problem: format!("must be between {min} and {max}, got {value}"),
                 });
             }
         }
@@ -103,17 +103,19 @@ impl Config {
             let held = self.events.buffer_bytes_max;
             return Err(ConfigError::Field {
                 field: "events.buffer_bytes_max",
-                problem: format!("is {held}, must be at least {needed} for events of `events.size_limit`"),
+                problem: format!(
+                    "must be at least {needed} to hold an event as large as `events.size_limit`, got {held}"
+                ),
             });
         }
         if !(self.suspicion.mult > 0.0 && self.suspicion.mult <= 1e6) {
             return field("suspicion.mult", "must be above 0 and at most 1,000,000");
         }
         if !(self.suspicion.max_mult >= 1.0 && self.suspicion.max_mult <= 1e6) {
-            return field("suspicion.max_mult", "must be 1 to 1,000,000");
+            return field("suspicion.max_mult", "must be between 1 and 1,000,000");
         }
         if self.requests.enabled && !self.registry.enabled {
-            return field("requests.enabled", "needs `registry.enabled`");
+            return field("requests.enabled", "requires `registry.enabled`");
         }
         if self.gossip.retransmit_mult == 0 {
             return field("gossip.retransmit_mult", "must be at least 1");

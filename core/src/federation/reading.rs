@@ -75,7 +75,7 @@ pub enum BorderError {
     #[error("No path to datacenter: {0}")]
     Unavailable(String),
     /// A write may or may not have been applied.
-    #[error("it is not known whether this was carried out in the other datacenter; read it again: {0}")]
+    #[error("it is not known whether the remote datacenter applied the write; read the data back to check: {0}")]
     Unknown(String),
     /// One of the [`Limits`] was reached.
     #[error("too many different questions wait for other datacenters: at most {0}, and {1} MiB of answers")]

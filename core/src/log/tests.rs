@@ -172,8 +172,8 @@ fn an_entry_has_bounds_and_nothing_is_written_beyond_them() {
     assert_eq!(replay(&log).entries().count(), 1);
     assert_eq!(
         expected.to_string(),
-        "an entry with 4097 bytes of key and 0 of value is too large for the log: at most 4096 and 1048576 \
-         are allowed"
+        "the entry is too large for the log: the key is 4097 bytes (limit 4096) and the value is 0 bytes \
+         (limit 1048576)"
     );
 }
 
@@ -211,9 +211,9 @@ fn entries_of_no_known_form_end_the_replay() {
 fn faults_name_offset_and_defect() {
     for (log, text) in [
         (&b"tdg-l"[..], "byte 0: the log is cut short"),
-        (b"-----BEGIN", "byte 0: this is no log of registrations"),
-        (b"alive", "byte 0: this is no log of registrations"),
-        (b"tdg-log\x02", "byte 0: the log has format version 2, and only 1 can be read"),
+        (b"-----BEGIN", "byte 0: not a registration log"),
+        (b"alive", "byte 0: not a registration log"),
+        (b"tdg-log\x02", "byte 0: the log has format version 2, but this release only reads version 1"),
         (b"tdg-log\x01\0\0", "byte 8: the log is cut short"),
         (b"tdg-log\x01\0\0\0\0\0\0\0\0\0\0\0\0", "byte 8: the checksum of an entry's length does not match"),
     ] {

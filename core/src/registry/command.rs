@@ -116,7 +116,7 @@ pub enum Erased {
 #[non_exhaustive]
 pub enum RegistryError {
     /// This node has no registry.
-    #[error("the registry is off: `registry.enabled` is not set")]
+    #[error("the registry is disabled: `registry.enabled` is not set")]
     Off,
     /// A check belongs to an instance that is not registered here.
     #[error("ServiceID \"{0}\" does not exist")]
@@ -135,17 +135,17 @@ pub enum RegistryError {
     #[error("CheckID \"{0}\" does not have associated TTL")]
     NotTtl(String),
     /// The node is an agent that has failed. Only that agent could decide.
-    #[error("node \"{0}\" is an agent, and not alive: only it can change its records")]
+    #[error("the agent on node \"{0}\" is not alive, and only that agent can change its catalog entries")]
     NotAlive(String),
     /// The node is a live agent, which cannot be deregistered.
     #[error("node \"{0}\" is an agent, and alive: it goes when it leaves")]
     IsAlive(String),
     /// The node is a member that keeps no registry.
-    #[error("node \"{0}\" is a member without a registry: nothing can be registered there")]
+    #[error("node \"{0}\" does not run the service registry, so nothing can be registered on it")]
     NoRegistry(String),
     /// The agent that decides was not reached, or did not answer in time. In the second case the write may be
     /// in force.
-    #[error("node \"{0}\" is an agent that did not answer: {1}")]
+    #[error("the agent on node \"{0}\" did not respond: {1}")]
     NotForwarded(String, String),
     /// The owner refused the write, with this message.
     #[error("{0}")]

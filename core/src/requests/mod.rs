@@ -119,7 +119,7 @@ pub use self::RequestEvent as RequestNews;
 #[non_exhaustive]
 pub enum RequestError {
     /// Requests are disabled on this node.
-    #[error("requests to other members are off: `requests.enabled` is not set")]
+    #[error("requests to other members are disabled: `requests.enabled` is not set")]
     Off,
     /// The request is too large, and was not sent.
     #[error("the request has {size} bytes; at most {max} are allowed")]

@@ -42,7 +42,7 @@ pub struct SessionId([u8; 16]);
 
 /// The text is not a hyphenated UUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("this is no UUID of 36 characters")]
+#[error("not a valid 36-character UUID")]
 pub struct InvalidSessionId;
 
 impl SessionId {

@@ -145,7 +145,7 @@ pub enum Failure {
     #[error("Must provide key")]
     NoKey,
     /// The key and value together exceed the size limit.
-    #[error("key and value have {size} bytes together, at most {max} are allowed")]
+    #[error("the key and value total {size} bytes; at most {max} are allowed")]
     TooLarge {
         /// Their combined size in bytes.
         size: usize,
@@ -153,10 +153,10 @@ pub enum Failure {
         max: usize,
     },
     /// A session with this ID exists.
-    #[error("there is a session {0} already")]
+    #[error("session {0} already exists")]
     SessionExists(SessionId),
     /// The session's strings together exceed the size limit.
-    #[error("name, node and checks of the session have {size} bytes together, at most {max} are allowed")]
+    #[error("the session's name, node and checks total {size} bytes; at most {max} are allowed")]
     SessionTooLarge {
         /// Their combined size in bytes.
         size: usize,

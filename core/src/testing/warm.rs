@@ -70,11 +70,11 @@ impl Node {
     ) -> Result<Node, ConfigError> {
         let config = config.into();
         if view.get(&config.name).is_none() {
-            let problem = "must be in the view to start from".to_string();
+            let problem = "must be a member of the initial view".to_string();
             return Err(ConfigError::Field { field: "name", problem });
         }
         if config.hash_seed.is_none_or(|seed| view.hash_seed() != seed) {
-            let problem = "must be that of the view to start from".to_string();
+            let problem = "must match the hash seed of the initial view".to_string();
             return Err(ConfigError::Field { field: "hash_seed", problem });
         }
         let mut snapshot = Restored { clock: JOINED, ..Restored::default() };

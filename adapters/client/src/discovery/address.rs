@@ -29,10 +29,10 @@ impl Address {
     /// # Errors
     /// [`Error::Invalid`] with what is wrong with it.
     pub(crate) fn parse(url: &str) -> Result<Address, Error> {
-        let wrong = |what: &str| Error::Invalid(format!("the URL of a store {what}"));
+        let wrong = |what: &str| Error::Invalid(format!("the store URL {what}"));
         let url = url.trim();
         let Some((scheme, rest)) = url.split_once("://") else {
-            return Err(wrong("begins with tidings://, consul://, etcd://, zookeeper:// or exhibitor://"));
+            return Err(wrong("must begin with tidings://, consul://, etcd://, zookeeper:// or exhibitor://"));
         };
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
@@ -40,17 +40,17 @@ impl Address {
         // What looks like a host or a parameter may be half of a password.
         if login.is_empty() && path.contains('@') {
             return Err(wrong(
-                "has an '@' behind a '/': write '/' in a password as %2F, and '@' in a path as %40",
+                "has an '@' after a '/': encode '/' in a password as %2F, and '@' in a path as %40",
             ));
         }
         if login.is_empty() && query.contains('@') {
             return Err(wrong(
-                "has an '@' behind a '?': write '?' in a password as %3F, and '@' in a parameter as %40",
+                "has an '@' after a '?': encode '?' in a password as %3F, and '@' in a parameter as %40",
             ));
         }
         let decode = |what: &str, text: &str| {
             let decoded = percent_decode_str(text).decode_utf8().map(String::from);
-            decoded.map_err(|_| wrong(&format!("has a {what} that is no UTF-8")))
+            decoded.map_err(|_| wrong(&format!("has a {what} that is not valid UTF-8")))
         };
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let mut params = BTreeMap::new();
@@ -87,10 +87,10 @@ impl Address {
         let (scheme, known) = (&self.scheme, known.join(", "));
         let key = match value.as_str() {
             // It may be the rest of a token.
-            "" => "without a value (write '&' in a value as %26)".to_owned(),
+            "" => "without a value (encode '&' in a value as %26)".to_owned(),
             _ => format!("{key:?}"),
         };
-        Err(Error::Invalid(format!("{scheme}:// has no parameter {key}; there are: {known}")))
+        Err(Error::Invalid(format!("{scheme}:// URL has an unknown parameter {key}; supported parameters: {known}")))
     }
 }
 
@@ -123,7 +123,7 @@ mod tests {
         assert!(address.done(&[]).is_ok());
         address.params.insert("tokne".into(), "s3cret".into());
         let error = address.done(&["token", "dc"]).unwrap_err().to_string();
-        assert_eq!(error, r#"etcd:// has no parameter "tokne"; there are: token, dc"#);
+        assert_eq!(error, r#"etcd:// URL has an unknown parameter "tokne"; supported parameters: token, dc"#);
         let rest = Address::parse("consul://a?token=s3&cret").unwrap();
         assert!(!rest.done(&["token"]).unwrap_err().to_string().contains("cret"));
     }
@@ -131,11 +131,11 @@ mod tests {
     #[test]
     fn what_is_no_url_is_named_without_its_secrets() {
         for (url, expected) in [
-            ("", "begins with"),
-            ("127.0.0.1:2379", "begins with"),
-            ("etcd://me:s3/cret@a", "write '/' in a password as %2F"),
-            ("etcd://me:s3cret%ff@a", "a password that is no UTF-8"),
-            ("etcd://me:s?3cret@a", "write '?' in a password as %3F"),
+            ("", "must begin with"),
+            ("127.0.0.1:2379", "must begin with"),
+            ("etcd://me:s3/cret@a", "encode '/' in a password as %2F"),
+            ("etcd://me:s3cret%ff@a", "a password that is not valid UTF-8"),
+            ("etcd://me:s?3cret@a", "encode '?' in a password as %3F"),
         ] {
             let error = Address::parse(url).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains("s3"), "{error}");

@@ -51,7 +51,7 @@ pub struct Election {
 
 impl Election {
     pub(super) fn new(store: Arc<dyn Store>, name: &str) -> Election {
-        let valid = instance::name("the name of an election", name);
+        let valid = instance::name("the election name", name);
         let (ttl, last_error) = (Duration::from_secs(15), watch::Sender::new(None));
         Election { store, name: name.to_owned(), valid, proposal: Vec::new(), ttl, last_error }
     }
@@ -106,7 +106,7 @@ impl Election {
         self.valid.clone()?;
         if !(Duration::from_secs(2)..=Duration::from_secs(3600)).contains(&self.ttl) {
             return Err(Error::Invalid(format!(
-                "the TTL of an election is 2 s to 1 hour, not {:?}",
+                "the election TTL must be between 2 s and 1 hour, got {:?}",
                 self.ttl
             )));
         }
@@ -180,7 +180,7 @@ impl fmt::Debug for Election {
 }
 
 pub(super) fn elections(store: &dyn Store) -> Result<&dyn Elections, Error> {
-    let none = "this store holds no elections: tidings://, consul://, etcd:// and zookeeper:// do";
+    let none = "this store does not support elections; use tidings://, consul://, etcd:// or zookeeper://";
     store.ballots().ok_or_else(|| Error::Unsupported(none.to_owned()))
 }
 
@@ -203,7 +203,7 @@ impl Default for State {
 
 /// The program has lost its leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("leadership lost: another candidate may lead now")]
+#[error("leadership lost: another candidate may now be the leader")]
 pub struct Lost;
 
 /// This program leads, until it is [`lost`](Self::lost) or this is dropped.
@@ -213,7 +213,7 @@ pub struct Lost;
 ///
 /// Drop it when the work has ended, also after the lead was lost: the next candidate then leads at once, and otherwise when
 /// the TTL is over.
-#[must_use = "dropping it resigns"]
+#[must_use = "dropping this value gives up leadership"]
 pub struct Leadership {
     guard: watch::Sender<()>,
     state: watch::Receiver<State>,
@@ -308,7 +308,7 @@ impl Leadership {
         let Leadership { guard, mut state, .. } = self;
         drop(guard);
         if timeout_at(free, over(&mut state)).await.is_err() {
-            return Err(Error::unreachable("the store", "it was not reached before the end of the TTL"));
+            return Err(Error::unreachable("the store", "it could not be reached before the TTL expired"));
         }
         let error = state.borrow().error.clone();
         error.map_or(Ok(()), Err)

@@ -20,7 +20,7 @@ pub enum Error {
         reason: String,
     },
     /// The store rejects the request, and would do so again: credentials, a quota, an invalid value.
-    #[error("{store} refuses: {reason}")]
+    #[error("{store} rejected the request: {reason}")]
     Refused {
         /// The store, as in its URL, without secrets.
         store: String,
@@ -28,16 +28,16 @@ pub enum Error {
         reason: String,
     },
     /// The lease or its record no longer exists in the store.
-    #[error("the store does not have it any more")]
+    #[error("the lease or its record no longer exists in the store")]
     Gone,
     /// Another program has registered an instance with the same ID since.
-    #[error("another program has registered with the same ID since")]
+    #[error("replaced by another program that registered the same instance ID")]
     Replaced,
     /// This store does not support the operation; the text names those that do.
     #[error("{0}")]
     Unsupported(String),
     /// [`wait_for_instances`](super::Watch::wait_for_instances) timed out.
-    #[error("wait timeout exceeded: no {}instance of {service:?} within {}", more(*wanted), DisplayDuration(*wait))]
+    #[error("wait timeout exceeded: {} of {service:?} within {}", shortfall(*wanted), DisplayDuration(*wait))]
     Timeout {
         /// The service.
         service: String,
@@ -77,8 +77,8 @@ impl Error {
     }
 }
 
-fn more(wanted: usize) -> String {
-    if wanted == 1 { String::new() } else { format!("{wanted}th ") }
+fn shortfall(wanted: usize) -> String {
+    if wanted == 1 { "no instance".to_owned() } else { format!("fewer than {wanted} instances") }
 }
 
 /// `10 s`, `1.5 s`

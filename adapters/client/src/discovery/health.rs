@@ -39,7 +39,7 @@ impl HealthServer {
     pub(super) fn start(listen: SocketAddr) -> Result<HealthServer, Error> {
         let wrong = |error: std::io::Error| {
             let reason = tidings_net::errors::reason(&error);
-            Error::Invalid(format!("health cannot be served at {listen}: {reason}"))
+            Error::Invalid(format!("cannot serve the health endpoint on {listen}: {reason}"))
         };
         let listener = std::net::TcpListener::bind(listen).map_err(wrong)?;
         listener.set_nonblocking(true).map_err(wrong)?;

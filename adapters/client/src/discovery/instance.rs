@@ -87,7 +87,7 @@ impl Instance {
         }
         let id = &self.id;
         Err(Error::Invalid(format!(
-            "{id:?} has weights, which layout={layout} does not store: leave them out"
+            "instance {id:?} has weights, which layout={layout} cannot store: remove them"
         )))
     }
 
@@ -110,7 +110,7 @@ impl Instance {
 /// let service = Registration::new("web", 8080).attribute("version", "2").tag("blue");
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "it does nothing until it is given to `Discovery::register`"]
+#[must_use = "a registration does nothing until it is passed to `Discovery::register`"]
 pub struct Registration {
     pub(super) instance: Instance,
     pub(super) ttl: Duration,
@@ -176,28 +176,28 @@ impl Registration {
     /// Checks the limits that apply in all stores.
     pub(super) fn check(&self) -> Result<(), Error> {
         let Instance { service, id, host, attributes, tags, .. } = &self.instance;
-        name("the name of a service", service)?;
-        name("the ID of an instance", id)?;
+        name("the service name", service)?;
+        name("the instance ID", id)?;
         if host.chars().any(|c| c.is_whitespace() || c.is_control() || c == '/') {
             return Err(Error::Invalid(format!(
-                "{host:?} is no host: give an address or a name without a port"
+                "{host:?} is not a valid host: use an IP address or a host name, without a port"
             )));
         }
         if !(Duration::from_secs(1)..=Duration::from_secs(86_400)).contains(&self.ttl) {
-            return Err(Error::Invalid(format!("a TTL is 1 s to 1 day, not {:?}", self.ttl)));
+            return Err(Error::Invalid(format!("the TTL must be between 1 s and 1 day, got {:?}", self.ttl)));
         }
         if self.instance.weights.passing == 0 {
-            return Err(Error::Invalid("the weight of a passing instance is 1 to 65535, not 0".to_owned()));
+            return Err(Error::Invalid("the passing weight must be between 1 and 65535, got 0".to_owned()));
         }
         let words = attributes.iter().flat_map(|(key, value)| [key, value]).chain(tags);
         let bytes: usize = words.map(String::len).sum();
         if bytes > METADATA_MAX {
             return Err(Error::Invalid(format!(
-                "attributes and tags of {id:?} take {bytes} bytes, at most {METADATA_MAX} are allowed"
+                "the attributes and tags of {id:?} total {bytes} bytes; at most {METADATA_MAX} are allowed"
             )));
         }
         if attributes.contains_key("") {
-            return Err(Error::Invalid("an attribute has no name".to_owned()));
+            return Err(Error::Invalid("attribute names must not be empty".to_owned()));
         }
         Ok(())
     }
@@ -208,9 +208,9 @@ pub(super) fn name(what: &str, text: &str) -> Result<(), Error> {
     let problem = if text.is_empty() {
         "is missing".to_owned()
     } else if text.len() > NAME_MAX {
-        format!("has {} bytes, at most {NAME_MAX} are allowed", text.len())
+        format!("is {} bytes long; at most {NAME_MAX} are allowed", text.len())
     } else if text == "." || text == ".." || text.contains(|c: char| c == '/' || c.is_control()) {
-        format!("is {text:?}: it may be no '.' or '..', and have no '/' and no control characters")
+        format!("{text:?} is invalid: it must not be '.' or '..', or contain '/' or control characters")
     } else {
         return Ok(());
     };

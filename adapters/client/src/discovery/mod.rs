@@ -278,11 +278,11 @@ impl Discovery {
     }
 
     fn store_of(&self, query: &Query) -> Result<Arc<dyn Store>, Error> {
-        instance::name("the name of a service", &query.service)?;
+        instance::name("the service name", &query.service)?;
         let Some(name) = &query.datacenter else { return Ok(self.0.store.clone()) };
         let none = || {
             Error::Unsupported(format!(
-                "this store knows no datacenter {name:?}: tidings:// and consul:// do"
+                "cannot query datacenter {name:?}: only tidings:// and consul:// stores support datacenters"
             ))
         };
         self.0.store.elsewhere(name).ok_or_else(none)
@@ -293,17 +293,17 @@ impl Discovery {
 async fn timed<T>(limit: Duration, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     timeout(limit, request)
         .await
-        .unwrap_or_else(|_| Err(Error::unreachable("the store", "no answer in time")))
+        .unwrap_or_else(|_| Err(Error::unreachable("the store", "the request timed out")))
 }
 
 async fn within<T>(request: store::Boxed<'_, T>) -> Result<T, Error> {
     timeout(ANSWER_TIME, request)
         .await
-        .unwrap_or_else(|_| Err(Error::unreachable("the store", "no answer within 10 s")))
+        .unwrap_or_else(|_| Err(Error::unreachable("the store", "no response within 10 s")))
 }
 
 fn runtime() -> Result<(), Error> {
-    let missing = |_| Error::Invalid("a tokio runtime is required, to renew registrations".to_owned());
+    let missing = |_| Error::Invalid("a tokio runtime is required to renew registrations".to_owned());
     tokio::runtime::Handle::try_current().map(drop).map_err(missing)
 }
 

@@ -31,10 +31,11 @@ fn address(address: Address) -> Result<Arc<dyn Store>, Error> {
         "zookeeper" | "exhibitor" => Ok(Arc::new(super::store::zookeeper::ZooKeeper::open(address)?)),
         #[cfg(not(feature = "zookeeper"))]
         scheme @ ("zookeeper" | "exhibitor") => Err(Error::Invalid(format!(
-            "{scheme}:// is not built in: build tidings-client, or the package tidings for the command line, with --features zookeeper"
+            "this build does not support {scheme}://: rebuild tidings-client (or the tidings package, for the CLI) \
+             with --features zookeeper"
         ))),
         other => Err(Error::Invalid(format!(
-            "there is no store {other}://; there are: tidings, consul, etcd, zookeeper, exhibitor"
+            "unknown store scheme {other}://; supported schemes: tidings, consul, etcd, zookeeper, exhibitor"
         ))),
     }
 }
@@ -108,7 +109,7 @@ fn read_token(path: &str) -> Result<String, Error> {
     file.take(TOKEN_FILE_MAX).read_to_string(&mut text).map_err(|error| invalid(&error))?;
     match trimmed(&text) {
         token if token.is_empty() || token.contains(char::is_control) => {
-            Err(invalid(&"it must have one line"))
+            Err(invalid(&"it must contain exactly one line"))
         }
         token => Ok(token.to_owned()),
     }
@@ -134,6 +135,6 @@ mod tests {
         std::fs::write(&file, "secret\r\n").unwrap();
         assert_eq!((token(None), token(Some("other"))), (Ok("secret".into()), Ok("other".into())));
         std::fs::write(&file, "two\nlines").unwrap();
-        assert!(token(None).unwrap_err().ends_with("it must have one line"));
+        assert!(token(None).unwrap_err().ends_with("it must contain exactly one line"));
     }
 }

@@ -37,7 +37,7 @@ pub use self::RegistrationStatus as Link;
 ///
 /// Dropping it deregisters the service in the background. An exiting process does not wait for that, so call
 /// [`leave`](Self::leave); otherwise the service expires after its TTL.
-#[must_use = "dropping it withdraws the service"]
+#[must_use = "dropping this handle deregisters the service"]
 pub struct ServiceHandle {
     desired: watch::Sender<DesiredState>,
     link: watch::Receiver<RegistrationStatus>,
@@ -119,7 +119,9 @@ impl ServiceHandle {
         let (old, new) = (self.desired.borrow().instance.clone(), &mut service.instance);
         if new.service != old.service {
             let (new, old) = (&new.service, &old.service);
-            return Err(Error::Invalid(format!("this is the service {old:?}: register {new:?} beside it")));
+            return Err(Error::Invalid(format!(
+                "cannot change the service name from {old:?} to {new:?}: register {new:?} separately"
+            )));
         }
         new.id.clone_from(&old.id);
         new.registration = old.registration;
@@ -312,7 +314,7 @@ impl Task {
         let server = self.health.as_ref().filter(|_| self.store.is_agent())?;
         let silence = server.since_last_probe();
         (silence > self.ttl).then(|| {
-            let reason = format!("it has sent no health probe for {} s", silence.as_secs());
+            let reason = format!("it has not probed the health endpoint for {} s", silence.as_secs());
             Error::unreachable("the agent", reason)
         })
     }

@@ -82,7 +82,7 @@ impl Channel {
         let stream = dial::tcp(endpoint, deadline).await?;
         // Requests are small, and the next one may wait for the answer.
         let _ = stream.set_nodelay(true);
-        let late = |_| "no answer in time".to_owned();
+        let late = |_| "timed out waiting for a response".to_owned();
         let (stream, scheme): (Connection, _) = match security {
             None => (Box::new(stream), "http"),
             Some(security) => {
@@ -139,7 +139,7 @@ impl Channel {
         if head.status != StatusCode::OK {
             // From a proxy: etcd itself always returns 200.
             return Err(CallError::Lost(format!(
-                "HTTP status {} instead of a gRPC response",
+                "received HTTP status {} instead of a gRPC response",
                 head.status.as_u16()
             )));
         }
@@ -159,7 +159,7 @@ impl Channel {
         metadata: &Metadata,
     ) -> Result<A, CallError> {
         let mut answers = self.call(method, message, Requests::Single, metadata).await?;
-        answers.next().await?.ok_or_else(|| CallError::Lost("an answer without a message".to_owned()))
+        answers.next().await?.ok_or_else(|| CallError::Lost("the gRPC response contained no message".to_owned()))
     }
 }
 

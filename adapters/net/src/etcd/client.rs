@@ -241,7 +241,7 @@ impl Client {
         retry: RetryPolicy,
         deadline: Instant,
     ) -> Result<(A, ResponseStream), Attempt> {
-        let unavailable = |_| Attempt::Last(EtcdError::Away("no answer in time".to_owned()));
+        let unavailable = |_| Attempt::Last(EtcdError::Away("timed out waiting for a response".to_owned()));
         let link =
             timeout_at(deadline, self.link()).await.map_err(unavailable)?.map_err(|error| match error {
                 EtcdError::Away(_) => Attempt::Again(error),
@@ -270,11 +270,11 @@ impl Client {
         let answered = timeout_at(end, async {
             let mut answers = link.channel.call(method, message, requests, &metadata).await?;
             let first = answers.next().await?;
-            let none = || CallError::Lost("an answer without a message".to_owned());
+            let none = || CallError::Lost("the gRPC response contained no message".to_owned());
             Ok((first.ok_or_else(none)?, answers))
         });
         let silent =
-            |_| Err(CallError::Lost(format!("no answer within {:.1} s", (end - start).as_secs_f64())));
+            |_| Err(CallError::Lost(format!("no response within {:.1} s", (end - start).as_secs_f64())));
         let answered = answered.await.unwrap_or_else(silent);
         guard.link = None;
         let error = match answered {
@@ -360,16 +360,16 @@ impl Client {
         let channel = channel.map_err(CallError::NotSent)?;
         let no_answer = |words: &str| {
             let hint = match security {
-                None => "; if it requires TLS, write etcds://",
-                Some(Security { identity: None, .. }) => "; if it requires a client certificate, name one",
+                None => "; if it requires TLS, use etcds://",
+                Some(Security { identity: None, .. }) => "; if it requires a client certificate, configure one",
                 Some(_) => "",
             };
-            CallError::NotSent(format!("it does not answer as etcd does: {words}{hint}"))
+            CallError::NotSent(format!("the server did not respond like etcd: {words}{hint}"))
         };
         let metadata = Metadata::default();
         let response = channel.unary(STATUS, &StatusRequest {}, &metadata);
         let status: Result<StatusResponse, _> =
-            timeout_at(deadline, response).await.map_err(|_| no_answer("no answer in time"))?;
+            timeout_at(deadline, response).await.map_err(|_| no_answer("timed out waiting for a response"))?;
         let version = match status {
             Ok(status) => status.version,
             Err(CallError::NotSent(words) | CallError::Lost(words)) => return Err(no_answer(&words)),
@@ -389,7 +389,7 @@ impl Client {
         let response =
             timeout(self.inner.config.patience, channel.unary(AUTHENTICATE, &request, &metadata)).await;
         let response =
-            response.map_err(|_| CallError::NotSent("no answer to name and password in time".to_owned()))?;
+            response.map_err(|_| CallError::NotSent("authentication timed out".to_owned()))?;
         match response {
             Ok(AuthenticateResponse { token }) => Ok(Some(token)),
             // No token is needed.
@@ -408,7 +408,7 @@ impl Client {
         words: String,
     ) -> Attempt {
         if self.inner.config.login.is_none() {
-            return Attempt::Last(EtcdError::Refused(format!("{words}: it requires a user and a password")));
+            return Attempt::Last(EtcdError::Refused(format!("{words}: etcd requires a user name and password")));
         }
         let mut token = link.token.lock().await;
         if *token != refused {

@@ -8,19 +8,19 @@ use super::channel::Status;
 #[derive(Clone, Debug, Error)]
 pub enum EtcdError {
     /// No member is available, or none knows a leader. Nothing was done.
-    #[error("no etcd answers: {0}")]
+    #[error("etcd is unavailable: {0}")]
     Away(String),
     /// etcd rejected the request. Nothing was done.
-    #[error("etcd refuses: {0}")]
+    #[error("etcd rejected the request: {0}")]
     Refused(String),
     /// The request exceeds etcd's limits. Nothing was done.
-    #[error("too much for one transaction of etcd: {0}")]
+    #[error("too large for a single etcd transaction: {0}")]
     TooLarge(String),
     /// A write was sent, and whether it was done is not known.
-    #[error("whether etcd made the change is not known: {0}")]
+    #[error("it is not known whether etcd applied the change: {0}")]
     Unknown(String),
     /// Every attempt conflicted with another writer. Nothing was done.
-    #[error("others change the same keys so often that this change could not be made")]
+    #[error("the change was not applied because it kept conflicting with other writes to the same keys")]
     Contended,
     /// A record cannot be read.
     #[error("{0}")]

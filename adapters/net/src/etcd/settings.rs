@@ -86,23 +86,23 @@ impl EtcdConfig {
         let or = |given: String, other: &str| if given.is_empty() { other.to_owned() } else { given };
         let given = if address.endpoints.is_empty() { &settings.endpoints } else { &address.endpoints };
         if given.is_empty() {
-            return Err("no etcd is named: write etcd://HOST:2379, or set 'endpoints'".to_owned());
+            return Err("no etcd endpoint is configured: use etcd://HOST:2379, or set 'endpoints'".to_owned());
         }
         let endpoints: Vec<(String, Option<bool>)> =
             given.iter().map(|text| endpoint(text)).collect::<Result<_, _>>()?;
         let schemes = || endpoints.iter().filter_map(|(_, secure)| *secure);
         if schemes().any(|secure| secure) && schemes().any(|secure| !secure) {
-            return Err("some endpoints of etcd are http and some https: all must be the same".to_owned());
+            return Err("the etcd endpoints mix http and https: use the same scheme for all of them".to_owned());
         }
         let path = |text: &str| Some(text).filter(|text| !text.is_empty()).map(PathBuf::from);
         let identity = match (path(&settings.cert_file), path(&settings.key_file)) {
             (None, None) => None,
             (Some(cert), Some(key)) => Some((cert, key)),
             (Some(_), None) => {
-                return Err("the certificate for etcd needs its key: set 'key_file'".to_owned());
+                return Err("the etcd client certificate requires a private key: set 'key_file'".to_owned());
             }
             (None, Some(_)) => {
-                return Err("the key for etcd needs its certificate: set 'cert_file'".to_owned());
+                return Err("the etcd client key requires a certificate: set 'cert_file'".to_owned());
             }
         };
         let ca = path(&settings.ca_file);
@@ -112,10 +112,10 @@ impl EtcdConfig {
             (true, true) => None,
             (false, false) => Some(Login { user, password }),
             (false, true) if user.contains(':') => {
-                return Err("etcd's user contains a ':': set 'user' and 'password' separately".to_owned());
+                return Err("the etcd user name contains a ':': set 'user' and 'password' separately".to_owned());
             }
-            (false, true) => return Err(format!("etcd's user {user:?} needs a password")),
-            (true, false) => return Err("the password for etcd needs a user".to_owned()),
+            (false, true) => return Err(format!("the etcd user {user:?} needs a password")),
+            (true, false) => return Err("an etcd password is set without a user name".to_owned()),
         };
         let prefix = or(address.prefix, settings.prefix.trim_matches('/'));
         Ok(EtcdConfig {
@@ -144,22 +144,21 @@ impl Address {
             return Ok(Address::default());
         }
         let Some(scheme) = SCHEMES.into_iter().find(|scheme| text.starts_with(scheme)) else {
-            return Err("the address of an etcd begins with etcd:// or, over TLS, with etcds://".to_owned());
+            return Err("the etcd address must begin with etcd://, or etcds:// for TLS".to_owned());
         };
         let (authority, prefix) = text[scheme.len()..].split_once('/').unwrap_or((&text[scheme.len()..], ""));
         let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
         if login.is_empty() && prefix.contains('@') {
             // What looks like a host may be half of a password.
             return Err(
-                "the address of etcd has an '@' behind a '/': write '/' in a password as %2F, and '@' in a \
-                        prefix as %40"
+                "the etcd address has an '@' after a '/': encode '/' in a password as %2F, and '@' in a prefix as %40"
                     .to_owned(),
             );
         }
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let decode = |what: &str, text: &str| {
             let decoded = percent_decode_str(text).decode_utf8();
-            decoded.map(String::from).map_err(|_| format!("the {what} in the address of etcd is no UTF-8"))
+            decoded.map(String::from).map_err(|_| format!("the {what} in the etcd address is not valid UTF-8"))
         };
         Ok(Address {
             secure: scheme == "etcds://",
@@ -182,13 +181,13 @@ fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
         Some(("http", rest)) => (rest, Some(false)),
         Some(("https", rest)) => (rest, Some(true)),
         Some(_) => {
-            return Err("an endpoint of etcd is HOST:PORT, http://HOST:PORT or https://HOST:PORT".to_owned());
+            return Err("an etcd endpoint must be HOST:PORT, http://HOST:PORT or https://HOST:PORT".to_owned());
         }
         None => (text, None),
     };
     let rest = rest.trim_end_matches('/');
     if rest.contains('@') {
-        return Err("an endpoint of etcd has no user: set 'user' and 'password'".to_owned());
+        return Err("an etcd endpoint must not contain credentials: set 'user' and 'password' instead".to_owned());
     }
     // An IPv6 address has colons of its own, and brackets around it.
     let (host, port) = match rest.rsplit_once(':') {
@@ -197,14 +196,14 @@ fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
     };
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     if bare.unwrap_or(host).is_empty() {
-        return Err("there is no host in an endpoint of etcd, which is HOST:PORT".to_owned());
+        return Err("an etcd endpoint is missing its host: use HOST:PORT".to_owned());
     }
     if bare.is_none() && host.contains(':') {
-        return Err("an endpoint of etcd has an address of version 6 without brackets".to_owned());
+        return Err("an etcd endpoint has an IPv6 address without brackets: use [ADDRESS]:PORT".to_owned());
     }
     if host.contains(|c: char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '?' | '#')) {
         // A query string may contain a password.
-        return Err("an endpoint of etcd contains a space, '/', '?' or '#': write HOST:PORT".to_owned());
+        return Err("an etcd endpoint contains a space, '/', '?' or '#': use HOST:PORT".to_owned());
     }
     let port = match port {
         None => PORT,
@@ -213,7 +212,7 @@ fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
             // It may be the password of a user whose host is missing.
             _ => {
                 return Err(format!(
-                    "there is no port from 1 to 65535 behind {host:?} in an endpoint of etcd, which is HOST:PORT"
+                    "the etcd endpoint {host:?} has an invalid port: use HOST:PORT with a port from 1 to 65535"
                 ));
             }
         },
@@ -269,16 +268,16 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named_and_passwords_are_not_shown() {
         for (address, expected) in [
-            ("etcd://", "no etcd is named"),
-            ("http://one", "begins with etcd://"),
-            ("etcd://me:s3cret@one:x", r#"no port from 1 to 65535 behind "one""#),
-            ("etcd://me:s3cret@one:0", "no port from 1 to 65535"),
-            ("etcd://me:s3cret@:1", "there is no host in"),
-            ("etcd://me:s3/cret@one", "write '/' in a password as %2F"),
-            ("etcd://me:s3cret%ff@one", "the password in the address of etcd is no UTF-8"),
-            ("etcd://::1", "version 6 without brackets"),
+            ("etcd://", "no etcd endpoint is configured"),
+            ("http://one", "must begin with etcd://"),
+            ("etcd://me:s3cret@one:x", r#"endpoint "one" has an invalid port"#),
+            ("etcd://me:s3cret@one:0", "a port from 1 to 65535"),
+            ("etcd://me:s3cret@:1", "is missing its host"),
+            ("etcd://me:s3/cret@one", "encode '/' in a password as %2F"),
+            ("etcd://me:s3cret%ff@one", "the password in the etcd address is not valid UTF-8"),
+            ("etcd://::1", "IPv6 address without brackets"),
             ("etcd://me@one", r#"user "me" needs a password"#),
-            ("etcd://:s3cret@one", "needs a user"),
+            ("etcd://:s3cret@one", "without a user name"),
         ] {
             let error = of(address).unwrap_err();
             assert!(error.contains(expected), "{address}: {error}");
@@ -292,7 +291,7 @@ mod tests {
         assert!(files("", "k").unwrap_err().contains("set 'cert_file'"));
         let endpoints = vec!["http://a".to_owned(), "https://b".to_owned()];
         let mixed = EtcdConfig::new("", &EtcdSettings { endpoints, ..EtcdSettings::default() });
-        assert!(mixed.unwrap_err().contains("all must be the same"));
+        assert!(mixed.unwrap_err().contains("use the same scheme"));
     }
 
     quickcheck! {

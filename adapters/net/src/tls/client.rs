@@ -106,7 +106,7 @@ pub async fn connect_as(
         (Ok(name), _) => name,
         // The name does not matter, and an IP address is not sent as SNI.
         (Err(_), Trust::Anybody) => ServerName::IpAddress(Ipv4Addr::UNSPECIFIED.into()),
-        (Err(_), _) => return Err(format!("tls: {host:?} is no host name")),
+        (Err(_), _) => return Err(format!("tls: {host:?} is not a valid host name")),
     };
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     Ok(Box::new(stream.map_err(|error| failure(&error))?))
@@ -132,16 +132,16 @@ fn failure(error: &io::Error) -> String {
 fn distrust(error: &CertificateError) -> Option<&'static str> {
     match error {
         CertificateError::UnknownIssuer => {
-            Some("its issuer is not trusted here; add the issuer to the trusted authorities")
+            Some("its issuer is not trusted; add the issuer to the trusted CA certificates")
         }
         CertificateError::BadSignature => {
-            Some("a signature is wrong, or made with an RSA key of less than 2048 bits")
+            Some("a signature is invalid, or was made with an RSA key shorter than 2048 bits")
         }
         CertificateError::Other(other) => match other.0.to_string().as_str() {
             "CaUsedAsEndEntity" => {
-                Some("it is self-signed and not trusted here; add it to the trusted authorities")
+                Some("it is self-signed and not trusted; add it to the trusted CA certificates")
             }
-            "UnsupportedCertVersion" => Some("it is of version 1 of X.509; make one of version 3"),
+            "UnsupportedCertVersion" => Some("X.509 version 1 is not supported; reissue the certificate as version 3"),
             _ => None,
         },
         _ => None,
@@ -163,7 +163,7 @@ fn config(trust: Trust<'_>, identity: Option<Identity<'_>>) -> Result<ClientConf
     let private = private_key(key).map_err(|error| format!("tls: {error}"))?;
     builder.with_client_auth_cert(chain, private).map_err(|error| {
         let (cert, key) = (cert.display(), key.display());
-        format!("tls: the certificate in {cert} and the key in {key} do not go together: {error}")
+        format!("tls: the certificate in {cert} does not match the key in {key}: {error}")
     })
 }
 
@@ -177,7 +177,7 @@ fn system_roots() -> Result<Arc<RootCertStore>, String> {
                 let usual = SYSTEM_FILES.into_iter().find(|path| Path::new(path).exists());
                 usual.map(PathBuf::from).ok_or_else(|| {
                     format!(
-                        "tls: no certificates of authorities: none of {} exists, and SSL_CERT_FILE is not set",
+                        "tls: no CA certificates found: none of {} exists, and SSL_CERT_FILE is not set",
                         SYSTEM_FILES.join(", ")
                     )
                 })?

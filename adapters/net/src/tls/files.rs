@@ -39,7 +39,7 @@ impl Saved {
         let bytes = std::fs::read(path).map_err(|error| unreadable(path, error))?;
         let text = text::decode_lossy(&bytes);
         if is_pkcs12(&bytes) {
-            let words = "it is a PKCS #12 file (.pfx, .p12); `openssl pkcs12 -in FILE -nodes` writes what is in it as PEM";
+            let words = "this is a PKCS #12 file (.pfx, .p12); convert it to PEM with `openssl pkcs12 -in FILE -nodes`";
             return Err(PemError::Content { path: path.to_owned(), reason: words.to_owned() });
         }
         // DER begins with a sequence.
@@ -59,7 +59,9 @@ fn unreadable(path: &Path, error: std::io::Error) -> PemError {
     const STARTS: [&str; 2] = ["-----BEGIN", "LS0tLS1CRUdJT"];
     let text = path.to_string_lossy();
     if STARTS.iter().any(|start| text.contains(start)) {
-        let reason = "this is the content of a PEM file; save it, and give the file's path".to_owned();
+        let reason = "expected a file path, but got the contents of a PEM file; save them to a file and \
+                      pass its path"
+            .to_owned();
         return PemError::Content { path: "(not shown)".into(), reason };
     }
     FileError::new("open", path, error).into()
@@ -87,7 +89,7 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemErro
     let wrong = |reason: String| PemError::Content { path: path.to_owned(), reason };
     let found = found.map_err(|error| wrong(pem_fault(&text, &error).to_owned()))?;
     if found.is_empty() {
-        return Err(wrong("no certificate in it; PEM with 'BEGIN CERTIFICATE' is expected".to_owned()));
+        return Err(wrong("no certificate found; expected a PEM file with 'BEGIN CERTIFICATE'".to_owned()));
     }
     Ok(found)
 }
@@ -97,14 +99,15 @@ fn pem_fault(text: &str, error: &pem::Error) -> &'static str {
     let has_lines = text.trim().lines().count() > 2;
     match error {
         _ if text.contains("-----BEGIN") && !has_lines => {
-            "its line ends are lost, as in some environment variables: the lines with BEGIN and END stand alone in PEM"
+            "the line breaks are missing, which can happen in environment variables; the PEM BEGIN and END markers \
+             must be on separate lines"
         }
         pem::Error::MissingSectionEnd { .. } => {
-            "a line with END is missing, or does not match the one with BEGIN"
+            "the PEM END line is missing, or does not match the BEGIN line"
         }
-        pem::Error::IllegalSectionStart { .. } => "a line with BEGIN is not as PEM has it",
-        pem::Error::Base64Decode(_) => "between BEGIN and END stands something that is no base64",
-        _ => "it is no PEM",
+        pem::Error::IllegalSectionStart { .. } => "a PEM BEGIN line is malformed",
+        pem::Error::Base64Decode(_) => "the text between the BEGIN and END lines is not valid base64",
+        _ => "not a valid PEM file",
     }
 }
 
@@ -114,12 +117,14 @@ fn pem_fault(text: &str, error: &pem::Error) -> &'static str {
 /// It cannot be read, or has none without a password, or one that TLS cannot use.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, PemError> {
     let wrong = |reason: &str| PemError::Content { path: path.to_owned(), reason: reason.to_owned() };
-    let expected = "no private key in it; PEM with 'BEGIN PRIVATE KEY' is expected";
+    let expected = "no private key found; expected a PEM file with 'BEGIN PRIVATE KEY'";
     let key = match Saved::read(path)? {
         Saved::Der(bytes) => PrivateKeyDer::try_from(bytes).map_err(|_| wrong(expected)),
         Saved::Pem(text) => PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
             wrong(match error {
-                _ if text.contains("ENCRYPTED") => "the key has a password; `openssl pkey` writes it without",
+                _ if text.contains("ENCRYPTED") => {
+                    "the key is password-protected; remove the password with `openssl pkey`"
+                }
                 pem::Error::NoItemsFound => expected,
                 error => pem_fault(&text, &error),
             })
@@ -127,11 +132,11 @@ pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, PemError> {
     }?;
     if super::provider().key_provider.load_private_key(key.clone_key()).is_err() {
         let found = match rsa_bits(key.secret_der()) {
-            Some(bits) => format!("this RSA key of {bits} bits cannot be used"),
+            Some(bits) => format!("{bits}-bit RSA keys are not supported"),
             None => "the key is damaged or of an unsupported type".to_owned(),
         };
         return Err(wrong(&format!(
-            "{found}; use RSA of 2048, 3072 or 4096 bits, ECDSA with P-256 or P-384, or Ed25519"
+            "{found}; use RSA (2048, 3072 or 4096 bits), ECDSA (P-256 or P-384), or Ed25519"
         )));
     }
     Ok(key)
@@ -160,10 +165,10 @@ mod tests {
         let key = "MIGHAgEAMBMGByqGSM49AgEG";
         let complete = format!("-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
         for (text, expected) in [
-            (complete.replace('\n', ""), "line ends are lost"),
-            (complete.replace('\n', " "), "line ends are lost"),
-            (complete.replace("-----END PRIVATE KEY-----", "x\ny"), "END is missing"),
-            (complete.replace(key, "****"), "no base64"),
+            (complete.replace('\n', ""), "line breaks are missing"),
+            (complete.replace('\n', " "), "line breaks are missing"),
+            (complete.replace("-----END PRIVATE KEY-----", "x\ny"), "END line is missing"),
+            (complete.replace(key, "****"), "not valid base64"),
         ] {
             std::fs::write(&path, &text).unwrap();
             for error in [certificates(&path).unwrap_err(), private_key(&path).unwrap_err()] {
@@ -191,7 +196,7 @@ mod tests {
         {
             let error = private_key(Path::new(given)).unwrap_err();
             let shown = format!("{error} {error:?}");
-            assert!(shown.contains("give the file's path") && !shown.contains("MIGH"), "{shown}");
+            assert!(shown.contains("expected a file path") && !shown.contains("MIGH"), "{shown}");
         }
     }
 
@@ -215,7 +220,7 @@ mod tests {
             std::fs::write(&file, format!("-----BEGIN {label}-----\n{start}\n-----END {label}-----\n"))
                 .unwrap();
             let error = private_key(file.path()).unwrap_err().to_string();
-            assert!(error.contains("RSA key of 1024 bits") && error.contains("2048"), "{error}");
+            assert!(error.contains("1024-bit RSA keys") && error.contains("2048"), "{error}");
         }
     }
 }

@@ -48,7 +48,7 @@ impl Network {
     /// Outside of a tokio runtime.
     #[must_use]
     pub fn host(&self, ip: impl Into<IpAddr>) -> Host {
-        let tokio = Tokio::current().expect("a host in memory must be created within a tokio runtime");
+        let tokio = Tokio::current().expect("an in-memory host must be created within a tokio runtime");
         Host { network: self.clone(), tokio, ip: ip.into() }
     }
 }
@@ -101,7 +101,7 @@ impl Runtime for Host {
         _: String,
         _: u16,
     ) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static {
-        ready(Err(io::Error::other("a network in memory has no names: use an IP address")))
+        ready(Err(io::Error::other("an in-memory network cannot resolve host names: use an IP address")))
     }
 
     fn alarm(&self) -> TokioAlarm {

@@ -130,7 +130,7 @@ async fn a_peer_that_never_reads_holds_no_more_than_its_backlog() {
         assert!(sent <= 256 << 20, "nothing stops the backlog");
         tokio::task::yield_now().await;
     };
-    assert!(error.contains("no room for 1048576 more bytes"), "{error}");
+    assert!(error.contains("no room in the send buffer for 1048576 more bytes"), "{error}");
     assert!(!streams.is_open(id));
     // The task ends, and with it what it held.
     while streams.room.available_permits() < LIMITS.backlog_max {

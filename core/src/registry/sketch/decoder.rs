@@ -25,10 +25,10 @@ pub struct Difference {
 #[non_exhaustive]
 pub enum SketchError {
     /// The length is not a multiple of the symbol size.
-    #[error("coded symbols have {SYMBOL_BYTES} bytes each, and these do not come out even")]
+    #[error("the length of the coded symbols is not a multiple of {SYMBOL_BYTES} bytes")]
     Malformed,
     /// As many symbols as are allowed did not suffice.
-    #[error("the difference is too large for the symbols allowed")]
+    #[error("the set difference is too large to decode within the symbol limit")]
     TooManySymbols,
     /// The symbols contradict one another: the peer is broken, has another key or lies. Or a check
     /// matched by chance: about once in 5,000 differences of 2,000 digests and once in 40,000 of

@@ -55,13 +55,13 @@ pub struct Coordinate {
 #[non_exhaustive]
 pub enum BadCoordinate {
     /// The payload of the ack has an unknown version.
-    #[error("coordinate of unknown version {0}, known is 1")]
+    #[error("unsupported coordinate version {0}, expected 1")]
     Version(u8),
     /// The payload cannot be decoded.
     #[error("malformed coordinate: {0}")]
     Malformed(#[from] Malformed),
     /// It has a different number of dimensions.
-    #[error("coordinate has {0} dimensions, here are 8")]
+    #[error("coordinate has {0} dimensions, expected 8")]
     Dimensions(usize),
     /// A component is NaN, infinite, or negative where it must not be.
     #[error("coordinate is not valid")]

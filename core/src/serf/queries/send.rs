@@ -76,7 +76,7 @@ impl Serf {
         for (tag, expression) in &params.tags {
             if let Err(reason) = check_expression(expression) {
                 return Err(CommandError::Invalid(alloc::format!(
-                    "the expression {expression:?} for the tag {tag:?} can match nothing: {reason}"
+                    "invalid regular expression {expression:?} for tag {tag:?}: {reason}"
                 )));
             }
         }

@@ -238,13 +238,13 @@ fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
     }
     let (host, port) = match host_port.rsplit_once(':') {
         Some((host, port)) => {
-            (host, port.parse().map_err(|_| format!("address {address}: '{port}' is no port number"))?)
+            (host, port.parse().map_err(|_| format!("address {address}: '{port}' is not a valid port number"))?)
         }
         None => (host_port, default_port),
     };
     if host.is_empty() || host.len() > 253 || host.contains([':', '[', ']', ' ']) {
         return Err(format!(
-            "address {address}: '{host}' is no host name; give host, host:port or [v6]:port"
+            "address {address}: '{host}' is not a valid host name; use host, host:port or [IPv6]:port"
         ));
     }
     // Resolvers read `010` as octal, and some single numbers as complete addresses.
@@ -254,7 +254,7 @@ fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
         .is_some_and(|last| !last.is_empty() && last.bytes().all(|byte| byte.is_ascii_digit()))
     {
         return Err(format!(
-            "address {address}: '{host}' is no IP address; its numbers are decimal, from 0 to 255"
+            "address {address}: '{host}' is not a valid IP address; use four decimal numbers from 0 to 255"
         ));
     }
     Ok(JoinStep::Resolve { host: host.to_string(), port })
@@ -292,7 +292,7 @@ mod tests {
             assert_eq!(format!("{:?}", parse(text, 7000).unwrap()), looked_up, "{text}");
         }
         for text in ["127.0.0.011", "300.1.1.1:99", "web/2130706433"] {
-            assert!(parse(text, 7000).unwrap_err().contains("is no IP address"), "{text}");
+            assert!(parse(text, 7000).unwrap_err().contains("is not a valid IP address"), "{text}");
         }
         for text in ["", ":99", "a b", "[fe80::1%]:99", "[db%eth0]:99", "db:99999", "[fe80::1%eth0]:port"] {
             assert!(parse(text, 7000).is_err(), "{text}");

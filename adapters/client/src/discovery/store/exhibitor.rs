@@ -47,13 +47,14 @@ struct List {
 impl Exhibitor {
     pub(super) fn new(address: &Address) -> Result<Exhibitor, Error> {
         if !address.user.is_empty() {
-            return Err(Error::Invalid("exhibitor:// takes no user and no password".to_owned()));
+            return Err(Error::Invalid("exhibitor:// URLs do not accept a user or password".to_owned()));
         }
         let client = |host: &String| Ok(Client::new(with_port(host, PORT)?, None, ANSWER_MAX));
         let clients = address.hosts.iter().map(client).collect::<Result<Vec<_>, Error>>()?;
         if clients.is_empty() || address.path.is_empty() {
             return Err(Error::Invalid(
-                "exhibitor:// is the URL of a list: exhibitor://HOST:8080/exhibitor/v1/cluster/list"
+                "an exhibitor:// URL must point to the server list, as in \
+                 exhibitor://HOST:8080/exhibitor/v1/cluster/list"
                     .to_owned(),
             ));
         }
@@ -102,15 +103,15 @@ impl Exhibitor {
         let reply = client.send(Method::GET, path, "", REQUEST_TIMEOUT).await;
         let reply = reply.map_err(|error| Error::unreachable(&*url, error.to_string()))?;
         if !reply.status.is_success() {
-            let reason = format!("it answers {}", reply.status);
+            let reason = format!("it returned {}", reply.status);
             let is_final = reply.status.is_client_error();
             return Err(if is_final { Error::refused(url, reason) } else { Error::unreachable(url, reason) });
         }
         let list: List = serde_json::from_slice(&reply.body)
-            .map_err(|error| Error::refused(&*url, format!("its answer is no list of servers: {error}")))?;
+            .map_err(|error| Error::refused(&*url, format!("the response is not a server list: {error}")))?;
         let servers: Vec<_> = list.servers.iter().flat_map(|host| with_port(host, list.port)).collect();
         if servers.is_empty() {
-            return Err(Error::unreachable(url, "it knows no servers of ZooKeeper now"));
+            return Err(Error::unreachable(url, "it currently lists no ZooKeeper servers"));
         }
         Ok(servers)
     }

@@ -58,7 +58,7 @@ impl Client {
         });
         let (response, winner) = first_success(attempts, DELAY).await.map_err(|errors| {
             let outage = errors.into_iter().flatten().next();
-            outage.unwrap_or_else(|| EtcdError::Away("no answer in time".to_owned()))
+            outage.unwrap_or_else(|| EtcdError::Away("timed out waiting for a response".to_owned()))
         })?;
         if let Some(link) = winner {
             // The canceled copies have marked their connections as slow, and one of them may have used this one.

@@ -141,7 +141,7 @@ impl Agent {
     async fn take_seat(&self, election: &str, proposal: &[u8], ttl: Duration) -> Result<Lease, Error> {
         if ttl > TTL_MAX {
             return Err(Error::Invalid(format!(
-                "the TTL of an election at an agent is {} s at most, not {} s",
+                "the election TTL must be at most {} s when using an agent, got {} s",
                 TTL_MAX.as_secs(),
                 ttl.as_secs_f64()
             )));
@@ -149,7 +149,7 @@ impl Agent {
         if proposal.len() > PROPOSAL_MAX {
             let size = proposal.len();
             return Err(Error::Invalid(format!(
-                "the proposal has {size} bytes, at most {PROPOSAL_MAX} are allowed"
+                "the proposal is {size} bytes; at most {PROPOSAL_MAX} are allowed"
             )));
         }
         let key = self.key(election);
@@ -250,7 +250,7 @@ impl Agent {
 
     pub(super) fn no_lock(&self, key: &str) -> Error {
         self.refused(format!(
-            "the key {key:?} is there already, and is no lock: delete it, or take another name"
+            "the key {key:?} already exists and is not a lock: delete it, or choose another name"
         ))
     }
 

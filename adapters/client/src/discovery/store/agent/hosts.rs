@@ -71,22 +71,22 @@ impl AgentPool {
         let scheme = address.scheme.clone();
         let wrong = |what: &str| Error::Invalid(format!("{scheme}:// {what}"));
         if !address.user.is_empty() || !address.password.is_empty() {
-            return Err(wrong("takes no user: give the token as ?token=..."));
+            return Err(wrong("URLs do not accept a user or password: pass the token as ?token=..."));
         }
         if !(1..=HOSTS_MAX).contains(&address.hosts.len()) {
-            return Err(wrong(&format!("takes 1 to {HOSTS_MAX} hosts, such as {scheme}://127.0.0.1:{PORT}")));
+            return Err(wrong(&format!("URLs must list 1 to {HOSTS_MAX} hosts, as in {scheme}://127.0.0.1:{PORT}")));
         }
         let ca = address.take("ca").map(Into::into);
         let is_secure = match address.take("tls").map(|word| word.to_ascii_lowercase()).as_deref() {
             None => ca.is_some(),
             Some("true" | "1") => true,
             Some("false" | "0") => false,
-            Some(_) => return Err(wrong("takes tls=true or tls=false")),
+            Some(_) => return Err(wrong("URL has an invalid tls parameter: use tls=true or tls=false")),
         };
         let security = is_secure.then_some(Security { ca, identity: None });
         let token = address.take("token");
         let shown = token.as_deref().map(HeaderValue::from_str).transpose();
-        let shown = shown.map_err(|_| wrong("has a token with characters that no token has"))?;
+        let shown = shown.map_err(|_| wrong("URL has a token that contains invalid characters"))?;
         let addrs: Vec<String> =
             address.hosts.iter().map(|host| with_port(host)).collect::<Result<_, _>>()?;
         let client = |addr: &String| {
@@ -193,14 +193,14 @@ impl AgentPool {
             // From a gateway that could not reach the agent.
             Ok(Reply { status, .. }) if matches!(status.as_u16(), 502..=504) => {
                 self.fail_over(at);
-                Err(format!("{} answers {status}", self.addrs[at]))
+                Err(format!("{} returned {status}", self.addrs[at]))
             }
             // Nothing was done. Another agent may be in the leader's partition.
             Ok(Reply { status: StatusCode::INTERNAL_SERVER_ERROR, body, .. })
                 if body.starts_with(NO_LEADER) =>
             {
                 self.fail_over(at);
-                Err(format!("{} answers \"{}\"", self.addrs[at], String::from_utf8_lossy(&body)))
+                Err(format!("{} returned \"{}\"", self.addrs[at], String::from_utf8_lossy(&body)))
             }
             Ok(Reply { status, headers, body }) => {
                 let index = headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
@@ -246,7 +246,9 @@ impl AgentPool {
     pub(super) fn json<T: DeserializeOwned>(&self, answer: AgentResponse) -> Result<T, Error> {
         let answer = self.success(answer)?;
         let wrong =
-            |error| Error::refused(self.name(&answer), format!("this is no answer of an agent: {error}"));
+            |error| Error::refused(self.name(&answer), format!(
+                "the response does not look like it came from an agent: {error}"
+            ));
         serde_json::from_slice(&answer.body).map_err(wrong)
     }
 
@@ -254,18 +256,21 @@ impl AgentPool {
     pub(super) fn failure(&self, answer: &AgentResponse) -> Error {
         let (store, status, words) = (self.name(answer), answer.status, self.words(answer));
         if let Some(name) = answer.datacenter.as_ref().filter(|_| words.contains("No path to datacenter")) {
-            return Error::refused(store, format!("{words} {name:?}: it knows none of this name"));
+            return Error::refused(store, format!(
+                "{words} {name:?}: the agent does not know a datacenter with this name"
+            ));
         }
         match status.as_u16() {
             // An agent with a store may still be starting.
             501 => {
-                let reason = "no agent of the cluster has a store, which elections need: start one with `tidings agent \
-                              -store`, or hold them at an etcd://";
+                let reason = "elections require a store, but no agent in the cluster hosts one: start one with \
+                    `tidings agent -store`, or use an etcd:// URL";
                 Error::unreachable(store, reason)
             }
             408 | 429 | 500.. => Error::unreachable(store, format!("{words} ({status})")),
             401 | 403 => {
-                let hint = if self.token.is_some() { "another token" } else { "a token, as ?token=..." };
+                let hint =
+                    if self.token.is_some() { "a different token" } else { "a token (add ?token=... to the URL)" };
                 Error::refused(store, format!("{words} ({status}); it may require {hint}"))
             }
             _ => Error::refused(store, format!("{words} ({status})")),
@@ -322,7 +327,9 @@ fn with_port(host: &str) -> Result<String, Error> {
     // The text after a colon may be the password of a user whose host is missing.
     let shown = host.split(':').next().unwrap_or_default();
     let wrong = || {
-        Error::Invalid(format!("what begins with {shown:?} is no host with a port, such as 127.0.0.1:{PORT}"))
+        Error::Invalid(format!(
+            "the address starting with {shown:?} is invalid: use HOST:PORT, such as 127.0.0.1:{PORT}"
+        ))
     };
     let authority = Authority::from_str(host).map_err(|_| wrong())?;
     match authority.port_u16() {

@@ -67,7 +67,7 @@ impl Agent {
         let prefix = address.path;
         if prefix.split('/').any(|part| matches!(part, "." | "..")) || prefix.contains("//") {
             return Err(Error::Invalid(format!(
-                "{prefix:?} stands before the keys of elections, and can have no empty part, '.' or '..'"
+                "invalid election key prefix {prefix:?}: path segments must not be empty, '.' or '..'"
             )));
         }
         Ok(Agent::of(Arc::new(hosts), datacenter, prefix))

@@ -23,23 +23,23 @@ pub(super) fn check(instance: &Instance) -> Result<(), Error> {
     let count = instance.attributes.len();
     if count > PAIRS_MAX {
         return Err(Error::Invalid(format!(
-            "agents take {PAIRS_MAX} attributes of an instance, not {count}"
+            "agents accept at most {PAIRS_MAX} attributes per instance, got {count}"
         )));
     }
     for (key, value) in &instance.attributes {
         let is_usual = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         let problem = if !key.chars().all(is_usual) {
-            "has other characters than A-Z, a-z, 0-9, - and _ in its name".to_owned()
+            "name must contain only A-Z, a-z, 0-9, - and _".to_owned()
         } else if key.len() > KEY_MAX {
-            format!("has a name of {} bytes, at most {KEY_MAX} are allowed", key.len())
+            format!("name is {} bytes long; at most {KEY_MAX} are allowed", key.len())
         } else if key.starts_with("consul-") {
-            "has a name with the prefix consul-, which is reserved".to_owned()
+            "name starts with the reserved prefix consul-".to_owned()
         } else if value.len() > VALUE_MAX {
-            format!("has {} bytes, at most {VALUE_MAX} are allowed", value.len())
+            format!("value is {} bytes long; at most {VALUE_MAX} are allowed", value.len())
         } else {
             continue;
         };
-        return Err(Error::Invalid(format!("agents do not take the attribute {key:?}: it {problem}")));
+        return Err(Error::Invalid(format!("agents do not accept the attribute {key:?}: its {problem}")));
     }
     Ok(())
 }
@@ -189,11 +189,11 @@ mod tests {
     fn attributes_that_agents_refuse_are_named() {
         let (long, longer) = ("k".repeat(129), "v".repeat(513));
         for (key, value, expected) in [
-            ("a b", "", r#""a b": it has other characters"#),
-            ("größe", "", "other characters"),
-            (&*long, "", "a name of 129 bytes"),
-            ("consul-x", "", "is reserved"),
-            ("key", &*longer, r#""key": it has 513 bytes"#),
+            ("a b", "", r#""a b": its name must contain only"#),
+            ("größe", "", "must contain only"),
+            (&*long, "", "name is 129 bytes"),
+            ("consul-x", "", "reserved prefix"),
+            ("key", &*longer, r#""key": its value is 513 bytes"#),
         ] {
             let attributes = BTreeMap::from([(key.to_owned(), value.to_owned())]);
             let instance = Instance { attributes, ..Instance::new("web", "1", "", 0) };
@@ -204,7 +204,7 @@ mod tests {
         let instance = |count| Instance { attributes: attributes(count), ..Instance::new("web", "1", "", 0) };
         assert!(check(&instance(64)).is_ok());
         assert!(
-            check(&instance(65)).unwrap_err().to_string().contains("64 attributes of an instance, not 65")
+            check(&instance(65)).unwrap_err().to_string().contains("64 attributes per instance, got 65")
         );
     }
 }

@@ -196,7 +196,7 @@ impl Agent {
     }
 
     fn differs(&self, found: usize, limit: usize) -> Error {
-        self.refused(format!("others use this lock with -n={found}, not {limit}"))
+        self.refused(format!("other clients use this lock with -n={found}, which conflicts with -n={limit}"))
     }
 }
 

@@ -36,7 +36,7 @@ impl Layout {
             Some("discoverd") => ("discover/services", Form::Attributes),
             Some(other) => {
                 return Err(Error::Invalid(format!(
-                    "etcd:// has no layout {other:?}; there are: reception, discoverd, and its own without any"
+                    "unknown etcd:// layout {other:?}: use reception or discoverd, or omit layout= for the default"
                 )));
             }
         };
@@ -73,7 +73,7 @@ impl Layout {
         if self.form == Form::Attributes && !instance.tags.is_empty() {
             let id = &instance.id;
             return Err(Error::Invalid(format!(
-                "{id:?} has tags, which layout=discoverd does not store: use attributes"
+                "instance {id:?} has tags, which layout=discoverd cannot store: use attributes instead"
             )));
         }
         if self.form == Form::Attributes {
@@ -143,7 +143,7 @@ mod tests {
             assert_eq!((&*layout.services(), &*layout.elections()), (services, elections));
         }
         let error = Layout::new(Some("discovred"), "").unwrap_err().to_string();
-        assert!(error.contains(r#"no layout "discovred"; there are: reception, discoverd"#), "{error}");
+        assert!(error.contains(r#"layout "discovred": use reception or discoverd"#), "{error}");
     }
 
     #[test]

@@ -60,10 +60,10 @@ impl Etcd {
         let layout = Layout::new(address.take("layout").as_deref(), &address.path)?;
         address.done(&["layout", "ca", "cert", "key"])?;
         if address.hosts.is_empty() {
-            return Err(Error::Invalid(format!("{url} names no host: write etcd://HOST:2379")));
+            return Err(Error::Invalid(format!("{url} is missing a host: use etcd://HOST:2379")));
         }
         if cert_file.is_empty() != key_file.is_empty() {
-            return Err(Error::Invalid(format!("{url} needs both cert= and key=, or none of them")));
+            return Err(Error::Invalid(format!("{url} must set both cert= and key=, or neither")));
         }
         let scheme = if address.scheme == "etcds" { "https://" } else { "" };
         let settings = EtcdSettings {
@@ -88,10 +88,10 @@ impl Etcd {
             EtcdError::Refused(words) | EtcdError::TooLarge(words) => {
                 let (services, elections) = (self.layout.services(), self.layout.elections());
                 let advice = if words.contains("authentication failed") {
-                    ": check user and password".to_owned()
+                    ": check the user name and password".to_owned()
                 } else if words.contains("permission denied") {
                     format!(
-                        ": the user needs readwrite on keys that begin with {services:?} and {elections:?}"
+                        ": the user needs readwrite permission on the key prefixes {services:?} and {elections:?}"
                     )
                 } else if is_full {
                     format!(": {}", EtcdError::FULL_ADVICE)

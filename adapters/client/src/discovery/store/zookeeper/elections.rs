@@ -21,7 +21,8 @@ impl ZooKeeper {
         if kept < ttl {
             let most = kept.as_secs_f64();
             return Err(self.servers.refused(format!(
-                "it would expire a leader's session after {most} s: use a TTL of {most} s, or raise maxSessionTimeout there"
+                "the server limits session timeouts to {most} s: use a TTL of at most {most} s, or raise \
+                 maxSessionTimeout on the server"
             )));
         }
         let parent = self.path(election);
@@ -39,7 +40,7 @@ impl ZooKeeper {
                 Err(reason) => return Err(self.servers.write_error(&path, proposal, reason)),
             }
         }
-        Err(self.servers.unreachable(&format!("{parent} was deleted by others all the time")))
+        Err(self.servers.unreachable(&format!("other clients kept deleting {parent}")))
     }
 
     async fn wait(&self, seat: &Lease) -> Result<u64, Error> {

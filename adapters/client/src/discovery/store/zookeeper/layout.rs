@@ -32,7 +32,8 @@ impl Layout {
             None => Ok(Layout::Reception),
             Some("curator") => Ok(Layout::Curator),
             Some(other) => Err(Error::Invalid(format!(
-                "there is no layout {other:?}: it is \"curator\" for Curator's service discovery, or left out"
+                "unknown layout {other:?}: use \"curator\" for Curator's service discovery, or omit layout= for \
+                 the default"
             ))),
         }
     }

@@ -249,7 +249,7 @@ impl ZooKeeper {
                 Err(reason) => return Err(self.servers.write_error(&key, &data, reason)),
             }
         }
-        Err(self.servers.unreachable(&format!("{key} was changed by others all the time")))
+        Err(self.servers.unreachable(&format!("other clients kept changing {key}")))
     }
 
     async fn watch(&self, service: &str, after: Version) -> Result<(Vec<Instance>, Version), Error> {
@@ -358,9 +358,9 @@ impl Store for ZooKeeper {
         if self.layout == Layout::Curator {
             instance.check_unweighted("curator")?;
         }
-        path("the name of a service", &format!("/{}", instance.service))?;
-        path("the ID of an instance", &format!("/{}", instance.id))?;
-        Servers::check_size("the record of an instance", &self.layout.write(instance))
+        path("the service name", &format!("/{}", instance.service))?;
+        path("the instance ID", &format!("/{}", instance.id))?;
+        Servers::check_size("the instance record", &self.layout.write(instance))
     }
 
     fn address(&self) -> Option<String> {
@@ -373,11 +373,11 @@ fn path(what: &str, path: &str) -> Result<(), Error> {
     let is_refused =
         |c: &char| matches!(c, '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..);
     if let Some(c) = path.chars().find(is_refused) {
-        return Err(Error::Invalid(format!("{what} has a {c:?}, which ZooKeeper does not take in names")));
+        return Err(Error::Invalid(format!("{what} contains {c:?}, which ZooKeeper does not allow in node names")));
     }
     if path.split('/').any(|part| part == "." || part == "..") {
         return Err(Error::Invalid(format!(
-            "{what} is {path:?}, where ZooKeeper does not take '.' and '..'"
+            "{what} {path:?} is invalid: ZooKeeper does not allow '.' or '..' as a path segment"
         )));
     }
     Ok(())

@@ -47,7 +47,7 @@ impl Servers {
         let given = address.hosts.iter().map(|host| with_port(host, PORT)).collect::<Result<Vec<_>, _>>()?;
         if given.is_empty() {
             return Err(Error::Invalid(
-                "zookeeper:// names no server: write zookeeper://HOST:2181".to_owned(),
+                "zookeeper:// URL is missing a server: use zookeeper://HOST:2181".to_owned(),
             ));
         }
         let login = (!address.user.is_empty()).then(|| format!("{}:{}", address.user, address.password));
@@ -102,7 +102,7 @@ impl Servers {
         if size <= DATA_MAX {
             return Ok(());
         }
-        Err(Error::Invalid(format!("{what} has {size} bytes; ZooKeeper takes {DATA_MAX} (jute.maxbuffer)")))
+        Err(Error::Invalid(format!("{what} is {size} bytes; ZooKeeper accepts at most {DATA_MAX} (jute.maxbuffer)")))
     }
 
     /// Why a record could not be written.
@@ -110,7 +110,8 @@ impl Servers {
         let size = data.len();
         if matches!(reason, Reason::ConnectionLoss) && size > DATA_USUAL {
             return self.unreachable(&format!(
-                "the connection was lost; if that happens each time, raise jute.maxbuffer there: {path} has {size} bytes"
+                "the connection was lost while writing {size} bytes to {path}; if this keeps happening, raise \
+                 jute.maxbuffer on the server"
             ));
         }
         self.error(path, reason)
@@ -123,16 +124,16 @@ impl Servers {
                 self.refused(format!("the user in the URL has no permission for {path}"))
             }
             Reason::NoAuth => self.refused(format!(
-                "no permission for {path}: give the URL a user who has it, zookeeper://USER:PASSWORD@HOST"
+                "no permission for {path}: add an authorized user to the URL, as in zookeeper://USER:PASSWORD@HOST"
             )),
-            Reason::AuthFailed => self.refused("it does not accept the user and the password in the URL"),
+            Reason::AuthFailed => self.refused("authentication failed: check the user name and password in the URL"),
             Reason::BadArguments(what) => {
-                Error::Invalid(format!("ZooKeeper can have no node {path:?}: {what}"))
+                Error::Invalid(format!("invalid ZooKeeper path {path:?}: {what}"))
             }
             Reason::QuotaExceeded | Reason::InvalidAcl | Reason::NoChildrenForEphemerals => {
                 self.refused(format!("{path}: {reason}"))
             }
-            Reason::Unimplemented => self.refused("it is older than ZooKeeper 3.5.3"),
+            Reason::Unimplemented => self.refused("the server is too old: ZooKeeper 3.5.3 or later is required"),
             // The next request finds out whether the session is over.
             other => self.unreachable(&other.to_string()),
         }
@@ -143,7 +144,8 @@ impl Servers {
 async fn examine(server: &str, deadline: Instant) -> String {
     let closed = || {
         format!(
-            "{server} closes connections at once: this host has as many as maxClientCnxns allows there (60 by default)"
+            "{server} closes connections immediately: this host has reached the server's maxClientCnxns limit (60 \
+             by default)"
         )
     };
     let mut stream = match dial::tcp(server, deadline).await {
@@ -167,9 +169,12 @@ async fn examine(server: &str, deadline: Instant) -> String {
     if answer.contains("not currently serving") {
         format!("{server} has no quorum")
     } else if answer.starts_with("Zookeeper version") || answer.contains("not executed") {
-        format!("{server} gave no session in time")
+        format!("{server} did not establish a session in time")
     } else {
-        format!("{server} takes connections, but no sessions: it stands still, or is no ZooKeeper")
+        format!(
+            "{server} accepts connections but does not establish sessions: it is hung, or is \
+             not a ZooKeeper server"
+        )
     }
 }
 
@@ -182,7 +187,7 @@ pub(in crate::discovery::store) fn with_port(host: &str, port: u16) -> Result<St
     let is_bare = name.contains(':') && !name.starts_with('[');
     if port == 0 || name.is_empty() || is_bare {
         return Err(Error::Invalid(format!(
-            "{host:?} is no address: write HOST:PORT, or [ADDRESS]:PORT for version 6"
+            "{host:?} is not a valid address: use HOST:PORT, or [ADDRESS]:PORT for IPv6"
         )));
     }
     Ok(format!("{name}:{port}"))

@@ -82,7 +82,7 @@ impl Session {
         let new = match made {
             Ok(new) => Arc::new(new),
             Err(ConnectError::Session) => {
-                return Err(self.servers.unreachable("it ends new sessions at once"));
+                return Err(self.servers.unreachable("it closes new sessions immediately"));
             }
             Err(ConnectError::Other(error)) => return Err(error),
         };
