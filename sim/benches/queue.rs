@@ -37,7 +37,7 @@ fn queues(c: &mut Criterion) {
             || (),
             |()| {
                 for _ in 0..STEPS {
-                    let (now, what) = wheel.pop(u64::MAX).expect("it is never empty");
+                    let (now, what) = wheel.pop(u64::MAX).expect("the queue is never empty");
                     wheel.push(now + delay(&mut draw), black_box(what));
                 }
             },
@@ -57,7 +57,7 @@ fn queues(c: &mut Criterion) {
             || (),
             |()| {
                 for _ in 0..STEPS {
-                    let Reverse((now, _, what)) = heap.pop().expect("it is never empty");
+                    let Reverse((now, _, what)) = heap.pop().expect("the queue is never empty");
                     heap.push(Reverse((now + delay(&mut draw), order, black_box(what))));
                     order += 1;
                 }

@@ -1,14 +1,14 @@
-//! A lease that at most one member holds, as an actor: the same type runs in production.
+//! An exclusive lease, implemented as an actor. The same type runs in the simulator and in production.
 //!
-//! A view of the members is no lease. After a partition each side has its own first member, and both would work.
-//! So a member works only while more than half of all members grant it a lease, which it renews by requests.
-//! Two majorities share a member, and a member grants to one candidate at a time: so there is one holder at most.
+//! The member list alone cannot pick a single worker: during a partition, each side would pick its own first member.
+//! Instead, a member works only while a majority grants it a lease, which it renews periodically. Any two majorities
+//! overlap, and each member grants the lease to one candidate at a time, so there is at most one holder.
 //!
-//! This rests on clocks that run at about the same rate. A member whose machine is suspended goes on for a moment
-//! when it resumes; where that does harm, your storage must check a fencing token.
+//! This assumes that clocks run at about the same rate. A holder whose machine is suspended keeps working briefly
+//! after it resumes. If that could do harm, your storage must check a fencing token.
 //!
-//! The program shows a takeover, tries the lease under random faults, and then gives it a bug. The simulator finds
-//! the bug, and shrinks the run to the one fault that brings it out.
+//! The program demonstrates a takeover, tests the lease under random faults, and then introduces a bug. The simulator
+//! finds the bug and shrinks the run to the single fault that triggers it.
 //!
 //! ```console
 //! $ cargo run -p tidings-sim --example lease
@@ -22,9 +22,9 @@ use tidings_core::{Member, Status};
 use tidings_sim::shrink::{Shrunk, shrink_with};
 use tidings_sim::{ActorRider, Cluster, Group, HostId, Plan, Script, Violation, each_seed_parallel};
 
-/// How long a member that has granted the lease grants it to no other candidate.
+/// How long a member rejects other candidates after granting the lease.
 const GRANT: Duration = Duration::from_secs(10);
-/// How long the holder relies on the grants: a tenth less, for clocks that differ in rate.
+/// How long the holder relies on its grants. It is 10% shorter, to allow for clock drift.
 const HOLD: Duration = Duration::from_secs(9);
 /// Several renewals fit into a lease, so it survives a few that fail.
 const RENEW_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,13 +32,13 @@ const RENEW: Timer = Timer(0);
 /// The body of a request: the version of this protocol.
 const VERSION: &[u8] = b"lease/1";
 
-/// One member's part in the lease: it grants it to others, and may hold it.
+/// One member's lease state. Every member grants the lease, and any member may hold it.
 #[derive(Debug, Default)]
 pub(crate) struct Lease {
-    /// The number of members. It is configured: a member that starts while it is cut off knows only itself, and
-    /// would be a majority of its view.
+    /// The cluster size. It must be configured, because a member that starts during a partition knows only itself
+    /// and would count itself as a majority.
     size: usize,
-    /// The bug: it grants the lease to every candidate.
+    /// Enables the deliberate bug: the member grants the lease to every candidate.
     careless: bool,
     /// The candidate that has this member's grant, and until when.
     granted_to: Option<String>,
@@ -57,16 +57,16 @@ struct Round {
 }
 
 impl Lease {
-    /// Whether this member may work, at a time of its own clock.
+    /// Whether this member holds the lease at the given local time.
     fn is_held(&self, now: Time) -> bool {
         now < self.held_until
     }
 }
 
 impl Actor for Lease {
-    /// The program calls before each piece of work.
+    /// The application makes this call before each piece of work.
     type Call = ();
-    /// How much longer this member holds the lease, counted from before the call; `None`: it does not hold it.
+    /// The remaining lease time, measured from before the call, or `None` if this member is not the holder.
     type CallReply = Option<Duration>;
 
     fn on_call(&mut self, cx: &mut Context<'_, Self>, id: CallId, (): ()) {
@@ -115,13 +115,13 @@ impl Actor for Lease {
             self.round.grants += 1;
         }
         if 2 * self.round.grants > self.size {
-            // Counted from before the requests, it ends before any of the grants, however late they arrived.
+            // The lease is timed from before the requests were sent, so it expires before any grant does.
             self.held_until = self.round.began + HOLD;
         }
     }
 }
 
-// What follows is its test.
+// The rest of this file tests the actor.
 
 const MEMBERS: usize = 9;
 
@@ -143,7 +143,7 @@ pub(crate) fn with_lease(plan: Plan, careless: bool) -> Plan<ActorRider<Lease>> 
     )
 }
 
-/// Five minutes in which each seed draws up to eight faults of any kind but those of clocks.
+/// A five-minute script in which each seed generates up to eight faults of any kind except clock faults.
 pub(crate) fn random_faults() -> Script {
     let text = format!("members = {MEMBERS}\ntime = '5m'\nrandom = {{ faults = 8, work = 2 }}");
     let mut script = Script::parse(&text).expect("a valid script");
@@ -164,27 +164,38 @@ pub(crate) fn take_over() -> Duration {
     cluster.eventually(minute, |c| holders(c).len() == 1);
     let holder = holders(&cluster)[0];
     let call = cluster.run(minute).call(holder, ());
-    assert!(matches!(cluster.reply(call), Some(Some(_))), "without faults the holder stays");
+    assert!(
+        matches!(cluster.reply(call), Some(Some(_))),
+        "the holder keeps the lease if there are no faults"
+    );
     cluster.crash(holder).eventually(minute, |c| holders(c).len() == 1)
 }
 
-/// The first seed that brings the bug out, and its run shrunk.
+/// Returns the first seed that triggers the bug, and the shrunk run.
 pub(crate) fn find_the_bug() -> (u64, Shrunk) {
     let script = random_faults();
-    let seed = (0..50).find(|seed| run(&script, *seed, true).is_some()).expect("one of 50 seeds finds it");
-    (seed, shrink_with(&script, seed, 60, |smaller| run(smaller, seed, true)).expect("it fails again"))
+    let seed = (0..50)
+        .find(|seed| run(&script, *seed, true).is_some())
+        .expect("one of the first 50 seeds triggers the bug");
+    (
+        seed,
+        shrink_with(&script, seed, 60, |smaller| run(smaller, seed, true))
+            .expect("the failure is reproducible"),
+    )
 }
 
 #[cfg_attr(test, allow(dead_code, reason = "tests call the parts"))]
 fn main() {
-    println!("the holder crashes: another member holds the lease after {:?}", take_over());
+    println!("holder crash: another member took over the lease after {:?}", take_over());
 
     let script = random_faults();
     each_seed_parallel(0..4, |seed| assert_eq!(run(&script, seed, false), None));
-    println!("random faults: never two holders");
+    println!("random faults: the lease never had two holders");
 
     let (seed, shrunk) = find_the_bug();
-    let found = run(&shrunk.script, seed, true).expect("it fails again");
-    println!("members that grant to every candidate, seed {seed}: {found}");
+    let found = run(&shrunk.script, seed, true).expect("the failure is reproducible");
+    println!(
+        "with the deliberate bug (members grant the lease to every candidate), seed {seed} fails: {found}"
+    );
     println!("shrunk in {} runs:\n{}", shrunk.runs, shrunk.script.to_text());
 }

@@ -1,8 +1,8 @@
-//! An application's own state machine on each simulated node: which of them leads?
+//! Leader election, implemented as an application state machine (a rider) on each simulated node.
 //!
-//! The naive one takes the first name it holds alive for the leader. The careful one asks for a
-//! lease that most members must grant. An invariant, asked whenever a node has handled something,
-//! finds in virtual minutes what the naive one does when the network parts: it leads twice.
+//! The naive version treats the first live member, by name, as the leader. The careful version also requires a
+//! lease from a majority of the members. An invariant, checked after every input to a node, shows within a few
+//! minutes of virtual time that the naive version elects two leaders during a network partition.
 //!
 //! ```console
 //! $ cargo run -p tidings-sim --example rider
@@ -19,11 +19,11 @@ use tidings_sim::{Cluster, Rider, RiderInput, RiderOutput, Violation};
 const MEMBERS: usize = 5;
 const TURN: Duration = Duration::from_secs(1);
 const LEASE: Duration = Duration::from_secs(4);
-/// First bytes of messages; the round follows.
+/// Message type bytes. The round number follows the type.
 const ASK: u8 = b'?';
 const GRANT: u8 = b'!';
 
-/// How a leader is found.
+/// How the leader is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rule {
     /// Any node that sees itself as the first live member.
@@ -32,15 +32,15 @@ enum Rule {
     Careful,
 }
 
-/// One member's part in it, on the node's own clock.
+/// One member's election state. Times are on the node's local clock.
 #[derive(Clone, Debug)]
 struct Leader {
     rule: Rule,
-    /// It leads up to this moment.
+    /// This member is the leader until this time.
     until: Time,
-    /// To whom it has granted the lead, and up to when.
+    /// The candidate that holds this member's grant, and when the grant expires.
     granted: Option<(SocketAddr, Time)>,
-    /// Its present request: number, when it was made, which members have granted it.
+    /// The current lease request: its round number, its start time, and the members that granted it.
     round: u8,
     asked: Time,
     votes: BTreeSet<SocketAddr>,
@@ -96,7 +96,7 @@ impl Leader {
         }
     }
 
-    /// Grants the lead to one at a time.
+    /// Grants the lease to one candidate at a time.
     fn grant(&mut self, now: Time, to: SocketAddr) -> bool {
         let taken = self.granted.is_some_and(|(holder, until)| holder != to && now < until);
         if !taken {
@@ -105,7 +105,7 @@ impl Leader {
         !taken
     }
 
-    /// The lease counts from the moment it was asked for, so that no grant ends before it.
+    /// The lease is timed from when it was requested, so it expires before any grant does.
     fn vote(&mut self, from: SocketAddr) {
         self.votes.insert(from);
         if self.votes.len() > MEMBERS / 2 {
@@ -122,7 +122,7 @@ impl Rider for Leader {
     fn handle_input(&mut self, now: Time, node: &Node, input: RiderInput<'_>) {
         match input {
             RiderInput::Started { .. } => {
-                // What its last life has granted it does not know.
+                // A restarted node does not remember what it granted before the restart.
                 self.granted = Some((SocketAddr::from(([0; 4], 0)), now + LEASE));
                 self.next_turn = now + TURN;
             }
@@ -148,7 +148,7 @@ fn leaders(cluster: &Cluster<Leader>) -> Vec<&str> {
     leading.map(|host| host.name()).collect()
 }
 
-/// The network parts, a leader crashes and comes back, packets are lost.
+/// Runs the scenario: a network partition, a leader that crashes and restarts, and packet loss.
 fn story(rule: Rule, seed: u64) -> Result<(), Violation> {
     let secs = Duration::from_secs;
     let mut cluster = Cluster::lan(MEMBERS).seed(seed).riding(move |_| Leader::new(rule)).start();

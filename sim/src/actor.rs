@@ -57,7 +57,7 @@ impl<A: Actor> Rider for ActorRider<A> {
             RiderInput::Started { kept } => {
                 // Simulated disks lose only the end of a log, which an actor's storage tolerates.
                 if let Err(error) = runner.open_storage(kept) {
-                    panic!("the storage of the actor of {}: {error}", node.members().local_name());
+                    panic!("cannot open the actor storage on {}: {error}", node.members().local_name());
                 }
                 runner.start(now, node);
             }
@@ -99,7 +99,9 @@ impl<A: Actor> Rider for ActorRider<A> {
                 self.replies.entry(id).or_insert(reply);
                 RiderOutput::Record(digest)
             }
-            _ => unreachable!("the simulator knows all outputs of the core that it is released with"),
+            _ => unreachable!(
+                "the simulator handles every output of the tidings-core version it is released with"
+            ),
         })
     }
 

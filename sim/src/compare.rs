@@ -166,7 +166,7 @@ fn verdict(apart: Estimate) -> &'static str {
     } else if apart.high < 0.0 {
         "B is lower"
     } else if apart.low == apart.high {
-        "the same with every seed"
+        "identical for every seed"
     } else {
         "no significant difference"
     }

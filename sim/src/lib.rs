@@ -338,7 +338,7 @@ pub use machine::disk::Disk;
 pub use machine::host::{Host, Machine};
 
 #[doc(hidden)]
-#[deprecated(note = "it is called `Observation`")]
+#[deprecated(note = "renamed to `Observation`")]
 pub type Sight<'a> = Observation<'a>;
 
 /// The README's code runs as a doctest.

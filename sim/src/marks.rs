@@ -44,7 +44,7 @@ pub(crate) fn deserialize<'de, M: Mark, D: Deserializer<'de>>(deserializer: D) -
             None if name == "all" => marks.extend(M::ALL),
             None => {
                 let allowed: Vec<_> = M::ALL.iter().map(|mark| mark.name()).collect();
-                let what = format!("`{name}` is not known; there are all, {}", allowed.join(", "));
+                let what = format!("unknown name `{name}`; valid names: all, {}", allowed.join(", "));
                 return Err(de::Error::custom(what));
             }
         }

@@ -46,7 +46,7 @@ impl<R: Rider> Cluster<R> {
     #[track_caller]
     pub fn answer(&mut self, host: HostId, token: Token) -> Result<Reply, CommandError> {
         self.eventually(REPLY_TIME, |c| c.reply(host, token).is_some());
-        self.reply(host, token).cloned().expect("it was just there")
+        self.reply(host, token).cloned().expect("`eventually` waited for the reply")
     }
 }
 
@@ -86,7 +86,7 @@ impl<R: Rider> World<R> {
             if answer.query != query {
                 continue;
             }
-            assert!(answers.done.is_none(), "an answer after the end: {answer:?}");
+            assert!(answers.done.is_none(), "a query response arrived after the query ended: {answer:?}");
             match &answer.kind {
                 AnswerKind::Ack { from } => answers.acks.push(from.to_string()),
                 AnswerKind::Response { from, payload } => {

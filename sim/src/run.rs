@@ -173,8 +173,10 @@ fn packets_of<R: Rider>(
     match run_prepared(script, seed, prepare, record, |_| {}).violation {
         Some(again) if again == *violation => log.map(|log| log.lines()).unwrap_or_default(),
         // The second run differed, so M17 is violated too. Packets from a different run would be misleading.
-        Some(again) => vec![format!("unknown: run again, the seed broke {again}")],
-        None => vec!["unknown: run again, the seed broke nothing".into()],
+        Some(again) => {
+            vec![format!("unavailable: rerunning the seed produced a different violation: {again}")]
+        }
+        None => vec!["unavailable: rerunning the seed produced no violation".into()],
     }
 }
 
@@ -400,7 +402,7 @@ impl Healed {
             Some((at, of)) => ("L1 completeness", vec![name(at), name(of)]),
             None => ("L2 convergence", vec![wrong.at.clone(), wrong.about.clone()]),
         };
-        let what = format!("{within:?} after faults and work were over {wrong}\n{}", cluster.picture());
+        let what = format!("{within:?} after all faults and workloads ended, {wrong}\n{}", cluster.picture());
         Violation { invariant: invariant.into(), at: cluster.now(), members, what }
     }
 

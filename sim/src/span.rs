@@ -21,7 +21,11 @@ const UNITS: [(&str, u64); 6] = [
 /// # Errors
 /// If the text is not a duration. The message describes the accepted format.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("`{text}` is no duration: a number and one of h, m, s, ms, us, ns, as in `1.5s`");
+    let wrong = || {
+        format!(
+            "`{text}` is not a duration; expected a number with a unit (h, m, s, ms, us or ns), such as `1.5s`"
+        )
+    };
     let digits = text.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?;
     let (number, unit) = text.split_at(digits);
     let (_, nanos) = UNITS.iter().find(|(known, _)| *known == unit.trim()).ok_or_else(wrong)?;

@@ -62,7 +62,7 @@ impl fmt::Display for Speed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{:.1} s of virtual time in {:.2} s ({:.1} times real), {:.2} M events/s, {:.0} ns each",
+            "{:.1} s of virtual time in {:.2} s ({:.1}x real time), {:.2} M events/s, {:.0} ns/event",
             self.virtual_time.as_secs_f64(),
             self.seconds(),
             self.times_real(),
@@ -70,10 +70,10 @@ impl fmt::Display for Speed {
             self.nanos_per_input(),
         )?;
         if let Some(nanos) = self.processor_nanos_per_input() {
-            write!(f, " ({nanos:.0} ns of processor time)")?;
+            write!(f, " ({nanos:.0} ns of CPU time)")?;
         }
         match self.bytes_per_member() {
-            Some(bytes) => write!(f, ", {bytes} bytes a member"),
+            Some(bytes) => write!(f, ", {bytes} bytes per member"),
             None => Ok(()),
         }
     }
@@ -117,11 +117,11 @@ mod tests {
         };
         assert_eq!(
             speed.to_string(),
-            "60.0 s of virtual time in 0.50 s (120.0 times real), 4.00 M events/s, 250 ns each \
-             (200 ns of processor time), 4096 bytes a member"
+            "60.0 s of virtual time in 0.50 s (120.0x real time), 4.00 M events/s, 250 ns/event (200 ns of CPU \
+             time), 4096 bytes per member"
         );
         let silent = Speed { bytes: None, processor_time: None, ..speed }.to_string();
-        assert!(silent.ends_with("250 ns each"), "{silent}");
+        assert!(silent.ends_with("250 ns/event"), "{silent}");
     }
 
     #[test]

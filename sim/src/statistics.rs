@@ -122,7 +122,7 @@ impl Statistics {
 
 impl fmt::Display for Statistics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:31}{:>8}  mean, and quantiles with 95 % confidence", "", "samples")?;
+        writeln!(f, "{:31}{:>8}  mean and quantiles, with 95% confidence intervals", "", "samples")?;
         for figure in self.figures() {
             // Show short times in milliseconds, or they would all print as 0.00 s.
             let highest = figure.quantiles.iter().filter_map(|quantile| quantile.value).fold(0.0, f64::max);

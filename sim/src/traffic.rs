@@ -188,7 +188,7 @@ impl<R> Carrier<'_, R> {
 
     fn connect(&mut self, host: HostId, name: StreamName, to: SocketAddr) {
         let machine = &self.hosts[host];
-        assert!(!machine.streams.contains_key(&name), "{} dials twice as {name:?}", machine.name());
+        assert!(!machine.streams.contains_key(&name), "{} opened stream {name:?} twice", machine.name());
         let life = machine.life;
         let Some(&target) = self.traffic.net.addresses.get(&to) else {
             // No host has this address: there is no reply, and the node times out.

@@ -78,7 +78,8 @@ impl Conflicts {
                 None
             }
             Event::NameLost { matching, responses } if *matching > responses / 2 => {
-                let what = format!("it gives its name up with {matching} of {responses} votes");
+                let what =
+                    format!("the node gave up its name despite winning {matching} of {responses} votes");
                 cx.violation(NAME, cx.name, what)
             }
             _ => None,
@@ -109,7 +110,7 @@ fn running<'w, R: Rider>(world: &'w World<R>, name: &'w str) -> impl Iterator<It
 fn at_most_one<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> Option<Violation> {
     let mut left = running(world, name).map(|host| world.host(host).addr());
     let (one, other) = (left.next()?, left.next()?);
-    cx.violation(NAME, name, format!("it runs at {one} and at {other}"))
+    cx.violation(NAME, name, format!("after the vote, the name is still in use at both {one} and {other}"))
 }
 
 /// M15 after the replacement deadline: every view that contains the name has the winner's address. This may not hold
@@ -118,6 +119,9 @@ fn held_there<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> O
     let winner = world.host(running(world, name).next()?).addr();
     let is_stale = |held: &Member| held.addr() != winner;
     let elsewhere = world.hosts().iter().find(|host| host.member(name).is_some_and(is_stale))?;
-    let what = format!("it is left at {winner}, and {} holds it elsewhere", elsewhere.name());
+    let what = format!(
+        "the node at {winner} won the name, but {} still has a different address for it",
+        elsewhere.name()
+    );
     cx.violation(NAME, name, what)
 }

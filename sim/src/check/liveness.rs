@@ -263,7 +263,7 @@ impl Liveness {
                 && !runs(stopped.name())
             {
                 let what = format!(
-                    "{} has not run since {since}, and {} still holds it alive",
+                    "{} has been down since {since}, but {} still considers it alive",
                     stopped.name(),
                     machine.name()
                 );
@@ -289,7 +289,7 @@ impl Liveness {
             return None;
         }
         let what = format!(
-            "{member}, which runs and can be reached, is in doubt at {} since {made}",
+            "{member} is running and reachable, but {} has considered it suspect or dead since {made}",
             world.host(at).name()
         );
         violation(world, "L4 refutation", at, member, what)
@@ -301,7 +301,9 @@ impl Liveness {
             .map(|(held, _)| held)
             .find(|(at, member)| self.reachable(world, *at, member, made).is_some())?;
         let name = world.host(*at).name();
-        let what = format!("no faults since {made}, and {name} still holds {member} dead, which runs");
+        let what = format!(
+            "{member} is running and there have been no faults since {made}, but {name} still considers it dead"
+        );
         violation(world, "L3 heal", *at, member, what)
     }
 
@@ -320,7 +322,8 @@ impl Liveness {
         // The newcomer only needs to have joined through one of the contacts.
         let (at, of) = missing.reduce(|best, next| best.and(next))??;
         let (at_name, of_name) = (world.host(at).name(), world.host(of).name());
-        let what = format!("{} joined at {made}, and {at_name} does not know {of_name}", machine.name());
+        let what =
+            format!("{} joined at {made}, but {at_name} still does not know about {of_name}", machine.name());
         violation(world, "L9 join", at, of_name, what)
     }
 

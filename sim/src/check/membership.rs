@@ -162,7 +162,9 @@ impl Membership {
         if incarnation <= issued {
             return None;
         }
-        let what = format!("claims incarnation {incarnation}, {issued} is the highest issued");
+        let what = format!(
+            "a message claims incarnation {incarnation}, but the highest that the member issued is {issued}"
+        );
         scene.cx.violation("M2 owner-only incarnation", scene.names.text(member), what)
     }
 
@@ -187,7 +189,11 @@ impl Membership {
         if name == cx.name {
             self.published(scene.names, &world.hosts()[cx.host]);
             if !seen.leaving && new.state() != State::Alive {
-                return cx.violation("M6 self is alive", name, format!("it holds itself {:?}", new.state()));
+                return cx.violation(
+                    "M6 self is alive",
+                    name,
+                    format!("the node considers itself {:?}", new.state()),
+                );
             }
         }
         // The entry that SWIM compared the update with. SWIM has no entry for a forgotten member.
@@ -203,7 +209,10 @@ impl Membership {
             // This also covers streams, which are not decoded.
             let issued = self.issued(scene, id, new.incarnation());
             if new.incarnation() > issued {
-                let what = format!("holds incarnation {}, {issued} is the highest issued", new.incarnation());
+                let what = format!(
+                    "the node's view has incarnation {}, but the highest that the member issued is {issued}",
+                    new.incarnation()
+                );
                 return cx.violation("M2 owner-only incarnation", name, what);
             }
             if let Some(found) = self.tags(scene, id, held, new) {
@@ -246,7 +255,10 @@ impl Membership {
         if published(&self.owners) {
             return None;
         }
-        let what = format!("it holds {} out of order", describe_tags(&new.tags()));
+        let what = format!(
+            "the node's view has {}, which the member did not publish at that incarnation",
+            describe_tags(&new.tags())
+        );
         scene.cx.violation("S7 tags", new.name(), what)
     }
 }
@@ -262,7 +274,14 @@ fn check_events_match(cx: CheckContext<'_>, seen: &HostState, id: NameId, new: &
         other => other,
     };
     if notified != held {
-        return cx.violation(EVENTS, name, format!("held {held}, delivered {notified}"));
+        return cx.violation(
+            EVENTS,
+            name,
+            format!(
+                "the member's status is {held} in the node's view, but {notified} according to the delivered \
+                 events"
+            ),
+        );
     }
     if held == Status::Alive
         && seen.notified.identity(id, name).map(|(_, tags)| tags) != Some(&new.identity().meta)
@@ -270,7 +289,7 @@ fn check_events_match(cx: CheckContext<'_>, seen: &HostState, id: NameId, new: &
         return cx.violation(
             EVENTS,
             name,
-            format!("its tags were not delivered: it has {}", describe_tags(&new.tags())),
+            format!("the member now has {}, but no event reported the change", describe_tags(&new.tags())),
         );
     }
     None
@@ -299,7 +318,8 @@ pub(super) fn on_event(
         let itself = name == cx.name && !seen.notified.since.contains_key(&id);
         let change = before != after || member_event.kind == MemberEventKind::Update || itself;
         if !change || member_event.kind != MemberEventKind::Join && before == Status::None {
-            let what = format!("{} of a member that was {before}", member_event.kind);
+            let what =
+                format!("a {} event was delivered for a member whose status was {before}", member_event.kind);
             return cx.violation(EVENTS, name, what);
         }
         let tags = &member.identity().meta;
@@ -309,7 +329,10 @@ pub(super) fn on_event(
             return cx.violation(
                 EVENTS,
                 name,
-                format!("an update to the address and tags it had: it has {}", describe_tags(&member.tags())),
+                format!(
+                    "an update event was delivered, but the member's address and tags did not change (it has {})",
+                    describe_tags(&member.tags())
+                ),
             );
         }
         seen.notified.since.insert(id, (after, member.addr(), tags.clone()));
@@ -343,7 +366,7 @@ pub(super) fn on_trace<R>(
                 (Some(State::Dead | State::Left), after) => matches!(after, State::Alive | State::Forgotten),
             };
             if !legal {
-                let what = format!("from {before:?} to {after:?}");
+                let what = format!("illegal state transition from {before:?} to {after:?}");
                 return cx.violation("M3 precedence", member, what);
             }
             let doubt = seen.suspicions.remove(&names.id(member));
@@ -379,7 +402,11 @@ pub(super) fn on_trace<R>(
             if *after < most {
                 return None;
             }
-            cx.violation("M12 LHM bounds", "", format!("health score {after} of {most}"))
+            cx.violation(
+                "M12 LHM bounds",
+                "",
+                format!("the health score is {after}, but must stay below {most}"),
+            )
         }
         _ => None,
     }

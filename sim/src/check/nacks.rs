@@ -116,11 +116,18 @@ impl Nacks {
             return None;
         }
         if nacks > received {
-            let what = format!("{nacks} nacks of probe {seq}, requested {received} times");
+            let what = format!(
+                "the node sent {nacks} nacks for probe {seq}, more than the number of indirect ping requests \
+                 ({received})"
+            );
             return cx.violation(NAME, "", what);
         }
         if acks >= received {
-            return cx.violation(NAME, "", format!("a nack after the ack of probe {seq}"));
+            return cx.violation(
+                NAME,
+                "",
+                format!("the node sent a nack for probe {seq} after relaying its ack"),
+            );
         }
         let least = host.config().probe.nack_after();
         // The arrival time is certain only if the request was received exactly once.
@@ -128,7 +135,11 @@ impl Nacks {
         if passed >= least && !late {
             return None;
         }
-        cx.violation(NAME, "", format!("a nack {passed:?} after its request, not {least:?}"))
+        cx.violation(
+            NAME,
+            "",
+            format!("the node sent a nack {passed:?} after the request; expected {least:?}"),
+        )
     }
 
     /// Checks that a host has answered its oldest request in time.
@@ -149,7 +160,10 @@ impl Nacks {
         if acks + nacks > 0 || !cx.was_on_time(host, passed) {
             return None;
         }
-        let what = format!("neither ack nor nack of probe {}, requested {passed:?} ago", request.1);
+        let what = format!(
+            "the node sent neither an ack nor a nack for probe {}, which was requested {passed:?} ago",
+            request.1
+        );
         cx.violation(NAME, "", what)
     }
 }

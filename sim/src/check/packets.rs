@@ -73,7 +73,8 @@ impl Packets {
         if payload.len() > config.packet.size {
             let most = self.most(config, payload);
             if payload.len() > most {
-                let what = format!("a datagram of {} bytes, allowed are {most}", payload.len());
+                let what =
+                    format!("the node sent a datagram of {} bytes; the limit is {most}", payload.len());
                 return cx.violation("M11 packet bound", "", what);
             }
         }
@@ -111,7 +112,7 @@ impl Packets {
         if let Some(target) = buddy
             && !claims().any(|claim| claim.member == target && matches!(claim.update, Update::Suspect))
         {
-            let what = "a ping to a suspect lacks the suspicion".into();
+            let what = "a ping to a suspected member did not include the suspect message".into();
             return cx.violation("M13 buddy", scene.names.text(target), what);
         }
         let claim_count = claims().count();
@@ -202,7 +203,11 @@ fn check_buddy<R>(
     if !suspect(before) || !suspect(host.node()?.members()) {
         return None;
     }
-    cx.violation("M13 buddy", ping.node, "a ping to a suspect lacks the suspicion".into())
+    cx.violation(
+        "M13 buddy",
+        ping.node,
+        "a ping to a suspected member did not include the suspect message".into(),
+    )
 }
 
 /// Hashes in four independent lanes for speed, since packets are long and are hashed both on sending and on arrival.

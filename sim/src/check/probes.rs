@@ -83,14 +83,14 @@ pub(super) fn on_trace<R>(
             // A timeout longer than the probe interval is cut short when the interval ends.
             let base = probe.timeout.min(probe.interval);
             let least = if membership.has_closed_port(names.id(target)) { Duration::ZERO } else { base };
-            stretched(cx, host, target, "indirect probes start", *since, least, base)
+            stretched(cx, host, target, "indirect probes started", *since, least, base)
         }
         Decision::ProbeEnded { target, seq, result } => {
             let running = seen.running.take();
             let known = running.as_ref().filter(|(known, number, _)| **known == **target && number == seq);
             let Some((.., since)) = known else {
                 let running = running.map(|(known, number, _)| (known, number));
-                let what = format!("probe {seq} ends, but {running:?} was under way");
+                let what = format!("probe {seq} ended, but the probe in progress was {running:?}");
                 return cx.violation("M8 one probe", target, what);
             };
             if *result == ProbeResult::Acked {
@@ -98,7 +98,7 @@ pub(super) fn on_trace<R>(
             }
             let probe = &host.config().probe;
             let least = if seen.is_refused { probe.timeout / 5 } else { probe.interval };
-            stretched(cx, host, target, "the probe ends", *since, least, probe.interval)
+            stretched(cx, host, target, "the probe ended", *since, least, probe.interval)
         }
         Decision::State { member, before, after, .. } => {
             seen.came += u32::from(is_live(*after) && !before.is_some_and(is_live));
@@ -114,7 +114,8 @@ pub(super) fn on_trace<R>(
             if *transmits <= limit {
                 return None;
             }
-            let what = format!("sent {transmits} times, {limit} are allowed among {most}");
+            let what =
+                format!("an update was sent {transmits} times; the limit is {limit} for {most} members");
             cx.violation("M10 retransmit limit", "", what)
         }
         _ => None,
@@ -134,10 +135,14 @@ fn started<R>(
     let node = host.node()?;
     let view = node.members();
     if let Some((running, ..)) = &seen.running {
-        return cx.violation(ONE, target, format!("the probe of {running} is not over"));
+        return cx.violation(
+            ONE,
+            target,
+            format!("a new probe started while the probe of {running} was still in progress"),
+        );
     }
     if **target == **cx.name {
-        return cx.violation(ONE, target, "it probes itself".into());
+        return cx.violation(ONE, target, "the node probed itself".into());
     }
     // Fast path: if all members are alive, the target need not be looked up.
     let well = view.all().live() == view.all().len() && !membership.suspects_any();
@@ -147,7 +152,7 @@ fn started<R>(
     let is_departed =
         |state: Option<State>| matches!(state, Some(State::Dead | State::Left | State::Forgotten));
     if is_departed(before) && is_departed(after) {
-        return cx.violation(ONE, target, format!("it is held {after:?}"));
+        return cx.violation(ONE, target, format!("the node probed a member whose state is {after:?}"));
     }
     let suspect = before == Some(State::Suspect) && after == Some(State::Suspect);
     seen.buddy = (suspect && host.config().suspicion.buddy).then(|| names.id(target));
@@ -164,7 +169,9 @@ fn started<R>(
     if (gap as usize) < 2 * most + came as usize {
         return None;
     }
-    let what = format!("probed again after {gap} probes, {most} members at most, {came} new ones");
+    let what = format!(
+        "the member had to wait {gap} probes for its next turn, with at most {most} live members and {came} new ones"
+    );
     cx.violation("M9 round robin", target, what)
 }
 
@@ -183,7 +190,7 @@ fn stretched<R>(
     if took >= least && !late {
         return None;
     }
-    let what = format!("{what} after {took:?}; allowed are {least:?} to {most:?}");
+    let what = format!("{what} after {took:?}; expected {least:?} to {most:?}");
     cx.violation("M12 LHM bounds", target, what)
 }
 

@@ -34,7 +34,7 @@ pub(crate) fn last<R: Rider>(
     });
     let most = QUIET_PACKETS * probes.sum::<f64>();
     if rate > most {
-        let what = format!("{rate:.1} packets a second in all, {most:.1} are allowed");
+        let what = format!("the idle cluster sends {rate:.1} packets per second; the limit is {most:.1}");
         return Err(violation(cluster, "L5 quiescence", living[0], what));
     }
     for (host, before) in living.iter().copied().zip(before) {
@@ -104,7 +104,12 @@ fn at_rest<R: Rider>(
     };
     let machine = cluster.host(host);
     if let Some((_, event)) = machine.events()[events_before..].iter().find(of_members) {
-        return Err(violation(cluster, "L6 no livelock", host, format!("it still delivers {event:?}")));
+        return Err(violation(
+            cluster,
+            "L6 no livelock",
+            host,
+            format!("the cluster is idle, but the node still delivered {event:?}"),
+        ));
     }
     let Some(stats) = machine.node().map(Node::stats) else { return Ok(()) };
     if is_alone(&stats) {
@@ -112,12 +117,17 @@ fn at_rest<R: Rider>(
         return Ok(());
     }
     if stats.health_score > 0 {
-        let what = format!("health score {} after a quiet time", stats.health_score);
+        let what = format!("the health score is still {} after an idle period", stats.health_score);
         return Err(violation(cluster, "L6 no livelock", host, what));
     }
     let queued = queued(&stats);
     if queued > 0 {
-        return Err(violation(cluster, "L5 quiescence", host, format!("{queued} messages still queued")));
+        return Err(violation(
+            cluster,
+            "L5 quiescence",
+            host,
+            format!("{queued} messages are still queued after an idle period"),
+        ));
     }
     Ok(())
 }
@@ -145,7 +155,7 @@ fn agree_on_time<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Resul
             return Ok(());
         }
         if cluster.now().since(start) > SETTLE * PAUSES {
-            let what = format!("its clock of events shows {least}, that of others {most}");
+            let what = format!("the node's event clock is at {least}, but other nodes have reached {most}");
             return Err(violation(cluster, "L2 convergence", behind, what));
         }
         cluster.try_run(10 * POLL_INTERVAL)?;
@@ -170,7 +180,7 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
             cluster,
             "L8 spread",
             *host,
-            "an event sent without faults did not arrive".into(),
+            "an event sent while no faults were active did not arrive".into(),
         ));
     }
     let has_query = |host: HostId| {
@@ -183,15 +193,24 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
         let refused = |event: &Event| matches!(event, Event::Refused(refused) if matches!(refused.reason, Refusal::Full(_)));
         cluster.host(host).events().iter().any(|(at, event)| since(*at) && refused(event))
     };
-    let filter = Regex::new(FILTER.1).expect("a pattern of ours");
+    let filter = Regex::new(FILTER.1).expect("the filter is a valid regex");
     let passes = |host: HostId| {
         let own = cluster.host(host).node().and_then(|node| node.members().local().cloned());
         filter.is_match(own.map(|own| own.tags()).unwrap_or_default().get(FILTER.0).unwrap_or_default())
     };
     let wrong = |host: HostId| has_query(host) != passes(host) && !full(host);
     if let Some(host) = living.iter().find(|host| wrong(**host)) {
-        let did = if has_query(*host) { "is for others, and arrived" } else { "did not arrive" };
-        return Err(violation(cluster, "S4 query", *host, format!("a query sent without faults {did}")));
+        let did = if has_query(*host) {
+            "was delivered to a node that its filter excludes"
+        } else {
+            "did not arrive"
+        };
+        return Err(violation(
+            cluster,
+            "S4 query",
+            *host,
+            format!("a query sent while no faults were active {did}"),
+        ));
     }
     Ok(())
 }

@@ -110,11 +110,14 @@ pub(super) fn ignored<R>(
     let held = view.get(name).map(|held| (held.state(), held.incarnation()));
     if name == cx.name {
         let own = held.map_or(0, |(_, own)| own);
-        let what = format!("it was accused at incarnation {incarnation}, and stays at {own}");
+        let what = format!(
+            "the node did not refute an accusation at incarnation {incarnation}; its incarnation is still {own}"
+        );
         return cx.violation("M6 self is alive", "", what);
     }
-    let held = held.map_or("nothing".into(), |(state, at)| format!("{state:?} at {at}"));
-    let what = format!("it received {update} at incarnation {incarnation}, and holds {held}");
+    let held = held.map_or("no entry".into(), |(state, at)| format!("{state:?} at incarnation {at}"));
+    let what =
+        format!("the node received `{update}` at incarnation {incarnation}, but its view still has {held}");
     cx.violation("M3 precedence", name, what)
 }
 

@@ -113,7 +113,9 @@ impl Rings {
             }
             if copies.to.contains(&to) && !is_shared(world.host(cx.host).node()?.members(), to) {
                 let after = cx.world_time.since(copies.since);
-                let what = format!("it resends an update that it sent {after:?} before");
+                let what = format!(
+                    "the node resent an update that it had sent to the same member {after:?} earlier"
+                );
                 return cx.violation("M18 told once", &world.name_at(to), what);
             }
             copies.to.push(to);
@@ -136,7 +138,7 @@ impl Rings {
             }
             let living = living.into_iter().filter(lives).count();
             if living > most {
-                let what = format!("it sends {living} members an update, {most} are enough");
+                let what = format!("the node sent an update to {living} members; the limit is {most}");
                 return cx.violation("M18 told once", "", what);
             }
         }
@@ -158,13 +160,17 @@ impl Rings {
         let (node, name) = (world.host(cx.host).node()?, world.name_at(to));
         let held = node.members().get(&name).filter(|held| held.addr() == to);
         if held.is_some_and(|held| !held.identity().on_rings()) && !is_shared(node.members(), to) {
-            return cx.violation("M19 digests", &name, "it is sent a digest, and is not on the rings".into());
+            return cx.violation(
+                "M19 digests",
+                &name,
+                "a digest was sent to a member that does not use ring-based gossip".into(),
+            );
         }
         if digests.named.iter().any(|id| !node.knows_update(*id)) {
             return cx.violation(
                 "M19 digests",
                 &name,
-                "it is offered an update that the sender lacks".into(),
+                "a digest lists an update that its sender does not have".into(),
             );
         }
         None
@@ -217,8 +223,10 @@ impl Rings {
             let ((_, host, id), from) = first.remove_entry();
             let knows = |host: HostId| world.host(host).node().is_some_and(|node| node.knows_update(id));
             if !knows(host) && knows(from) && know_each_other(world, host, from) {
-                let (at, what) =
-                    (world.now(), format!("it still lacks an update {REPAIR_TIME:?} after it was named"));
+                let (at, what) = (
+                    world.now(),
+                    format!("the node is still missing an update {REPAIR_TIME:?} after a digest listed it"),
+                );
                 let members = [host, from].map(|host| world.host(host).name().to_owned()).into();
                 return Some(Violation { invariant: "L10 made up for".into(), at, members, what });
             }

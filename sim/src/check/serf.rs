@@ -78,7 +78,11 @@ impl Serf {
         let clocks = host.node()?.clocks();
         let before = std::mem::replace(&mut seen.clocks, clocks);
         if before.iter().zip(&clocks).any(|(before, after)| after < before) {
-            return cx.violation("S1 Lamport", "", format!("clocks {clocks:?} after {before:?}"));
+            return cx.violation(
+                "S1 Lamport",
+                "",
+                format!("the Lamport clocks went backward, from {before:?} to {clocks:?}"),
+            );
         }
         None
     }
@@ -99,7 +103,7 @@ impl Serf {
                 ("a query", params.name.len() + params.payload.len(), config.queries.size_limit)
             }
             Command::Respond { payload, .. } => {
-                ("an answer", payload.len(), config.queries.response_size_limit)
+                ("a query response", payload.len(), config.queries.response_size_limit)
             }
             _ => return,
         };
@@ -120,13 +124,14 @@ impl Serf {
             Event::User(event) => {
                 let ltime = event.ltime.0;
                 if !seen.delivered.insert(event_key(ltime, &event.name, &event.payload)) {
-                    let what = format!("event {} of time {ltime} delivered again", event.name);
+                    let what = format!("event {} (Lamport time {ltime}) was delivered again", event.name);
                     return cx.violation("S2 at most once", "", what);
                 }
                 // A `past` of 0 means an empty disk. A flipped bit can also make an event's time 0.
                 if seen.past > 0 && ltime <= seen.past {
                     let what = format!(
-                        "event {} of time {ltime} delivered, {} is on its disk",
+                        "event {} (Lamport time {ltime}) was delivered, but the node's snapshot already covers \
+                         events up to {}",
                         event.name, seen.past
                     );
                     return cx.violation("S2 at most once", "", what);
@@ -134,18 +139,25 @@ impl Serf {
                 if !tainted.concern_serf()
                     && !self.issued.contains(&event_key(0, &event.name, &event.payload))
                 {
-                    let what = format!("event {} of time {ltime} was never issued", event.name);
+                    let what =
+                        format!("event {} (Lamport time {ltime}) was delivered but never sent", event.name);
                     return cx.violation("S3 no phantom", "", what);
                 }
                 if seen.delivered_before.contains(event.ltime, &event.name, &event.payload) {
-                    let what =
-                        format!("event {} of time {ltime} delivered again after a restart", event.name);
+                    let what = format!(
+                        "event {} (Lamport time {ltime}) was delivered again after a restart",
+                        event.name
+                    );
                     return cx.violation("S2 at most once", "", what);
                 }
                 let is_held = !host.config().events.order_within.is_zero();
                 let window = host.config().events.buffer.max(1) as u64;
                 if !is_held && ltime.saturating_add(window) < seen.clocks[1] {
-                    let what = format!("an event of time {ltime} delivered at {}", seen.clocks[1]);
+                    let what = format!(
+                        "an event with Lamport time {ltime} was delivered at event clock {}, too late to detect \
+                         duplicates",
+                        seen.clocks[1]
+                    );
                     return cx.violation("S2 at most once", "", what);
                 }
                 let latest = seen.latest.replace(seen.latest.unwrap_or(0).max(ltime));
@@ -153,12 +165,15 @@ impl Serf {
                     && !is_held
                     && latest.is_some_and(|latest| ltime <= latest)
                 {
-                    let what = format!("its own event has time {ltime} after {latest:?} was witnessed");
+                    let what = format!(
+                        "the node gave its own event Lamport time {ltime} after witnessing {latest:?}"
+                    );
                     return cx.violation("S1 Lamport", "", what);
                 }
                 let now = host.node()?.clocks()[1];
                 if now <= ltime {
-                    let what = format!("the event clock shows {now} after an event of time {ltime}");
+                    let what =
+                        format!("the event clock is only at {now} after an event with Lamport time {ltime}");
                     return cx.violation("S1 Lamport", "", what);
                 }
                 None
@@ -168,7 +183,11 @@ impl Serf {
                 {
                     return None;
                 }
-                cx.violation("S3 no phantom", "", format!("query {} was never issued", query.name))
+                cx.violation(
+                    "S3 no phantom",
+                    "",
+                    format!("query {} was delivered but never sent", query.name),
+                )
             }
             Event::Answer(answer) => answered(cx, seen, answer),
             _ => None,
@@ -191,7 +210,11 @@ impl Serf {
         if result.is_err() {
             return None;
         }
-        cx.violation("S6 size limits", "", format!("{what} of {size} bytes was accepted"))
+        cx.violation(
+            "S6 size limits",
+            "",
+            format!("{what} of {size} bytes was accepted, although it exceeds the size limit"),
+        )
     }
 }
 
@@ -211,7 +234,11 @@ pub(super) fn started<R>(cx: CheckContext<'_>, host: &Host<R>, seen: &mut HostSt
     if was.iter().zip(&is).all(|(was, is)| *was == 0 || is > was) {
         return None;
     }
-    cx.violation("S1 Lamport", "", format!("clocks {is:?} after a restart, {was:?} on its disk"))
+    cx.violation(
+        "S1 Lamport",
+        "",
+        format!("the Lamport clocks are {is:?} after a restart, but must be ahead of the snapshot's {was:?}"),
+    )
 }
 
 /// S5: an intent for an unknown member is stored only for its timeout plus one reap interval.
@@ -223,7 +250,7 @@ fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     if age <= most || !cx.was_on_time(host, age) {
         return None;
     }
-    let what = format!("it stores an unknown member's intent for {age:?}, {most:?} are allowed");
+    let what = format!("the node kept an unknown member's intent for {age:?}; the limit is {most:?}");
     cx.violation("S5 intent order", "", what)
 }
 
@@ -232,7 +259,7 @@ fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::A
     const NAME: &str = "S4 query";
     let id = answer.query;
     if seen.over.contains(&id) {
-        return cx.violation(NAME, "", "an answer after the deadline".into());
+        return cx.violation(NAME, "", "a query ack or response was delivered after the query ended".into());
     }
     let (first, from) = match &answer.kind {
         AnswerKind::Ack { from } => (seen.acks.insert((id, from.to_string())), from),
@@ -244,13 +271,17 @@ fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::A
         }
     };
     if seen.deadlines.get(&id).is_some_and(|deadline| cx.local > *deadline) {
-        return cx.violation(NAME, from, "its answer came after the deadline".into());
+        return cx.violation(
+            NAME,
+            from,
+            "the member's ack or response was delivered after the deadline".into(),
+        );
     }
     if seen.queries.get(&id).is_some_and(|queries| queries.iter().all(|name| *name != **from)) {
-        return cx.violation(NAME, from, "it answered a query that excludes it".into());
+        return cx.violation(NAME, from, "the member responded to a query whose filters exclude it".into());
     }
     if first {
         return None;
     }
-    cx.violation(NAME, from, "it answered twice".into())
+    cx.violation(NAME, from, "the member's ack or response was delivered twice".into())
 }

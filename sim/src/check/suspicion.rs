@@ -51,15 +51,21 @@ impl Suspicion {
         remaining: Duration,
     ) -> Option<Violation> {
         if self.accusers.contains(&from_id) {
-            return cx.violation(NAME, member, format!("{from} counts twice"));
+            return cx.violation(NAME, member, format!("the confirmation from {from} was counted twice"));
         }
         self.accusers.push(from_id);
         if self.accusers.len() as u32 != confirmations + 1 {
-            return cx.violation(NAME, member, format!("{confirmations} confirmations are too many"));
+            return cx.violation(
+                NAME,
+                member,
+                format!(
+                    "the node counted {confirmations} confirmations, which does not match the number of accusers"
+                ),
+            );
         }
         let deadline = cx.local + remaining;
         if deadline > self.deadline.max(cx.local) {
-            return cx.violation(NAME, member, "a confirmation made the time-out longer".into());
+            return cx.violation(NAME, member, "a confirmation extended the suspicion timeout".into());
         }
         self.deadline = deadline;
         None
@@ -112,7 +118,11 @@ impl Suspicion {
         if !soon && !late {
             return None;
         }
-        cx.violation(NAME, member, format!("declared dead after {took:?}; allowed are {least:?} to {most:?}"))
+        cx.violation(
+            NAME,
+            member,
+            format!("the suspect was declared dead after {took:?}; expected {least:?} to {most:?}"),
+        )
     }
 }
 

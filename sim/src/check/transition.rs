@@ -129,7 +129,12 @@ impl Transitions {
         }
         let back = self.returned.iter().rev().find(|back| back.free && *back.member == *new.name());
         let Some(Return { at, .. }) = back else {
-            let what = format!("held {:?} at {}, its name goes to {}", old.state(), old.addr(), new.addr());
+            let what = format!(
+                "the member was {:?} at {}, but its name was taken over by {}",
+                old.state(),
+                old.addr(),
+                new.addr()
+            );
             return cx.violation("M3 precedence", new.name(), what);
         };
         if new.incarnation() > old.incarnation() {
@@ -140,7 +145,7 @@ impl Transitions {
             return None;
         }
         let what = format!(
-            "incarnation {} after {}, elsewhere, and so it was {:?} ago",
+            "the member changed address without a higher incarnation ({} after {}) for the second time in {:?}",
             new.incarnation(),
             old.incarnation(),
             at.since(before)
@@ -180,7 +185,11 @@ impl Transitions {
         if after > before || after == before && !intended {
             return None;
         }
-        let what = format!("{} of time {after} after {} of time {before}", new.status(), old.status());
+        let what = format!(
+            "status {} (Lamport time {after}) replaced {} (Lamport time {before}) without being newer",
+            new.status(),
+            old.status()
+        );
         cx.violation("S5 intent order", name, what)
     }
 }
@@ -194,7 +203,11 @@ pub(super) const fn is_live(state: State) -> bool {
 fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
     let (name, before, after) = (new.name(), old.incarnation(), new.incarnation());
     if after < before {
-        return cx.violation("M1 incarnation-monotone", name, format!("incarnation {after} after {before}"));
+        return cx.violation(
+            "M1 incarnation-monotone",
+            name,
+            format!("the incarnation went down from {before} to {after}"),
+        );
     }
     if after > before {
         return None;
@@ -202,11 +215,18 @@ fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Optio
     let cleared = old.state() == State::Suspect && new.state() == State::Alive;
     if cleared || old.identity().meta != new.identity().meta {
         let tags = describe_tags(&new.tags());
-        let what = format!("{:?}, with {tags}, at incarnation {after} as before", new.state());
+        let what = format!(
+            "the member changed to {:?} with {tags}, but its incarnation is still {after}",
+            new.state()
+        );
         return cx.violation("M3 precedence", name, what);
     }
     if !is_live(old.state()) && is_live(new.state()) {
-        let what = format!("{:?} at {after} after {:?} at {before}", new.state(), old.state());
+        let what = format!(
+            "the member became {:?} at incarnation {after} after being {:?} at incarnation {before}",
+            new.state(),
+            old.state()
+        );
         return cx.violation("M4 no resurrection", name, what);
     }
     None

@@ -56,7 +56,9 @@ impl Updates {
             && (incarnation < known.incarnation || incarnation == known.incarnation && known.dead && !dead)
         {
             let (now, newest) = (incarnation, known.incarnation);
-            let what = format!("it sends {update} at {now} after it sent an update at {newest}");
+            let what = format!(
+                "the node sent a stale `{update}` at incarnation {now} after an update at incarnation {newest}"
+            );
             return cx.violation("M10 retransmit limit", names.text(id), what);
         }
         if !matches!(update, Update::Suspect) {

@@ -14,23 +14,23 @@ const TICK: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 pub(super) struct Bench {
-    /// Scenarios to run; default: all. Either a quiet cluster, or 1 % of the members (of 100,000: one) crash
-    /// and the run lasts until all others agree.
+    /// Scenarios to run. Defaults to all of them. Each starts with an idle cluster. In the `crash-*` scenarios, 1%
+    /// of the members then crash (in `quiet-100000`, one member), and the run continues until all others agree.
     #[arg(value_parser = scenario)]
     scenarios: Vec<Scenario>,
     /// Override the scenario's cluster size.
     #[arg(long, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     members: Option<u32>,
-    /// Virtual time in which nothing happens, as in `60s`.
+    /// Override how long the cluster stays idle, in virtual time (for example, `60s`).
     #[arg(long, value_parser = crate::span::parse)]
     quiet: Option<Duration>,
-    /// Runs per scenario.
+    /// Number of runs per scenario.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     runs: u16,
     /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Check all invariants.
+    /// Check all invariants during the benchmark.
     #[arg(long)]
     checked: bool,
 }
@@ -38,7 +38,7 @@ pub(super) struct Bench {
 fn scenario(name: &str) -> Result<Scenario, String> {
     Scenario::named(name).ok_or_else(|| {
         let known: Vec<&str> = SCENARIOS.iter().map(|scenario| scenario.name).collect();
-        format!("there is no scenario `{name}`; there are {}", known.join(", "))
+        format!("unknown scenario `{name}`; valid scenarios: {}", known.join(", "))
     })
 }
 
@@ -73,11 +73,11 @@ impl Bench {
         let of = |speed: &Speed| Speed { bytes: speed.bytes.filter(|_| first), ..*speed };
         let Scenario { name, members, crash, within, .. } = scenario;
         let bar = ProgressBar::new_spinner();
-        bar.set_message(format!("{name}: making {members} members"));
+        bar.set_message(format!("{name}: creating {members} members"));
         bar.enable_steady_tick(TICK);
         let measured = scenario.measure_telling(self.seed, self.checked, &mut |progress| match progress {
             Progress::Made(took) => bar.suspend(|| {
-                print_line(format_args!("{name}: {members} members, made in {:.2} s", took.as_secs_f64()));
+                print_line(format_args!("{name}: {members} members, created in {:.2} s", took.as_secs_f64()));
             }),
             Progress::At(time) => bar.set_message(format!("{name}: at {time} of virtual time")),
             Progress::Quiet(speed) => bar.suspend(|| print_line(format_args!("  quiet     {}", of(speed)))),
@@ -87,7 +87,7 @@ impl Bench {
         });
         bar.finish_and_clear();
         if !measured.agreed {
-            eprintln!("{name}: {within:?} after the crash they do not agree");
+            eprintln!("{name}: the members still disagree {within:?} after the crash");
         }
         measured.agreed
     }

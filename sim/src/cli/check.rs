@@ -18,42 +18,42 @@ use crate::statistics::{self, Statistics};
 
 #[derive(Debug, Args)]
 pub(super) struct Check {
-    /// The script, a TOML file.
+    /// Path to the script (TOML).
     script: PathBuf,
-    /// The seeds, `A..B` (B excluded).
+    /// Range of seeds to run, as `A..B` (B is exclusive).
     #[arg(long, default_value = "0..100", value_parser = seeds)]
     seeds: (u64, u64),
     /// Number of parallel runs.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: u16,
-    /// Begin no run after this time, as in `60s`.
+    /// Stop starting new runs after this much wall-clock time (for example, `60s`).
     #[arg(long, value_parser = crate::span::parse)]
     budget: Option<Duration>,
-    /// Go on after a violation and report all of them.
+    /// Keep going after a violation, and report every seed that fails.
     #[arg(long)]
     collect: bool,
-    /// Run each seed two times and compare.
+    /// Run each seed twice and check that both runs are identical.
     #[arg(long)]
     twice: bool,
-    /// Write the outcomes as JSON to this file (`-`: print them).
+    /// Write the outcomes as JSON to this file (`-` for stdout).
     #[arg(long)]
     json: Option<PathBuf>,
-    /// Write the outcomes as JUnit XML to this file (`-`: print them).
+    /// Write the outcomes as JUnit XML to this file (`-` for stdout).
     #[arg(long)]
     junit: Option<PathBuf>,
     /// Write statistics over all seeds (detection, dissemination and convergence times, false positives,
-    /// traffic) as JSON to this file (`-`: print a table).
+    /// traffic) as JSON to this file, or pass `-` to print them as a table.
     #[arg(long)]
     stats: Option<PathBuf>,
 }
 
 /// Parses a seed range of the form `A..B`.
 pub(super) fn seeds(text: &str) -> Result<(u64, u64), String> {
-    let wrong = || format!("`{text}` is no range of seeds: `A..B`, as in `0..1000`");
+    let wrong = || format!("`{text}` is not a seed range; expected `A..B`, such as `0..1000`");
     let (from, to) = text.split_once("..").ok_or_else(wrong)?;
     let (from, to) = (from.parse().map_err(|_| wrong())?, to.parse().map_err(|_| wrong())?);
     if from >= to {
-        return Err(format!("`{text}` holds no seed: the first must be below the end"));
+        return Err(format!("the seed range `{text}` is empty; the start must be less than the end"));
     }
     Ok((from, to))
 }
@@ -69,7 +69,7 @@ impl Check {
             AnyScript::Federation(_) => {}
         }
         if self.budget.is_some_and(|most| most.is_zero()) {
-            return Err("--budget 0s: no run would begin; allowed is more, as in `60s`".to_owned().into());
+            return Err("--budget must be greater than zero, such as `60s`".to_owned().into());
         }
         let printer = Printer::creating(self.json.iter().chain(&self.junit).chain(&self.stats))?;
         let wall = Instant::now();
@@ -83,11 +83,13 @@ impl Check {
         let over = self.budget.is_some_and(|most| wall.elapsed() >= most);
         if over && violations == 0 && (outcomes.len() as u64) < self.seeds.1 - self.seeds.0 {
             let next = outcomes.last().map_or(self.seeds.0, |outcome| outcome.seed + 1);
-            printer
-                .print_line(format_args!("the budget was over: seeds {next}..{} were not run", self.seeds.1));
+            printer.print_line(format_args!(
+                "time budget exhausted: seeds {next}..{} were not run",
+                self.seeds.1
+            ));
         }
         printer.print_line(format_args!(
-            "{} seeds in {seconds:.1} s ({:.1} times real), {:.2} M events/s: {violations} with violations",
+            "{} seeds in {seconds:.1} s ({:.1}x real time), {:.2} M events/s: {violations} with violations",
             outcomes.len(),
             virtual_time.as_secs_f64() / seconds,
             events as f64 / seconds / 1e6,
@@ -103,7 +105,7 @@ impl Check {
         let figures = Mutex::new(Figures::default());
         let bar = ProgressBar::new(to - from);
         if let Ok(style) =
-            ProgressStyle::with_template("{elapsed} [{bar:40}] {pos}/{len} seeds, {eta} to go {msg}")
+            ProgressStyle::with_template("{elapsed} [{bar:40}] {pos}/{len} seeds, {eta} remaining {msg}")
         {
             bar.set_style(style);
         }
@@ -177,7 +179,7 @@ mod tests {
     fn ranges_of_seeds_are_read_and_wrong_ones_explained() {
         assert_eq!(seeds("3..7"), Ok((3, 7)));
         for wrong in ["7..3", "3..3"] {
-            assert!(seeds(wrong).unwrap_err().contains("below"), "{wrong}");
+            assert!(seeds(wrong).unwrap_err().contains("less than"), "{wrong}");
         }
         for wrong in ["", "7", "a..b", "1..-2"] {
             assert!(seeds(wrong).unwrap_err().contains("A..B"), "{wrong}");

@@ -9,21 +9,22 @@ use super::{Failure, Printer, read, write};
 use crate::compare::{Comparison, measure};
 use crate::paper::pool::map_parallel;
 
-/// Compare two scripts or configurations over the same seeds: distributions side by side, and the paired
-/// difference with its 95 % confidence interval.
+/// Compare two scripts or configurations by running both with the same seeds.
+///
+/// For each measurement, prints both distributions and the paired difference with its 95% confidence interval.
 #[derive(Debug, Args)]
 pub(super) struct Compare {
-    /// The first script, a TOML file.
+    /// Path to the first script (TOML).
     a: PathBuf,
-    /// The second script. It should differ only in what is compared, such as `[config]`.
+    /// Path to the second script. It should differ only in what you want to compare, such as `[config]`.
     b: PathBuf,
-    /// The seeds, `A..B` (B excluded).
+    /// Range of seeds to run, as `A..B` (B is exclusive).
     #[arg(long, default_value = "0..50", value_parser = super::check::seeds)]
     seeds: (u64, u64),
     /// Number of parallel runs.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: u16,
-    /// Write the figures of each run to this file (`-`: print them).
+    /// Write each run's measurements as CSV to this file (`-` for stdout).
     #[arg(long)]
     csv: Option<PathBuf>,
 }

@@ -13,7 +13,7 @@ const PAUSES: [u64; 6] = [1, 16, 256, 1024, 4096, 16_384];
 /// One in this many members is blocked.
 const SHARES: [usize; 4] = [32, 16, 8, 4];
 
-/// Measure how soon failures are known to all members, or count false positives; with and without fast detection.
+/// Measure failure detection time, or count false positives, with and without fast detection.
 #[derive(Debug, Args)]
 pub(super) struct Detect {
     /// The fault to inject.
@@ -21,10 +21,10 @@ pub(super) struct Detect {
     /// Cluster sizes to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "128", value_parser = clap::value_parser!(u32).range(2..=100_000))]
     members: Vec<u32>,
-    /// Crashes or power losses for each size.
+    /// Number of crashes or power losses per cluster size.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..))]
     failures: u16,
-    /// Packet loss rate during crashes and power losses, 0 to 0.9.
+    /// Packet loss rate during crashes and power losses, from 0 to 0.9.
     #[arg(long, default_value_t = 0.0, value_parser = super::spread::share)]
     loss: f64,
     /// The RNG seed.
@@ -34,11 +34,11 @@ pub(super) struct Detect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Scenario {
-    /// A process ends, and its host refuses connections.
+    /// A process exits. Its host stays up and refuses connections.
     Crash,
     /// A host stops responding.
     PowerLoss,
-    /// Up to a quarter of the members repeatedly cannot send or receive.
+    /// Up to a quarter of the members are repeatedly blocked from sending and receiving.
     Blocked,
 }
 
@@ -46,7 +46,9 @@ impl Detect {
     pub(super) fn run(&self) {
         let sizes = self.members.iter().map(|members| *members as usize);
         if self.fault == Scenario::Blocked {
-            print_line("healthy members reported failed (of these, by healthy members)");
+            print_line(
+                "false positives, with and without fast detection (in parentheses: those reported by healthy members)",
+            );
             print_line("members  blocked for            fast         without");
             for (members, millis) in sizes.flat_map(|members| BLOCKED.map(|millis| (members, millis))) {
                 let [fast, without] =
@@ -54,7 +56,9 @@ impl Detect {
                 print_line(format_args!("{members:>7} {millis:>9} ms {fast:>15} {without:>15}"));
             }
         } else {
-            print_line("seconds until all members hold it failed: median / longest");
+            print_line(
+                "seconds until all members detect a failure, with and without fast detection (median / maximum)",
+            );
             print_line("members            fast         without");
             for members in sizes {
                 let [fast, without] = [true, false].map(|is_fast| self.times(members, is_fast));

@@ -8,22 +8,24 @@ use tidings_core::Time;
 
 use super::{Failure, print_line, read};
 
-/// Explain why a member sees another as suspect, failed, left or alive: from the last update it received back
-/// to the failed probe, and to the cause of each lost ping and ack.
+/// Explain why one member considers another suspect, failed, left or alive.
+///
+/// Follows the chain of events backward, from the last update that the member received to the probe that failed,
+/// and shows why each ping or ack was lost.
 #[derive(Debug, Args)]
 pub(super) struct Explain {
-    /// The script, a TOML file.
+    /// Path to the script (TOML).
     script: PathBuf,
     /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Time since the start of the run; capped at its end.
+    /// The virtual time to explain (for example, `30s`). A time past the end of the run means the end of the run.
     #[arg(long, value_parser = crate::span::parse)]
     at: Duration,
-    /// The member whose view is explained.
+    /// The observing member (for example, `n0`).
     #[arg(long)]
     member: String,
-    /// The member whose state is explained.
+    /// The member whose state you want explained (for example, `n3`).
     #[arg(long)]
     about: String,
 }

@@ -32,7 +32,8 @@ impl AnyScript {
 /// The error message for a command or option that supports only single-cluster scripts.
 pub(super) fn unsupported(path: &Path) -> String {
     format!(
-        "{}: a script of several datacenters is for `run` and `check`, without --stop-at, --report, --csv and --stats",
+        "{}: multi-datacenter scripts work only with `run` and `check`, and do not support --stop-at, --report, \
+         --csv or --stats",
         path.display()
     )
 }

@@ -32,7 +32,7 @@ use crate::script::Script;
 use crate::shrink::shrink_watched;
 use crate::util::files::unwritable;
 
-/// The simulator of Tidings clusters: thousands of real nodes, one seed.
+/// Deterministic simulator for Tidings clusters. Runs thousands of real nodes, reproducibly from a single seed.
 #[derive(Debug, Parser)]
 #[command(name = "tidings-sim", version = env!("CARGO_PKG_VERSION"))]
 struct CommandLine {
@@ -42,42 +42,43 @@ struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Run a script once, to its end or to a given time.
+    /// Run a script once, either to completion or until a given time.
     #[command(visible_alias = "replay")]
     Run {
-        /// The script, a TOML file.
+        /// Path to the script (TOML).
         script: PathBuf,
         /// The RNG seed.
         #[arg(long, default_value_t = 1, value_parser = seed, allow_hyphen_values = true)]
         seed: u64,
-        /// Run it two times and compare.
+        /// Run the script twice and check that both runs are identical.
         #[arg(long)]
         twice: bool,
-        /// Stop at this time, as in `12.5s`, and print each member's view.
+        /// Stop at this virtual time (for example, `12.5s`) and print each member's view of the cluster.
         #[arg(long, value_parser = crate::span::parse, conflicts_with_all = ["twice", "json", "report", "csv"])]
         stop_at: Option<Duration>,
-        /// Write the outcome as JSON to this file (`-`: print it).
+        /// Write the outcome as JSON to this file (`-` for stdout).
         #[arg(long)]
         json: Option<PathBuf>,
-        /// Write a self-contained HTML report with charts to this file (`-`: print it).
+        /// Write a self-contained HTML report with charts to this file (`-` for stdout).
         #[arg(long)]
         report: Option<PathBuf>,
-        /// Write the data of the charts to this directory, one CSV file each.
+        /// Write the report's chart data to this directory, one CSV file per chart.
         #[arg(long)]
         csv: Option<PathBuf>,
     },
-    /// Run a script with many seeds.
+    /// Run a script with many seeds and report invariant violations.
     Check(check::Check),
-    /// Print a script with its `[random]` part expanded for a seed.
+    /// Print a script with its `[random]` section replaced by the faults and workloads that a seed generates.
     #[command(alias = "record")]
     Expand {
-        /// The script, a TOML file.
+        /// Path to the script (TOML).
         script: PathBuf,
         /// The RNG seed.
         #[arg(long, default_value_t = 1, value_parser = seed, allow_hyphen_values = true)]
         seed: u64,
     },
-    /// Reproduce a published experiment. Exit status 1: a figure is outside its band without a stated reason.
+    /// Reproduce the experiments from a published paper. Exits with status 1 if a result is outside its tolerance
+    /// band and is not a known deviation.
     Paper(paper::Paper),
     Spread(spread::SpreadArgs),
     Detect(detect::Detect),
@@ -87,14 +88,14 @@ enum Action {
     /// Measure how fast the simulator is.
     Bench(bench::Bench),
     Registry(registry::Registry),
-    /// Find the smallest script that still breaks the same invariant, and print it.
+    /// Reduce a failing script to the smallest one that still violates the same invariant, and print it.
     Shrink {
-        /// The script, a TOML file.
+        /// Path to the script (TOML).
         script: PathBuf,
-        /// The seed that fails.
+        /// The seed with which the script fails.
         #[arg(long, default_value_t = 1, value_parser = seed, allow_hyphen_values = true)]
         seed: u64,
-        /// Runs to try at most.
+        /// Maximum number of runs to try.
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
         runs: u32,
     },
@@ -161,7 +162,7 @@ pub fn main() -> ExitCode {
 }
 
 fn seed(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| format!("allowed are 0 to {}", u64::MAX))
+    text.parse().map_err(|_| format!("must be an integer from 0 to {}", u64::MAX))
 }
 
 fn read(path: &Path) -> Result<Script, String> {
@@ -190,13 +191,15 @@ impl Printer {
         written.sort();
         if let Some(twice) = written.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!(
-                "{} is to hold two documents: each needs a file of its own",
+                "cannot write two outputs to {}; use a separate file for each",
                 twice[0].display()
             ));
         }
         match printed.len() {
             printed @ 0..=1 => Ok(Printer { aside: printed == 1 }),
-            printed => Err(format!("{printed} files are `-`: allowed is one, or their output would mix")),
+            printed => {
+                Err(format!("{printed} outputs are set to `-`, but only one can be written to stdout"))
+            }
         }
     }
 
@@ -242,7 +245,7 @@ fn describe(script: &Path, outcome: &Outcome) -> Option<String> {
         let members = found.members.join(", ");
         text.push_str(&format!("\n  at       {} of virtual time\n  members  {members}", found.at));
         let indented = |line: &String| format!("\n           {line}");
-        let none = outcome.packets.is_empty().then(|| "  none between them".to_owned());
+        let none = outcome.packets.is_empty().then(|| "  none between these members".to_owned());
         let packets: String = none.into_iter().chain(outcome.packets.iter().map(indented)).collect();
         let first = found.members.first().map_or("n0", String::as_str);
         ("", format!("--member {first}"), format!("\n  packets{packets}"))
@@ -270,7 +273,10 @@ fn compare_digests(outcome: &mut Outcome, again: &Outcome) {
             invariant: DIFFERENT.into(),
             at: tidings_core::Time::ZERO,
             members: Vec::new(),
-            what: format!("two runs have digests {} and {}", outcome.digest, again.digest),
+            what: format!(
+                "two runs with the same seed produced different digests: {} and {}",
+                outcome.digest, again.digest
+            ),
         });
     }
 }
@@ -361,10 +367,13 @@ fn shrink(path: &Path, seed: u64, runs: u32) -> Result<(), Failure> {
     let found = shrink_watched(&script, seed, runs, |_| bar.inc(1));
     bar.finish_and_clear();
     let Some(found) = found else {
-        return Err(format!("seed {seed} of {} breaks no invariant", path.display()).into());
+        return Err(
+            format!("nothing to shrink: {} violates no invariant with seed {seed}", path.display()).into()
+        );
     };
-    let more = if found.runs < runs { "" } else { ", as many as --runs allows: it may become smaller yet" };
-    eprintln!("{} still does not hold; {} runs{more}", found.invariant, found.runs);
+    let more =
+        if found.runs < runs { "" } else { " (the --runs limit; a higher limit may shrink it further)" };
+    eprintln!("the script still violates {} after shrinking for {} runs{more}", found.invariant, found.runs);
     print_line(format_args!("# seed {seed}: {}\n{}", found.invariant, found.script.to_text().trim_end()));
     Ok(())
 }
@@ -387,6 +396,6 @@ mod tests {
         let wrong = CommandLine::try_parse_from(["tidings-sim", "run", "x.toml", "--seed", "-1"])
             .unwrap_err()
             .to_string();
-        assert!(wrong.contains("allowed are 0 to 18446744073709551615"), "{wrong}");
+        assert!(wrong.contains("must be an integer from 0 to 18446744073709551615"), "{wrong}");
     }
 }

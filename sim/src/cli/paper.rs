@@ -8,48 +8,48 @@ use super::{Failure, Printer, write};
 use crate::paper::table::Verdict;
 use crate::paper::{self, Dissemination, Pool, Record, Scale, Table};
 
-/// An experiment of the literature.
+/// A published experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Experiment {
     /// Load, detection, dissemination and loss (Das, Gupta, Motivala 2002).
     Swim,
     /// Latency, false positives and load (Dadgar, Phillips, Currey 2018).
     Lifeguard,
-    /// Rumour mongering and gossip (Demers et al. 1987; Karp et al. 2000).
+    /// Rumor mongering and gossip (Demers et al. 1987; Karp et al. 2000).
     Epidemic,
 }
 
 #[derive(Debug, Args)]
 pub(super) struct Paper {
-    /// The experiment.
+    /// The experiment to reproduce.
     #[arg(value_enum)]
     experiment: Experiment,
-    /// A part of the experiment that takes minutes on two cores, as run on every change. Without it
-    /// `lifeguard` runs the paper's full grid for all five configurations and nine tunings: 63,180
-    /// runs, some seven hours of processor time; see --times and --runs.
+    /// Run a subset of the experiment that takes minutes on two cores, as CI does. Without this flag, `lifeguard`
+    /// runs the paper's full parameter grid for all five configurations and nine tunings, which takes 63,180 runs
+    /// and about seven hours of CPU time. See also --times and --runs.
     #[arg(long)]
     reduced: bool,
-    /// Gossip on rings, as Tidings does by default, instead of at random as in the paper. Prints the same
-    /// tables of `lifeguard` for comparison, without verdicts.
+    /// Use ring-based gossip (the Tidings default) instead of the paper's random gossip. Applies only to
+    /// `lifeguard`. Prints the same tables for comparison, but does not check them against the paper.
     #[arg(long)]
     rings: bool,
-    /// Runs per combination; default: as in the paper.
+    /// Number of runs per parameter combination. Defaults to the number used in the paper.
     #[arg(long, conflicts_with = "reduced", value_parser = clap::value_parser!(u16).range(1..=10_000))]
     times: Option<u16>,
     /// The first seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Parallel runs; default: the number of processors.
+    /// Number of parallel runs. Defaults to the number of CPUs.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Store Lifeguard's runs in this file, one per line, and skip those already in it, so that an
-    /// interrupted grid resumes. Use a new file for another build.
+    /// Save each `lifeguard` run to this file, one per line, and skip runs that are already in it, so that an
+    /// interrupted experiment can resume. Use a new file for each build of the simulator.
     #[arg(long)]
     runs: Option<PathBuf>,
-    /// Write the tables as JSON to this file (`-`: print them).
+    /// Write the tables as JSON to this file (`-` for stdout).
     #[arg(long)]
     json: Option<PathBuf>,
-    /// Write the tables as CSV to this file (`-`: print them).
+    /// Write the tables as CSV to this file (`-` for stdout).
     #[arg(long)]
     csv: Option<PathBuf>,
 }
@@ -71,17 +71,20 @@ impl Paper {
         let count = |verdict| tables.iter().map(|table| table.with(verdict).count()).sum::<usize>();
         let (ok, outside, missed) = (count(Verdict::Ok), count(Verdict::Outside), count(Verdict::Missed));
         printer.print_line(format_args!(
-            "{ok} figures lie in their bands, {outside} outside as stated, {missed} missed"
+            "results: {ok} within tolerance, {outside} outside for a known reason, {missed} missed"
         ));
         if missed == 0 { Ok(()) } else { Err(Failure::Found) }
     }
 
     fn tables(&self) -> Result<Vec<Table>, String> {
         if self.runs.is_some() && self.experiment != Experiment::Lifeguard {
-            return Err("--runs is for lifeguard; the other experiments take minutes".into());
+            return Err("--runs applies only to `lifeguard`; the other experiments finish in minutes".into());
         }
         if self.rings && self.experiment != Experiment::Lifeguard {
-            return Err("--rings is for lifeguard; swim has what rings do beside its figures".into());
+            return Err(
+                "--rings applies only to `lifeguard`; `swim` already includes results for ring-based gossip"
+                    .into(),
+            );
         }
         let record = self.runs.as_deref().map(Record::open).transpose()?;
         let mut pool = Pool { progress: true, ..Pool::new() };

@@ -12,10 +12,10 @@ use crate::registry::scenario::{Measured, Scenario, Story};
 pub(super) struct Registry {
     #[command(subcommand)]
     story: ScenarioArgs,
-    /// Hosts.
+    /// Number of hosts.
     #[arg(long, global = true, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     members: u32,
-    /// Instances in all, each with a check that has a TTL.
+    /// Total number of service instances. Each has a TTL check.
     #[arg(long, global = true, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     services: u32,
     /// The RNG seed.
@@ -25,35 +25,36 @@ pub(super) struct Registry {
 
 #[derive(Clone, Copy, Debug, Subcommand)]
 enum ScenarioArgs {
-    /// Instances change one after the other. Exit status 1: 99.9 % of the hosts did not know within
-    /// three seconds.
+    /// Change service instances one at a time. Exits with status 1 if a change takes more than three seconds to
+    /// reach 99.9% of the hosts.
     Spread {
         /// Number of changes.
         #[arg(long, default_value_t = 10)]
         changes: u32,
     },
-    /// Some hosts are cut off, instances change on both sides, the network heals.
+    /// Partition the network, change instances on both sides, and then heal the partition.
     Partition {
-        /// Hosts to cut off; default: 100, or half if there are fewer than 200. Half of 10,000 costs far more
-        /// than the services do: each side declares the other dead.
+        /// Number of hosts to cut off. Defaults to 100, or half the cluster if it has fewer than 200 hosts. Cutting
+        /// off half of 10,000 hosts is expensive: each side declares the other dead, which costs far more than the
+        /// service changes.
         #[arg(long)]
         hosts: Option<u32>,
-        /// How long it lasts, as in `8s`.
+        /// How long the partition lasts.
         #[arg(long, default_value = "8s", value_parser = crate::span::parse)]
         lasts: Duration,
-        /// How many instances change on either side.
+        /// Number of instances that change on each side.
         #[arg(long, default_value_t = 100)]
         changes: u32,
     },
-    /// The TTLs of many instances end in the same moment.
+    /// Let the TTL checks of many instances expire at the same time.
     Expiry {
-        /// How many; 5,000, or all if there are fewer.
+        /// Number of instances that expire. Defaults to 5,000, or all instances if there are fewer.
         #[arg(long)]
         instances: Option<u32>,
     },
-    /// Hosts lose their power together and come back with their disks, three times.
+    /// Cut the power to many hosts at once and restart them with their disks intact, three times in a row.
     Storm {
-        /// How many; 100, or half of them if there are fewer than 200.
+        /// Number of hosts that lose power. Defaults to 100, or half the cluster if it has fewer than 200 hosts.
         #[arg(long)]
         hosts: Option<u32>,
     },
@@ -69,9 +70,11 @@ impl Registry {
             ScenarioArgs::Expiry { instances } => {
                 let instances = instances.unwrap_or(self.services.min(5_000));
                 if instances > self.services {
-                    return Err(
-                        format!("--instances {instances}: there are {} services", self.services).into()
-                    );
+                    return Err(format!(
+                        "--instances {instances}: must not exceed --services ({})",
+                        self.services
+                    )
+                    .into());
                 }
                 Story::Expiry { instances: instances as usize }
             }
@@ -96,7 +99,7 @@ impl Registry {
         if (1..self.members).contains(&hosts) {
             Ok(hosts as usize)
         } else {
-            Err(format!("--hosts {hosts}: allowed are 1 to {}", self.members - 1).into())
+            Err(format!("--hosts {hosts}: must be in the range 1 to {}", self.members - 1).into())
         }
     }
 }
@@ -104,12 +107,12 @@ impl Registry {
 fn in_words(measured: &Measured) -> String {
     let known = measured.known.map(|(share, time)| {
         let time = time.map_or_else(|| "never".to_owned(), |time| format!("{:.2} s", time.as_secs_f64()));
-        format!("{} % {time}", share * 100.0)
+        format!("{}%: {time}", share * 100.0)
     });
     let memory = measured.memory.map_or_else(|| "?".to_owned(), |bytes| format!("{} MiB", bytes >> 20));
     format!(
-        "  known to   {}\n  made in    {:.1} s\n  ran        {:.1} s of virtual time in {:.1} s\n  memory     \
-         {memory} at most\n  traffic    {:.0} bytes in datagrams and {:.0} on streams a host and second",
+        "  reached    {}\n  setup      {:.1} s\n  ran        {:.1} s of virtual time in {:.1} s\n  memory     \
+         {memory} peak\n  traffic    {:.0} bytes/s per host in datagrams, {:.0} bytes/s per host on streams",
         known.join(", "),
         measured.start.as_secs_f64(),
         measured.virtual_time.as_secs_f64(),

@@ -7,25 +7,29 @@ use clap::Args;
 use super::{Failure, print_line};
 use crate::spread::{Spread, Spreading};
 
-/// Measure how events and failure updates reach all members.
+/// Measure the latency and cost of gossiping user events and member failures to the whole cluster.
+///
+/// The `copies`, `packets` and `bytes` columns show what each member receives per event. The `half`, `99 %` and
+/// `last` columns show how long an event takes to reach 50%, 99% and all of the members. The `late` column counts
+/// deliveries that took more than two seconds or never happened.
 #[derive(Debug, Args)]
 pub(super) struct SpreadArgs {
     /// Cluster sizes to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "100", value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     members: Vec<u32>,
-    /// The share of datagrams that is lost, 0 to 0.9.
+    /// Fraction of datagrams to drop, from 0 to 0.9.
     #[arg(long, default_value_t = 0.0, value_parser = share)]
     loss: f64,
-    /// User events.
+    /// Number of user events to send.
     #[arg(long, default_value_t = 100)]
     events: u32,
-    /// The time between them.
+    /// Interval between user events.
     #[arg(long, default_value = "50ms", value_parser = crate::span::parse)]
     every: Duration,
-    /// The share of the members that crashes afterwards, 0 to 0.9.
+    /// Fraction of members to crash after the events are sent, from 0 to 0.9.
     #[arg(long, default_value_t = 0.0, value_parser = share)]
     crash: f64,
-    /// Share of members without ring support, 0 to 1; 1 gossips as Serf does.
+    /// Fraction of members that do not support ring-based gossip, from 0 to 1. With 1, the cluster gossips like Serf.
     #[arg(long, default_value_t = 0.0, value_parser = part)]
     old: f64,
     /// The RNG seed.
@@ -35,11 +39,12 @@ pub(super) struct SpreadArgs {
 
 fn part(text: &str) -> Result<f64, String> {
     let part = text.parse().map_err(|_| "not a number".to_owned())?;
-    if (0.0..=1.0).contains(&part) { Ok(part) } else { Err("must be 0 to 1".into()) }
+    if (0.0..=1.0).contains(&part) { Ok(part) } else { Err("must be in the range 0 to 1".into()) }
 }
 
 pub(super) fn share(text: &str) -> Result<f64, String> {
-    part(text).and_then(|share| if share <= 0.9 { Ok(share) } else { Err("must be 0 to 0.9".into()) })
+    part(text)
+        .and_then(|share| if share <= 0.9 { Ok(share) } else { Err("must be in the range 0 to 0.9".into()) })
 }
 
 impl SpreadArgs {
@@ -84,8 +89,8 @@ fn row(spread: &Spread, measured: &Spreading) -> String {
 
 fn crashes(measured: &Spreading) -> String {
     format!(
-        "        {} crashed: noticed after {:.2} s, known to all {} later, {:.1} packets a member for each, {:.2} s \
-         of processor time a second",
+        "        {} crashed: first detected after {:.2} s, known to all members {} later, {:.1} packets per member \
+         per crash, {:.2} s of wall-clock time per virtual second",
         measured.crashed,
         measured.noticed.as_secs_f64(),
         millis(measured.known),

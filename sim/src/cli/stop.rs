@@ -18,8 +18,8 @@ pub(super) fn stop(path: &Path, seed: u64, at: Duration) -> Result<(), Failure> 
     let (cluster, violation) = stop_at(&script, seed, Time::ZERO + at);
     let end = match &violation {
         Some(found) => format!("a violation ended the run: {found}"),
-        None if cluster.now() < Time::ZERO + at => "the run was over by then".into(),
-        None => "no violation by then".into(),
+        None if cluster.now() < Time::ZERO + at => "the run ended before the requested time".into(),
+        None => "no violation so far".into(),
     };
     print_line(format_args!(
         "seed {seed}  {} of virtual time  digest {}\n{}{end}",
@@ -31,21 +31,21 @@ pub(super) fn stop(path: &Path, seed: u64, at: Duration) -> Result<(), Failure> 
 }
 
 fn picture(cluster: &Cluster) -> String {
-    let mut text = String::from("a line for each member, with its view of every member:\n");
+    let mut text = String::from("each row shows one member's view of all members:\n");
     text.push_str(&cluster.picture());
     text.push_str(
-        "A alive, s suspect, F failed, l leaving, L left, . unknown; an empty line: it does not run\n",
+        "A alive, s suspect, F failed, l leaving, L left, . unknown; an empty row means the member is not running\n",
     );
     let faults: Vec<String> = cluster.faults_under_way().map(ToString::to_string).collect();
     if !faults.is_empty() {
-        text.push_str(&format!("under way: {}\n", faults.join("; ")));
+        text.push_str(&format!("active faults: {}\n", faults.join("; ")));
     }
     let differences = cluster.differences();
     if differences.is_empty() {
-        text.push_str("all members that run hold the same\n");
+        text.push_str("all running members agree\n");
     }
     for wrong in differences.iter().take(LISTED_MAX) {
-        text.push_str(&format!("about {}: {}: {}\n", wrong.about, wrong.at, wrong.what));
+        text.push_str(&format!("{} as seen by {}: {}\n", wrong.about, wrong.at, wrong.what));
     }
     if let more @ 1.. = differences.len().saturating_sub(LISTED_MAX) {
         text.push_str(&format!("... and {more} more\n"));

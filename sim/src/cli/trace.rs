@@ -11,51 +11,50 @@ use super::{Failure, print_line, read};
 use crate::trace::{Divergence, Filter, Line, Source, diff, trace};
 use crate::util::files::unreadable;
 
-/// Print the events of a run, including its quiet phase, or show where it diverges from another.
+/// Print the events of a run, including its final fault-free phase, or show where two runs diverge.
 ///
-/// Datagrams and streams are shown only on request (`--message`, `--kind sent`). A line must match all
-/// filters: `--kind lost --message suspect` shows the suspicions that were lost.
+/// Datagrams and streams are hidden unless you ask for them, for example with `--message` or `--kind sent`. A line
+/// must match all filters, so `--kind lost --message suspect` shows the suspect messages that were lost.
 ///
-/// `--diff` and `--diff-seed` compare all events of two runs; exit status 1: they differ. A saved trace is
-/// compared with what the same options show of a run.
+/// `--diff` and `--diff-seed` compare all events of two runs, and exit with status 1 if they differ. To compare a
+/// run with a saved trace, pass the same filters that you used to save the trace.
 #[derive(Debug, Args)]
 pub(super) struct TraceArgs {
-    /// The script, a TOML file; with `--diff` also a trace that was written with `--json`.
+    /// Path to the script (TOML). With `--diff`, this can also be a trace saved with `--json`.
     script: PathBuf,
     /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Only what happens at, or is about, this member. Repeatable.
+    /// Show only events that happen on this member or refer to it. Can be repeated.
     #[arg(long)]
     member: Vec<String>,
-    /// Only this sort of line: `state`, `suspicion`, `probe-ended`, `member-failed`, `fault`,
-    /// `sent`, `received`, `lost`. Repeatable.
+    /// Show only this kind of event, such as `state`, `suspicion`, `probe-ended`, `member-failed`, `fault`,
+    /// `sent`, `received` or `lost`. Can be repeated.
     #[arg(long)]
     kind: Vec<String>,
-    /// Of datagrams, only those with this kind of message: `ping`, `ack`, `suspect`, `user-event`,
-    /// `any`. Repeatable.
+    /// Show only datagrams that carry this message type, such as `ping`, `ack`, `suspect`, `user-event` or
+    /// `any`. Can be repeated.
     #[arg(long)]
     message: Vec<String>,
-    /// Only what this invariant is about: `M7`, `R3`, `L2`.
+    /// Show only events that are relevant to this invariant, such as `M7`, `R3` or `L2`.
     #[arg(long)]
     invariant: Option<String>,
-    /// Only from this moment on.
+    /// Show only events from this virtual time onward.
     #[arg(long, default_value = "0s", value_parser = crate::span::parse)]
     from: Duration,
-    /// Only up to this moment.
+    /// Show only events up to this virtual time.
     #[arg(long, value_parser = crate::span::parse)]
     to: Option<Duration>,
-    /// Lines of JSON, for programs and for a later `--diff`.
+    /// Print one JSON object per line. Saved output can be passed to `--diff` later.
     #[arg(long)]
     json: bool,
-    /// Compare with this: another script, or a trace written with `--json`, by another build
-    /// perhaps.
+    /// Compare with another script, or with a trace saved with `--json` (possibly by a different build).
     #[arg(long, value_name = "OTHER")]
     diff: Option<PathBuf>,
-    /// The other run's seed; without `--diff`, of the same script.
+    /// Seed for the second run. Without `--diff`, compares two seeds of the same script.
     #[arg(long, value_name = "SEED", value_parser = super::seed, allow_hyphen_values = true)]
     diff_seed: Option<u64>,
-    /// Lines shown before and after the first difference.
+    /// Number of lines to show before and after the first difference.
     #[arg(long, default_value_t = 5)]
     context: usize,
 }
@@ -85,7 +84,7 @@ impl TraceArgs {
     fn check_members(&self, members: usize) -> Result<(), String> {
         let number = |name: &str| name.strip_prefix('n')?.split('~').next()?.parse::<usize>().ok();
         match self.member.iter().find(|name| number(name).is_none_or(|number| number >= members)) {
-            Some(name) => Err(format!("there is no member `{name}`; allowed: n0 to n{}", members - 1)),
+            Some(name) => Err(format!("unknown member `{name}`; valid members: n0 to n{}", members - 1)),
             None => Ok(()),
         }
     }
@@ -112,7 +111,7 @@ impl TraceArgs {
 
     fn shown(&self, parted: &Divergence) -> String {
         let text = |line: &Line| if self.json { to_json(line) } else { line.to_string() };
-        let mut shown = format!("{} lines are the same\n", parted.same);
+        let mut shown = format!("the first {} lines are identical\n", parted.same);
         for line in &parted.before {
             shown.push_str(&format!("  {}\n", text(line)));
         }
@@ -121,7 +120,7 @@ impl TraceArgs {
                 shown.push_str(&format!("{mark} {}\n", text(line)));
             }
             if lines.is_empty() {
-                shown.push_str(&format!("{mark} ends here\n"));
+                shown.push_str(&format!("{mark} (end of trace)\n"));
             }
         }
         shown
@@ -129,7 +128,7 @@ impl TraceArgs {
 }
 
 fn to_json(line: &Line) -> String {
-    serde_json::to_string(line).expect("a line is text and numbers")
+    serde_json::to_string(line).expect("a trace line is always serializable")
 }
 
 /// Treats the file as a saved trace if its first line starts a JSON object, and as a script to run otherwise.

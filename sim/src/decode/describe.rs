@@ -40,7 +40,7 @@ pub(crate) fn frame_in_full(frame: &Frame, members: &[String]) -> String {
 }
 
 fn full_state(state: &PushPull<'_>, members: &[String]) -> String {
-    let join = if state.join { ", to join" } else { "" };
+    let join = if state.join { " (join)" } else { "" };
     let mut text = format!("full state of {} members{join}", state.nodes.size_hint().1.unwrap_or(0));
     let known = |name: &str| members.iter().any(|member| member == name);
     for PushNode { name, state, incarnation, meta, .. } in
@@ -60,9 +60,9 @@ fn full_state(state: &PushPull<'_>, members: &[String]) -> String {
     let left: Vec<&str> = serf.left_members.clone().collect();
     for (name, ltime) in serf.status_ltimes.clone().filter(|(name, _)| known(name)) {
         let what = if left.contains(&name) { "leave" } else { "status" };
-        let _ = write!(text, ", {name}'s {what} of time {ltime}");
+        let _ = write!(text, ", {name}'s {what} at Lamport time {ltime}");
     }
-    let _ = write!(text, ", clocks {} {} {}", serf.ltime, serf.event_ltime, serf.query_ltime);
+    let _ = write!(text, ", Lamport clocks {} {} {}", serf.ltime, serf.event_ltime, serf.query_ltime);
     text
 }
 
@@ -76,24 +76,24 @@ fn user(bytes: &[u8]) -> String {
     let text = match kind {
         SerfType::Leave => serf::Leave::decode(body).map(|leave| {
             let prune = if leave.prune { ", to be pruned" } else { "" };
-            format!("{} leaves at time {}{prune}", leave.node, leave.ltime)
+            format!("{} leaves at Lamport time {}{prune}", leave.node, leave.ltime)
         }),
         SerfType::Join => {
-            serf::Join::decode(body).map(|join| format!("{} joins at time {}", join.node, join.ltime))
+            serf::Join::decode(body).map(|join| format!("{} joins at Lamport time {}", join.node, join.ltime))
         }
         SerfType::UserEvent => serf::UserEvent::decode(body).map(|event| {
-            format!("event {} of time {}, {} bytes", event.name, event.ltime, event.payload.len())
+            format!("event {} at Lamport time {}, {} bytes", event.name, event.ltime, event.payload.len())
         }),
         SerfType::Query => serf::Query::decode(body).map(|query| request(&query)),
         SerfType::QueryResponse => serf::QueryResponse::decode(body).map(|answer| {
-            let kind = if answer.is_ack() { "ack" } else { "answer" };
-            format!("{kind} of {} to query {} of time {}", answer.from, answer.id, answer.ltime)
+            let kind = if answer.is_ack() { "ack" } else { "response" };
+            format!("{kind} from {} to query {} at Lamport time {}", answer.from, answer.id, answer.ltime)
         }),
         SerfType::Relay => serf::Relay::decode(body).map(|relay| {
             // No member relays a relay, but forged bytes may nest them without limit.
             let nested = relay.inner.first() == Some(&first);
             let inner = if nested { "unreadable (nested)".into() } else { user(relay.inner) };
-            format!("pass on to {}: {inner}", relay.dest_name)
+            format!("relay to {}: {inner}", relay.dest_name)
         }),
         SerfType::PushPull
         | SerfType::ConflictResponse
@@ -114,8 +114,8 @@ fn about_updates(body: &[u8]) -> String {
     match Digest::decode(body) {
         Ok(Digest::Have { from, ids }) => format!("{from} has {}", listed(ids)),
         Ok(Digest::Want { from, ids }) => format!("{from} requests {}", listed(ids)),
-        Ok(Digest::Given(ids)) => format!("given {}", listed(ids)),
-        Ok(Digest::Ages(ages)) => format!("ages of {}", ages.iter().len()),
+        Ok(Digest::Given(ids)) => format!("response to the request for {}", listed(ids)),
+        Ok(Digest::Ages(ages)) => format!("ages of {} updates", ages.iter().len()),
         Err(error) => format!("unreadable (digest: {error})"),
     }
 }
@@ -128,7 +128,7 @@ fn request(query: &serf::Query<'_>) -> String {
     let nodes: Vec<&str> = nodes.flatten().collect();
     let only = if nodes.is_empty() { String::new() } else { format!(", for {}", nodes.join(" and ")) };
     let serf::Query { name, id, ltime, source_node, .. } = query;
-    format!("query {name} {id} of time {ltime} from {source_node}{only}")
+    format!("query {name} {id} at Lamport time {ltime} from {source_node}{only}")
 }
 
 /// Formats the tags as a suffix, which is empty if there are none.
@@ -164,10 +164,10 @@ mod tests {
             (Message::Dead(Dead { incarnation: 4, node: "n2", from: "n1" }), "dead n2 at 4 by n1"),
             (Message::Dead(Dead { incarnation: 4, node: "n2", from: "n2" }), "dead n2 at 4 by n2"),
             (Message::Nack(Nack { seq: 9 }), "nack 9"),
-            (Message::User(&intent), "n2 leaves at time 7, to be pruned"),
+            (Message::User(&intent), "n2 leaves at Lamport time 7, to be pruned"),
             (Message::User(&relayed), "unreadable (relay: "),
             (Message::User(&have[1..]), "n1 has 0000000000000007 8000000000000000"),
-            (Message::User(&given[1..]), "given 0000000000000000 "),
+            (Message::User(&given[1..]), "response to the request for 0000000000000000 "),
             (Message::User(&[digest::TYPE, 9]), "unreadable (digest: "),
             (Message::User(&[]), "nothing"),
             (Message::User(&[77]), "unreadable (Serf type 77)"),

@@ -22,7 +22,7 @@ pub(super) fn walk(history: &MemberHistory, last: usize) -> Vec<Step> {
             Origin::Packet(..) if ran_out(history, change).is_none() => by_packet(history, index, &mut step),
             Origin::Stream(peer) => by_stream(history, index, peer, &mut step),
             Origin::Command => {
-                step.details.push("by a command of its application".into());
+                step.details.push("caused by a command from its application".into());
                 None
             }
             Origin::Own | Origin::Packet(..) => by_itself(history, index, &mut step),
@@ -35,19 +35,24 @@ pub(super) fn walk(history: &MemberHistory, last: usize) -> Vec<Step> {
 fn what(history: &MemberHistory, change: &Change) -> String {
     let about = &history.about;
     match &change.what {
-        ChangeKind::Started { held: Some(held) } => format!("starts and holds {about} {}", word(*held)),
-        ChangeKind::Started { held: None } => format!("starts and does not know {about}"),
-        ChangeKind::Stopped => "ends".into(),
+        ChangeKind::Started { held: Some(held) } => format!("starts with {about} marked as {}", word(*held)),
+        ChangeKind::Started { held: None } => format!("starts without knowing about {about}"),
+        ChangeKind::Stopped => "stops".into(),
         ChangeKind::Refuted { from, accusation, incarnation } => {
-            format!("is declared {} by {from}, and refutes with incarnation {incarnation}", word(*accusation))
+            format!(
+                "is declared {} by {from} and refutes it with incarnation {incarnation}",
+                word(*accusation)
+            )
         }
-        ChangeKind::Suspicion { from } => format!("learns that {from} suspects {about}, too"),
+        ChangeKind::Suspicion { from } => format!("learns that {from} also suspects {about}"),
         ChangeKind::State { before, after, incarnation, from } => {
             let before = before.map_or("unknown", word);
-            let mut text =
-                format!("holds {about} {} at incarnation {incarnation}, was {before}", word(*after));
+            let mut text = format!(
+                "marks {about} as {} at incarnation {incarnation} (previously {before})",
+                word(*after)
+            );
             if matches!(after, State::Suspect | State::Dead) && ran_out(history, change).is_none() {
-                text.push_str(&format!("; claimed by {from}"));
+                text.push_str(&format!("; reported by {from}"));
             }
             text
         }
@@ -112,20 +117,21 @@ fn by_packet(history: &MemberHistory, index: usize, step: &mut Step) -> Option<u
     let Origin::Packet(sender, packet) = history.changes[index].cause else { return None };
     let Some(packet) = packet.map(|packet| &history.packets[packet]) else {
         let sender = sender.map_or("an unused address", |sender| history.name(sender));
-        step.details.push(format!("received from {sender}, in a packet that was changed or came twice"));
+        step.details.push(format!("received from {sender} in a corrupted or duplicated packet"));
         return None;
     };
     let messages: Vec<String> = packet.messages.iter().map(ToString::to_string).collect();
-    let read = if let PacketFate::Read(at) = packet.fate { format!(", read {at}") } else { String::new() };
+    let read =
+        if let PacketFate::Read(at) = packet.fate { format!(" and read at {at}") } else { String::new() };
     step.details.push(format!(
-        "received from {} in a datagram sent {}{read}: {}",
+        "received from {} in a datagram sent at {}{read}: {}",
         history.name(packet.from),
         packet.at,
         messages.join("; ")
     ));
     let next = at_sender(history, index, packet.from, packet.at);
     if next.is_none() && history.name(packet.from) == history.about {
-        step.details.push(format!("which is the claim of {} itself", history.about));
+        step.details.push(format!("this update came from {} itself", history.about));
     }
     next
 }
@@ -142,7 +148,9 @@ fn by_stream(history: &MemberHistory, index: usize, peer: Option<HostId>, step: 
     });
     let held = next.map(|next| &history.changes[next]);
     let since = match held.map(|held| (&held.what, held.at)) {
-        Some((ChangeKind::State { after, .. }, at)) => format!(", which held it {} since {at}", word(*after)),
+        Some((ChangeKind::State { after, .. }, at)) => {
+            format!(", which had marked it as {} at {at}", word(*after))
+        }
         _ => String::new(),
     };
     step.details.push(format!("learned in a push/pull with {}{since}", history.name(peer)));
@@ -152,20 +160,21 @@ fn by_stream(history: &MemberHistory, index: usize, peer: Option<HostId>, step: 
 fn by_itself(history: &MemberHistory, index: usize, step: &mut Step) -> Option<usize> {
     let change = &history.changes[index];
     if let Some(confirmations) = ran_out(history, change) {
-        step.details
-            .push(format!("its suspicion ran out undefended; {confirmations} others had confirmed it"));
+        step.details.push(format!(
+            "the suspicion timed out without being refuted (confirmations from other members: {confirmations})"
+        ));
         let begun = before(history, index, change.host, change.at, |what| {
             matches!(what, ChangeKind::State { after: State::Suspect, .. })
         })?;
         for confirmed in &history.changes[begun..index] {
             if let (ChangeKind::Suspicion { from }, true) = (&confirmed.what, confirmed.host == change.host) {
-                step.details.push(format!("{}  {from} suspects it, too", confirmed.at));
+                step.details.push(format!("{}  {from} confirms the suspicion", confirmed.at));
             }
         }
         return Some(begun);
     }
     if matches!(change.what, ChangeKind::State { after: State::Forgotten, .. }) {
-        step.details.push("as it does with long-departed members".into());
+        step.details.push("members are forgotten some time after they fail or leave".into());
         return before(history, index, change.host, change.at, |what| {
             matches!(what, ChangeKind::State { .. })
         });

@@ -97,7 +97,7 @@ pub fn explain_with<R: Rider>(
     prepare: impl FnOnce(Plan) -> Plan<R>,
 ) -> Result<Explanation, String> {
     if member == about {
-        return Err(format!("{member} always holds itself alive; choose another member"));
+        return Err(format!("{member} always considers itself alive; choose two different members"));
     }
     let history = Rc::new(RefCell::new(MemberHistory::new(about)));
     let watching = history.clone();
@@ -123,16 +123,16 @@ pub fn explain_with<R: Rider>(
     let holder = history.host(member)?;
     history.host(about)?;
     let last = history.changes.iter().rposition(|change| change.host == holder && change.is_own_view());
-    let Some(last) = last else { return Err(format!("the process of {member} does not run at {at}")) };
+    let Some(last) = last else { return Err(format!("{member} is not running at {at}")) };
     let headline = match &history.changes[last].what {
-        ChangeKind::Stopped => return Err(format!("the process of {member} does not run at {at}")),
+        ChangeKind::Stopped => return Err(format!("{member} is not running at {at}")),
         ChangeKind::State { before: Some(before), after: State::Forgotten, .. } => {
             format!("At {at} {member} holds {about} {}, and no longer gossips about it.", word(*before))
         }
         ChangeKind::State { after: held, .. } | ChangeKind::Started { held: Some(held) } => {
             format!("At {at} {member} holds {about} {}.", word(*held))
         }
-        _ => format!("At {at} {member} does not know {about}."),
+        _ => format!("At {at} {member} does not know about {about}."),
     };
     Ok(Explanation { headline, steps: chain::walk(&history, last) })
 }

@@ -20,8 +20,11 @@ pub(super) fn timeline(history: &MemberHistory, probe: &Probe) -> Vec<String> {
         }
     }
     if let Some(late) = probe.late {
-        let text =
-            if helpers.is_empty() { "no answer in time" } else { "no answer in time: indirect probes start" };
+        let text = if helpers.is_empty() {
+            "no ack before the timeout"
+        } else {
+            "no ack before the timeout; starting indirect probes"
+        };
         lines.push((late, text.to_owned()));
     }
     let of_probe = |at: Time| Some(at) == probe.late;
@@ -29,7 +32,7 @@ pub(super) fn timeline(history: &MemberHistory, probe: &Probe) -> Vec<String> {
         let outcome = match &attempt.outcome {
             Some((at, text)) if *at <= ended => format!("{text} at {at}"),
             Some((at, text)) => format!("{text} at {at}, after the probe had ended"),
-            None => "nothing came back".to_owned(),
+            None => "no response".to_owned(),
         };
         let (from, to) = (history.name(probe.host), &history.about);
         lines.push((attempt.at, format!("stream {from} → {to}: {outcome}")));
@@ -43,7 +46,7 @@ pub(super) fn timeline(history: &MemberHistory, probe: &Probe) -> Vec<String> {
         [(history.about.as_str(), probe.target_was), (history.name(probe.host), probe.prober_was)]
     {
         if let Some(was) = was {
-            timeline.push(format!("{who} {was} then"));
+            timeline.push(format!("{who} {was} at the time"));
         }
     }
     timeline
@@ -104,7 +107,7 @@ fn fate(packet: &Packet, ended: Time) -> String {
     match packet.fate {
         PacketFate::Lost(why) => format!("lost to {why}"),
         PacketFate::Read(at) if at <= ended => format!("read at {at}"),
-        PacketFate::Read(at) => format!("read only at {at}, after the probe had ended"),
+        PacketFate::Read(at) => format!("not read until {at}, after the probe had ended"),
         PacketFate::Underway => "never read".to_owned(),
     }
 }

@@ -122,7 +122,7 @@ pub(super) struct StreamTry {
 fn condition<R: Rider>(world: &World<R>, host: HostId) -> Option<&'static str> {
     let machine = &world.hosts()[host];
     if machine.node().is_none() {
-        Some("did not run")
+        Some("was not running")
     } else if machine.frozen > 0 {
         Some("was frozen")
     } else if machine.blocked > 0 {
@@ -144,7 +144,7 @@ impl MemberHistory {
         self.names.get(name).copied().ok_or_else(|| {
             let known: Vec<_> = self.names.keys().map(String::as_str).take(10).collect();
             let more = if self.names.len() > known.len() { ", ..." } else { "" };
-            format!("there is no member `{name}`; allowed: {}{more}", known.join(", "))
+            format!("unknown member `{name}`; valid members: {}{more}", known.join(", "))
         })
     }
 
@@ -237,7 +237,7 @@ impl MemberHistory {
                 StreamEvent::Connected => "connected".to_owned(),
                 StreamEvent::Failed(why) => format!("failed: {why}"),
                 StreamEvent::Closed => "closed".to_owned(),
-                _ => "answered".to_owned(),
+                _ => "got a response".to_owned(),
             };
             attempt.outcome = Some((now, text));
         }

@@ -61,7 +61,9 @@ impl<'de> Visitor<'de> for Text {
     type Value = Pick;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("members: \"all\", a list of numbers, \"random N\", \"share 0.0 to 1.0\" or \"zone N\"")
+        f.write_str(
+            "members: \"all\", a list of member numbers, \"random N\", \"share 0.0 to 1.0\" or \"zone N\"",
+        )
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Pick, E> {

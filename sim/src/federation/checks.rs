@@ -68,7 +68,17 @@ pub(super) fn only_gateways_use_the_wan(
     };
     let is_local = |other| layout.agents(layout.cluster_of(host)).contains(other);
     let crosses = layout.agent_of(host) == host && !world.net().addresses.get(to).is_some_and(is_local);
-    crosses.then(|| violation(world, CLOSED, host, format!("its LAN node sends to {}", world.name_at(*to))))
+    crosses.then(|| {
+        violation(
+            world,
+            CLOSED,
+            host,
+            format!(
+                "the agent's LAN node sent traffic to {}, which is outside its datacenter",
+                world.name_at(*to)
+            ),
+        )
+    })
 }
 
 fn violation(world: &World<Mailbox>, invariant: &str, agent: HostId, what: String) -> Violation {
@@ -108,7 +118,9 @@ impl Simulation<'_> {
         };
         members.iter().try_for_each(|member| {
             let is_true = was_down(agent) || self.world.host_at(member.addr()).is_some_and(was_down);
-            self.demand(is_true, LOCAL, agent, || format!("it declares {} failed, which runs", member.name()))
+            self.demand(is_true, LOCAL, agent, || {
+                format!("the agent declared {} failed, but that member is running", member.name())
+            })
         })
     }
 
@@ -130,9 +142,9 @@ impl Simulation<'_> {
         if let Some((figure, bound)) = self.expectation(question) {
             if let Some((invariant, most)) = bound {
                 self.demand(error.is_none() && took <= most, invariant, question.agent, || {
-                    let result = error.clone().unwrap_or_else(|| "an answer".into());
+                    let result = error.clone().unwrap_or_else(|| "success".into());
                     format!(
-                        "{} ends after {took:?}, of {most:?} allowed, with: {result}",
+                        "{} finished after {took:?} (limit: {most:?}) with result: {result}",
                         self.describe(question)
                     )
                 })?;
@@ -210,10 +222,10 @@ impl Simulation<'_> {
     fn describe(&self, question: &Question) -> String {
         let about = |watch: usize| &self.clients.watches[watch].datacenter;
         match question.kind {
-            Kind::Local(other) => format!("a question to {}", self.world.host(other).name()),
-            Kind::First(watch) => format!("a first question about {}", about(watch)),
-            Kind::Current(watch) => format!("a consistent question about {}", about(watch)),
-            Kind::Last(watch) | Kind::Change(watch) => format!("a repeated question about {}", about(watch)),
+            Kind::Local(other) => format!("a request to {}", self.world.host(other).name()),
+            Kind::First(watch) => format!("the first query for {}", about(watch)),
+            Kind::Current(watch) => format!("a consistent query for {}", about(watch)),
+            Kind::Last(watch) | Kind::Change(watch) => format!("a repeated query for {}", about(watch)),
         }
     }
 
@@ -223,7 +235,7 @@ impl Simulation<'_> {
             CatalogVersion::decode(&reading.body).expect("gateways send valid answers");
         let Watch { agent, ref datacenter, responder, .. } = self.clients.watches[number];
         let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
-        let what = || format!("{} is answered by datacenter {cluster}", self.describe(question));
+        let what = || format!("{} was answered by datacenter {cluster}", self.describe(question));
         self.demand(layout.clusters[cluster].key == layout.clusters[local].key, CLOSED, agent, what)?;
         // Which claimant has the majority of gateways is known only once all of them are in the pool.
         let claimants = layout.claimants(local, datacenter);
@@ -255,7 +267,7 @@ impl Simulation<'_> {
         self.figures.add(figure, took, Some(round_trip));
         self.demand(most.is_none_or(|most| took <= most + CHANGE_SLACK), SPEED, agent, || {
             format!(
-                "a change in datacenter {remote} arrives after {took:?}, at a round trip of {round_trip:?}"
+                "a change in datacenter {remote} took {took:?} to arrive, with a round-trip time of {round_trip:?}"
             )
         })
     }
@@ -265,7 +277,7 @@ impl Simulation<'_> {
         for question in self.clients.open.values() {
             if let Some((_, Some((invariant, most)))) = self.expectation(question) {
                 self.demand(self.world.now() <= question.asked + most, invariant, question.agent, || {
-                    format!("{} has no answer after {most:?}", self.describe(question))
+                    format!("{} has no response after {most:?}", self.describe(question))
                 })?;
             }
         }
@@ -299,8 +311,12 @@ impl Simulation<'_> {
         }
         let is_due = matches!(self.way(agent, remote, now), Way::Calm | Way::Degraded);
         self.demand(is_known || !is_due, HEAL, agent, || {
-            let lack = if has_route { "its copy lacks a change" } else { "it has no route" };
-            format!("{datacenter} is reachable since {since}, but {lack}")
+            let lack = if has_route {
+                "the agent's cached response is missing a change"
+            } else {
+                "the agent has no route to it"
+            };
+            format!("{datacenter} has been reachable since {since}, but {lack}")
         })
     }
 
@@ -326,13 +342,16 @@ impl Simulation<'_> {
         let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
         let name = &layout.clusters[local].name;
         let has_route = self.agents[agent].border.routes().get(name).is_some();
-        self.demand(!has_route, ONE_NAME, agent, || "it has a route to its own datacenter's name".into())?;
+        self.demand(!has_route, ONE_NAME, agent, || {
+            "the agent has a WAN route to its own datacenter's name".into()
+        })?;
         let wan = layout.wan_host(agent).and_then(|host| self.world.host(host).node());
         let (Some(lan), Some(wan)) = (self.world.host(agent).node(), wan) else { return Ok(()) };
         for member in wan.members().iter() {
             let key =
                 self.world.host_at(member.addr()).map(|host| layout.clusters[layout.cluster_of(host)].key);
-            let what = || format!("its pool has {}, which has another key", member.name());
+            let what =
+                || format!("the agent's WAN pool contains {}, which has a different WAN key", member.name());
             self.demand(key == Some(layout.clusters[local].key), CLOSED, agent, what)?;
         }
         let others: Vec<ClusterId> =
@@ -347,7 +366,10 @@ impl Simulation<'_> {
         let mut expected: Vec<&str> = hosts.map(|host| self.world.host(host).name()).collect();
         expected.sort_unstable();
         self.demand(named == expected, ONE_NAME, agent, || {
-            format!("it names {named:?} as foreign, not {expected:?}")
+            format!(
+                "the agent reports {named:?} as gateways of another cluster with the same datacenter name; \
+                 expected {expected:?}"
+            )
         })
     }
 }

@@ -71,7 +71,7 @@ impl ActionLog {
     /// join through those hosts.
     pub(crate) fn restarts(&mut self, now: Time, host: HostId, via: &[HostId], only_snapshot: bool) {
         if only_snapshot {
-            self.beyond.insert("how a host with a snapshot restarts: through which members it joins");
+            self.beyond.insert("the members through which a host rejoins after restarting from a snapshot");
         }
         let Some(crash) = self.crashed.remove(&host).filter(|_| only_snapshot) else {
             return self
@@ -98,7 +98,9 @@ impl ActionLog {
             Task::Event { .. } | Task::Query { .. } | Task::Tags { .. } => {
                 self.beyond.insert("the contents of user events, queries and tags");
             }
-            Task::Leave { .. } => _ = self.beyond.insert("that a process goes on running after its leave"),
+            Task::Leave { .. } => {
+                _ = self.beyond.insert("processes that keep running after leaving the cluster")
+            }
             _ => {}
         }
         self.work.push(Work { at: now.since(Time::ZERO), every: None, times: 1, stream: None, what });

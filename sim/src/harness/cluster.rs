@@ -171,7 +171,7 @@ impl<R: Rider> Cluster<R> {
     /// If it does not hold.
     #[track_caller]
     pub fn assert(&mut self, holds: impl FnOnce(&Cluster<R>) -> bool) -> &mut Self {
-        assert!(holds(self), "{}", self.failure_now("it does not hold"));
+        assert!(holds(self), "{}", self.failure_now("assertion failed"));
         self
     }
 
@@ -184,7 +184,7 @@ impl<R: Rider> Cluster<R> {
         let start = self.now();
         while !holds(self) {
             let passed = self.now().since(start);
-            assert!(passed < within, "{}", self.failure_now(&format!("not within {within:?}")));
+            assert!(passed < within, "{}", self.failure_now(&format!("condition not met within {within:?}")));
             self.run(POLL_INTERVAL);
         }
         self.now().since(start)
@@ -279,7 +279,7 @@ impl<R: Rider> Cluster<R> {
 
     /// From now on, partitions and cuts refuse new connections instead of dropping them, like a firewall's reject rule.
     pub fn reject_connections(&mut self) -> &mut Self {
-        self.action_log.beyond.insert("that cut links refuse connections");
+        self.action_log.beyond.insert("partitions and cut links that refuse connections");
         self.world.net_mut().rejects = true;
         self
     }

@@ -41,7 +41,7 @@ impl fmt::Display for Packet {
         let arrivals: Vec<String> = arrived.iter().map(Time::to_string).collect();
         let arrivals = arrivals.join(", ");
         match sent {
-            Some(sent) if arrived.is_empty() => write!(f, "{sent} {from} > {to} (not arrived): {words}"),
+            Some(sent) if arrived.is_empty() => write!(f, "{sent} {from} > {to} (did not arrive): {words}"),
             Some(sent) => write!(f, "{sent} {from} > {to} (arrived {arrivals}): {words}"),
             None => write!(f, "{arrivals} {from} > {to} (on arrival): {words}"),
         }
@@ -168,7 +168,7 @@ impl Recorder {
             from: stream.peer.clone(),
             to: receiver.name().to_owned(),
             payload: Bytes::new(),
-            words: format!("by stream: {words}"),
+            words: format!("over TCP: {words}"),
         };
         self.store(packet, &[words]);
     }
@@ -267,10 +267,10 @@ mod tests {
                 config.packet.compression = compressed;
             });
             for part in [
-                "n4 > n1 (on arrival): by stream: full state of 1 members, to join, alive n4 at 1, n4's status",
-                "n1 > n4 (on arrival): by stream: full state of 6 members, to join, alive n1 at 1, dead n4 at 1",
+                "n4 > n1 (on arrival): over TCP: full state of 1 members (join), alive n4 at 1, n4's status",
+                "n1 > n4 (on arrival): over TCP: full state of 6 members (join), alive n1 at 1, dead n4 at 1",
                 "alive n4 at 2 on 10.0.0.5:7946",
-                "n4 joins at time ",
+                "n4 joins at Lamport time ",
             ] {
                 let found = lines.iter().any(|line| line.contains(part));
                 assert!(found, "{name}: no {part} in {lines:#?}");
@@ -290,7 +290,7 @@ mod tests {
         };
         let links = LinkPick { from: Pick::These(vec![0]), to: Pick::These(vec![1]), both: false };
         let lost = lines(FaultKind::Loss { links: links.clone(), rate: 1.0 });
-        assert!(lost.iter().any(|line| line.contains("n0 > n1 (not arrived): ping")), "{lost:#?}");
+        assert!(lost.iter().any(|line| line.contains("n0 > n1 (did not arrive): ping")), "{lost:#?}");
         let twice = lines(FaultKind::Duplicate { links: links.clone(), rate: 1.0, later: Duration::ZERO });
         let two = |line: &&String| line.contains("n0 > n1 (arrived ") && line.contains("s, ");
         assert!(twice.iter().any(|line| two(&line)), "{twice:#?}");

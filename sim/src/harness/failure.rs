@@ -13,7 +13,7 @@ use crate::world::World;
 /// The message of a panic.
 pub(crate) fn panic_text(panicked: &dyn Any) -> &str {
     let text = panicked.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panicked.downcast_ref::<&str>().copied()).unwrap_or("without a word")
+    text.or_else(|| panicked.downcast_ref::<&str>().copied()).unwrap_or("(no panic message)")
 }
 
 impl<R: Rider> Cluster<R> {
@@ -23,8 +23,8 @@ impl<R: Rider> Cluster<R> {
         let (script, left_out) = self.script();
         let mut text = format!(
             "{what}\n  seed     {}\n  at       {at} of virtual time\n  members  {members}\n  replay   {}\n\
-             who holds whom alive (A), suspect (s), failed (F), leaving (l), left (L), unknown (.):\n{}\
-             as a script, for `tidings-sim run FILE --seed {0}`:\n{}",
+             each member's view (A alive, s suspect, F failed, l leaving, L left, . unknown):\n{}\
+             the test as a script, to run with `tidings-sim run FILE --seed {0}`:\n{}",
             self.seed(),
             replay(self.seed()),
             self.picture(),
@@ -32,11 +32,14 @@ impl<R: Rider> Cluster<R> {
         );
         for missing in left_out {
             // Writing to a string cannot fail.
-            let _ = writeln!(text, "# not in this script: {missing}");
+            let _ = writeln!(text, "# not captured in this script: {missing}");
         }
         if World::<R>::has_riders() {
-            let _ =
-                writeln!(text, "# with your riders or actors: script.start_with({}, |plan| ..)", self.seed());
+            let _ = writeln!(
+                text,
+                "# to run it with your riders or actors: script.start_with({}, |plan| ..)",
+                self.seed()
+            );
         }
         text
     }

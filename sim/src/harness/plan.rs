@@ -221,7 +221,7 @@ impl<R: Rider> Plan<R> {
         cluster.action_log.alone = alone;
         cluster.action_log.shuffle_ties = self.shuffle_ties;
         if self.machine != Machine::default() {
-            cluster.action_log.beyond.insert("how able the machines are");
+            cluster.action_log.beyond.insert("the machines' resource settings");
         }
         if !cluster.net().zone_of.is_empty() || !cluster.net().zones.is_empty() {
             cluster.action_log.beyond.insert("zones");

@@ -39,17 +39,17 @@ impl<R: Rider> Cluster<R> {
         let action_log = &self.action_log;
         let mut beyond = action_log.beyond.clone();
         if action_log.alone && !action_log.joined {
-            beyond.insert("that hosts start alone: a script's join through n0 at once");
+            beyond.insert("hosts that start alone (in a script, they join through n0 immediately)");
         }
         let mut fault: Vec<Fault> = self.faults_for_script().collect();
         fault.extend(action_log.crashes.iter().cloned());
         if World::<R>::has_riders() {
             beyond.insert("riders");
             if self.riders.intervened_at.is_some() {
-                beyond.insert("the commands of riders, and processes that they ended");
+                beyond.insert("commands issued by riders, and processes that they stopped");
             }
             if self.feels_load(&fault) {
-                beyond.insert("the load of riders on processors, socket buffers, links and timers");
+                beyond.insert("the load that riders put on CPUs, socket buffers, links and timers");
             }
         }
         for lasts in fault.iter_mut().filter_map(|fault| fault.lasts.as_mut()) {

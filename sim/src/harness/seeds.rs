@@ -102,18 +102,18 @@ impl Campaign {
         })?;
         let seeds = match one {
             Some(one) => one,
-            None => parse(&variable, SEEDS, "`A..B` with A below B, as in `0..1000`", |text| {
-                let (from, to) = text.split_once("..")?;
-                Some(from.parse().ok()?..to.parse().ok()?).filter(|range: &Range<u64>| !range.is_empty())
-            })?
-            .unwrap_or(seeds),
+            None => {
+                parse(&variable, SEEDS, "a range `A..B` where A is less than B, such as `0..1000`", |text| {
+                    let (from, to) = text.split_once("..")?;
+                    Some(from.parse().ok()?..to.parse().ok()?).filter(|range: &Range<u64>| !range.is_empty())
+                })?
+                .unwrap_or(seeds)
+            }
         };
-        let budget = parse(
-            &variable,
-            BUDGET,
-            "a time above zero with its unit, as in `90s`, `10m` or `2h`",
-            |text| span::parse(text).ok().filter(|budget| !budget.is_zero()),
-        )?;
+        let budget =
+            parse(&variable, BUDGET, "a duration greater than zero, such as `90s`, `10m` or `2h`", |text| {
+                span::parse(text).ok().filter(|budget| !budget.is_zero())
+            })?;
         let jobs = parse(&variable, JOBS, &format!("a number of threads from 1 to {JOBS_MAX}"), |text| {
             text.parse().ok().filter(|jobs| (1..=JOBS_MAX).contains(jobs))
         })?;
@@ -133,7 +133,7 @@ impl Campaign {
     fn report_budget(&self, ran: usize) {
         let rest = self.seeds.start + ran as u64..self.seeds.end;
         if !rest.is_empty() {
-            eprintln!("{BUDGET} was over: seeds {rest:?} were not run");
+            eprintln!("{BUDGET} exhausted: seeds {rest:?} were not run");
         }
     }
 
@@ -162,12 +162,12 @@ impl Campaign {
         self.report_budget(ran);
         let failures: Vec<(u64, String)> = results.into_iter().flatten().collect();
         let Some((first, text)) = failures.first() else { return Ok(()) };
-        let mut report = format!("the test fails with {} of {ran} seeds\n", failures.len());
+        let mut report = format!("the test failed for {} of {ran} seeds\n", failures.len());
         for (seed, text) in &failures {
             // Writing to a string cannot fail.
             let _ = writeln!(report, "  seed {seed}: {}", text.lines().next().unwrap_or_default());
         }
-        Err(format!("{report}the first again: {SEED}={first} {command}\n{text}"))
+        Err(format!("{report}to reproduce the first failure: {SEED}={first} {command}\n{text}"))
     }
 }
 
@@ -179,7 +179,7 @@ fn parse<T>(
     read: impl Fn(&str) -> Option<T>,
 ) -> Result<Option<T>, String> {
     variable(name)
-        .map(|text| read(&text).ok_or_else(|| format!("{name}={text}: allowed is {allowed}")))
+        .map(|text| read(&text).ok_or_else(|| format!("{name}={text}: expected {allowed}")))
         .transpose()
 }
 
@@ -199,7 +199,7 @@ impl Drop for SeedGuard {
         if let Some((seed, again)) = PRESENT.replace(self.before.take())
             && thread::panicking()
         {
-            eprintln!("the test fails with seed {seed}; again: {again}");
+            eprintln!("the test failed for seed {seed}; to reproduce: {again}");
         }
     }
 }
@@ -249,7 +249,7 @@ mod tests {
         for (name, values) in table {
             for value in values {
                 let wrong = read(&[(name, value)]).unwrap_err();
-                assert!(wrong.starts_with(&format!("{name}={value}: allowed is")), "{wrong}");
+                assert!(wrong.starts_with(&format!("{name}={value}: expected")), "{wrong}");
             }
         }
     }

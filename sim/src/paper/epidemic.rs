@@ -192,9 +192,9 @@ const COIN: [Figures; 5] =
 type Kind = (&'static str, &'static [Figures], fn(u32) -> Rumour);
 
 /// Why our mean delays for push differ from the published ones.
-const PUSH_DELAY: &str = "ours is the mean over first receipts, which cannot grow by two cycles with k when \
-                          residue, traffic and last delay are as published; over all updates sent, repeats \
-                          included, it would go from 10.8 to 13.7";
+const PUSH_DELAY: &str = "we average over each site's first receipt. That mean cannot grow by two cycles as k \
+    increases while residue, traffic and last delay match the paper. Averaged over all updates sent, including \
+    repeats, it would grow from 10.8 to 13.7";
 
 /// Runs all experiments and compares the results with the published figures.
 #[must_use]

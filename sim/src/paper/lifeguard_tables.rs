@@ -90,7 +90,9 @@ fn latency_tables(five: &[Ran]) -> Vec<Table> {
             }
         }
         table.notes.extend(few.map(|(share, samples)| {
-            format!("{share} is not judged: about {samples} detections have none beyond it")
+            format!(
+                "the {share} quantile is not checked: about {samples} detections are too few to estimate it"
+            )
         }));
         tables.push(table);
     }
@@ -167,19 +169,19 @@ fn by_pause(ran: &Ran, anomalies: &[Anomaly], which: impl Fn(Duration) -> bool) 
 const SHORT_PAUSE: Duration = Duration::from_millis(4);
 
 /// Why LHA-Suspicion leaves more false positives than published.
-const SHORT_PAUSES: &str = "nearly all are of pauses of 1 and 4 ms. At the 100 us that Serf takes for a packet, a \
-                            released member of ours reads 10 and 40 of those that have waited, and that is too few: \
-                            after pauses of 16 ms hardly any are left. The paper gives neither its time for a packet \
-                            nor how well it kept 1 ms";
+const SHORT_PAUSES: &str = "nearly all false positives come from runs in which members are unblocked for only 1 or \
+    4 ms at a time. At Serf's 100 us per packet, a member reads only 10 or 40 queued packets in that time, too few \
+    to catch up. With 16 ms, hardly any false positives remain. The paper reports neither its per-packet \
+    processing time nor how precise its 1 ms intervals were";
 
 /// Why LHA-Probe alone sends fewer bytes than published in the reduced grid.
-const FEW_RUNS: &str = "48 runs of one size of anomaly leave a doubt of 16 points, and the published figure within \
-                        it; to know it to 5 points takes some 500";
+const FEW_RUNS: &str = "48 runs with a single anomaly size give an uncertainty of 16 percentage points, and the \
+    published value is within that range. Narrowing it to 5 points would take about 500 runs";
 
 /// Why LHA-Suspicion sends more than published.
-const NO_EXCHANGES: &str = "the paper's agents exchange full states for the first time in the last quarter of such a run, \
-                            ours in none of it, so that suspicions are confirmed and over later; with such exchanges \
-                            both would send 117 % of SWIM's messages";
+const NO_EXCHANGES: &str = "the paper's agents do their first push/pull in the last quarter of the run, while ours \
+    do none, so our suspicions are confirmed and resolved later. With push/pull, both configurations would send \
+    117% as many messages as SWIM";
 
 /// Adds the expected range and the reason to rows that are known to fall outside their bands.
 fn stated(row: Row) -> Row {
@@ -218,7 +220,8 @@ fn at_healthy(five: &[Ran]) -> Table {
     }
     if !has_enough_bursts {
         table.notes.push(format!(
-            "not judged: they come in bursts, and only {} of {} runs of SWIM have any ({BURSTS_MIN} are needed)",
+            "not checked: these false positives come in bursts, and only {} of {} SWIM runs had any (at least \
+             {BURSTS_MIN} are needed)",
             bursts(&base),
             base.len()
         ));
@@ -247,7 +250,9 @@ fn load(five: &[Ran]) -> Table {
         let name = format!("{}: bytes, % of SWIM", ran.name);
         table.rows.push(stated(Row::new(name, published.bytes_percent, ours, band)));
     }
-    table.notes.push("bytes per message depend on the codec and on tags: shown only".into());
+    table
+        .notes
+        .push("bytes per message depend on the codec and on tags, so they are shown but not checked".into());
     table
 }
 

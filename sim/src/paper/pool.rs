@@ -49,7 +49,8 @@ pub(crate) fn map_parallel<T: Send>(
     run: impl Fn(u64) -> T + Sync,
 ) -> Vec<T> {
     let (numbers, results) = (Mutex::new(numbers), Mutex::new(BTreeMap::new()));
-    let next = || numbers.lock().expect("not held during a run").next();
+    let next =
+        || numbers.lock().expect("the lock is never held during a run, so it cannot be poisoned").next();
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
@@ -57,14 +58,21 @@ pub(crate) fn map_parallel<T: Send>(
                     && let Some(number) = next()
                 {
                     let result = run(number);
-                    results.lock().expect("not held during a run").insert(number, result);
+                    results
+                        .lock()
+                        .expect("the lock is never held during a run, so it cannot be poisoned")
+                        .insert(number, result);
                     bar.inc(1);
                 }
             });
         }
     });
     bar.finish_and_clear();
-    results.into_inner().expect("not held during a run").into_values().collect()
+    results
+        .into_inner()
+        .expect("the lock is never held during a run, so it cannot be poisoned")
+        .into_values()
+        .collect()
 }
 
 #[cfg(test)]

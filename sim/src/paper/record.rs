@@ -40,7 +40,7 @@ impl Record {
         let mut done = HashMap::new();
         for (number, line) in (1..).zip(text[..complete].lines()) {
             let line: Line = serde_json::from_str(line)
-                .map_err(|error| describe(&format!("line {number} is not a run: {error}")))?;
+                .map_err(|error| describe(&format!("line {number} is not a saved run: {error}")))?;
             done.insert(line.run, line.outcome);
         }
         let file =
@@ -62,8 +62,8 @@ impl Record {
     pub fn add(&self, run: &str, outcome: &Outcome) {
         let line = Line { run: run.to_owned(), outcome: outcome.clone() };
         let text = serde_json::to_string(&line).expect("a run is plain data") + "\n";
-        let mut file = self.file.lock().expect("a run that panics ends all");
-        file.write_all(text.as_bytes()).unwrap_or_else(|error| panic!("cannot add a run: {error}"));
+        let mut file = self.file.lock().expect("another run panicked while holding the lock");
+        file.write_all(text.as_bytes()).unwrap_or_else(|error| panic!("cannot save a run: {error}"));
     }
 }
 
@@ -102,7 +102,7 @@ mod tests {
         let path = scratch("letter");
         fs::write(&path, "Dear Sir\n").unwrap();
         let error = Record::open(&path).unwrap_err();
-        assert!(error.contains("letter: line 1 is not a run"), "{error}");
+        assert!(error.contains("letter: line 1 is not a saved run"), "{error}");
         assert_eq!(fs::read_to_string(&path).unwrap(), "Dear Sir\n");
     }
 }

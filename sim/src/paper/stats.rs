@@ -79,7 +79,7 @@ pub fn percent_of(ours: &[f64], base: &[f64]) -> Estimate {
 /// If the slices differ in length.
 #[must_use]
 pub fn paired_percent(ours: &[f64], base: &[f64]) -> Estimate {
-    assert_eq!(ours.len(), base.len(), "each run needs its twin");
+    assert_eq!(ours.len(), base.len(), "paired samples must have the same length");
     let differences: Vec<f64> = ours.iter().zip(base).map(|(ours, base)| ours - base).collect();
     let gap = mean(&differences).scaled(100.0 / mean(base).value);
     Estimate { value: 100.0 + gap.value, low: 100.0 + gap.low, high: 100.0 + gap.high }

@@ -29,15 +29,15 @@ const STATED: [(f64, f64, &str); 3] =
     [(0.9, 1.5, ATTRITION), (1.1, 1.6, ATTRITION), (16.5, 17.0, ALL_REFUTE)];
 
 /// Why fewer members remain than published in the variants without suspicion.
-const ATTRITION: &str = "the paper's own formula leaves less: with q = 0.9 a member is wrongly declared failed in \
-                         (1 - q^2)(1 - q^4) = 6.5 % of the periods, so that 4 % of those there at 79 s are left 48 \
-                         periods later. The published ends are typical of a loss of 6.5 % (last rows), not of 10 %; \
-                         it helps little if newcomers know only one process, or if that one cannot be removed";
+const ATTRITION: &str = "the paper's own formula predicts a smaller group. With q = 0.9, a member is wrongly \
+    declared failed in (1 - q^2)(1 - q^4) = 6.5% of periods, so only 4% of the members present at 79 s remain 48 \
+    periods later. The published final sizes are typical of 6.5% loss (see the last rows), not 10%. It makes \
+    little difference if new members know only one process, or if that process cannot be removed";
 
 /// Why more members remain than published in the variant with suspicion.
-const ALL_REFUTE: &str = "members are wrongly suspected some 60 times in a run of ours, and all refute it within the \
-                          9 periods that they have; with 3 periods 16.8 members would still be left. The paper does \
-                          not say what kept 5 of its 17 from it";
+const ALL_REFUTE: &str = "members are wrongly suspected about 60 times in each of our runs, and they always refute \
+    the suspicion within the 9-period timeout. Even with a 3-period timeout, 16.8 members would remain. The paper \
+    does not say why 5 of its 17 members failed to refute";
 
 /// One run with this loss rate for packets and multicasts. Returns the final group size in the view of the
 /// oldest member.
@@ -111,7 +111,10 @@ pub fn table(seeds: &[u64], pool: &Pool) -> Table {
         let name = format!("{} with a loss of {} %", variant.name(), LESS_LOSS * 100.0);
         table.rows.push(Row::new(name, published, spread(&sizes(variant, LESS_LOSS)), Band::Free));
     }
-    table.notes.push("published: one run, which 95 % of ours should have on either side".into());
+    table.notes.push(
+        "each published value comes from a single run, and should fall within the central 95% of our runs"
+            .into(),
+    );
     table
 }
 

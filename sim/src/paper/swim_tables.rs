@@ -16,8 +16,8 @@ const DISSEMINATION_SIZES: [usize; 5] = [6, 16, 28, 40, 56];
 const DETECTION: f64 = 2.0;
 
 /// Why five messages in a period are not as rare as published.
-const POISSON: &str = "a member is pinged by each of the 27 others with a chance of 1 in 27, so that it sends four \
-                       acks or more beside its ping in 1.9 % of the periods";
+const POISSON: &str = "each of the 27 other members pings a given member with probability 1/27, so in 1.9% of \
+    periods that member sends four or more acks in addition to its own ping";
 
 /// Runs all experiments and compares the results with the published figures.
 #[must_use]
@@ -48,7 +48,10 @@ fn load_table(seeds: &[u64], pool: &Pool) -> Table {
             table.rows.push(row.stated(0.975, 0.99, POISSON));
         }
     }
-    table.notes.push("published: every mean between 1.98 and 2.15; as many are received".into());
+    table.notes.push(
+        "in the paper, every mean is between 1.98 and 2.15, and members receive as many messages as they send"
+            .into(),
+    );
     table
 }
 
@@ -72,16 +75,21 @@ fn detection_table(seeds: &[u64], pool: &Pool) -> Table {
         let name = format!("{}: largest mean / smallest (no trend with N)", variant.name());
         table.rows.push(Row::new(name, 1.0, Estimate::exact(spread), Band::Within(1.0, 1.2)));
     }
-    table
-        .notes
-        .push("2.0: one period to the first probe of the dead, one for it to fail; in lock-step 1.58".into());
-    table.notes.push("published: single runs between 0.5 and 4.4; 95 % of ours must lie there".into());
+    table.notes.push(
+        "2.0 is one period until the crashed member is first probed, plus one for that probe to fail (1.58 if \
+         members run in lockstep)"
+            .into(),
+    );
+    table.notes.push(
+        "in the paper, individual runs fall between 0.5 and 4.4; 95% of our runs must fall in that range"
+            .into(),
+    );
     table
 }
 
 /// Why updates reach small groups sooner than published.
-const SOONER: &str = "the detecting member notifies its next target in the same moment and does not wait for its \
-                      next period; Bailey's own curve has half of the group at ln(N - 1) / 2 = 0.80 periods";
+const SOONER: &str = "the detecting member notifies its next target immediately instead of waiting for its next \
+    period. Bailey's epidemic model itself reaches half of the group after ln(N - 1) / 2 = 0.80 periods";
 
 /// Periods until each member learned of a crash, over all runs, in ascending order.
 fn receipts(
@@ -124,8 +132,10 @@ fn dissemination_table(seeds: &[u64], pool: &Pool) -> Table {
     table.rows.push(Row::within("growth of the median from N = 6 to 56", growth, 0.5, 2.0));
     let steps = medians.windows(2).filter(|pair| pair[1] < pair[0]).count();
     table.rows.push(Row::within("sizes at which the median falls", Estimate::exact(steps as f64), 0.0, 0.0));
-    table
-        .notes
-        .push("published: medians 1.0 to 3.0, every receipt below about 5.6, growing slowly with N".into());
+    table.notes.push(
+        "in the paper, medians range from 1.0 to 3.0 and grow slowly with N, and every member is notified within \
+         about 5.6 periods"
+            .into(),
+    );
     table
 }

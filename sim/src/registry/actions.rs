@@ -15,7 +15,7 @@ use crate::workload::Task;
 impl<R: Rider> Cluster<R> {
     /// Registers an instance at a host, replacing any of the same service.
     pub fn register(&mut self, host: HostId, what: Registration) -> Token {
-        self.action_log.beyond.insert("what was registered");
+        self.action_log.beyond.insert("service registrations");
         self.world.ask_registry(host, what.command())
     }
 
@@ -50,7 +50,7 @@ impl<R: Rider> Cluster<R> {
 
     /// Sets whether the health probes of a host's instance fail.
     pub fn sicken(&mut self, host: HostId, service: &str, ill: bool) -> &mut Self {
-        self.action_log.beyond.insert("which instances are ill");
+        self.action_log.beyond.insert("which service instances fail their health checks");
         let known = &mut self.world.host_mut(host).ill;
         if ill {
             known.insert(service.into());

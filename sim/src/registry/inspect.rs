@@ -100,7 +100,7 @@ impl<R: Rider> World<R> {
             if let Some((key, a, b)) = found {
                 let (at, with) = (self.host(first).name(), self.host(host).name());
                 let what = format!(
-                    "{at} and {with} differ about {:?} {} of {} on {}: {} and {}",
+                    "{at} and {with} disagree about {:?} {} (owner {}, node {}): {} vs. {}",
                     key.kind,
                     key.id,
                     key.owner,
@@ -120,5 +120,5 @@ fn is_here(view: &View, owner: &str) -> bool {
 }
 
 fn describe(record: Option<&Record>) -> String {
-    record.map_or_else(|| "nothing".into(), |record| format!("{} {:?}", record.stamp(), record.body()))
+    record.map_or_else(|| "no record".into(), |record| format!("{} {:?}", record.stamp(), record.body()))
 }

@@ -37,5 +37,5 @@ pub(crate) use self::task::draw as draw_task;
 pub use self::task::{Fares, RegistryTask};
 
 #[doc(hidden)]
-#[deprecated(note = "it is called `Instance`")]
+#[deprecated(note = "renamed to `Instance`")]
 pub type Seen = Instance;

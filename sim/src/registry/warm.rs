@@ -16,7 +16,7 @@ impl<R: Rider> Cluster<R> {
     /// # Panics
     /// If a host has no registry, or rejects a registration.
     pub fn have_registered(&mut self, mut what: impl FnMut(HostId) -> Vec<Registration>) -> &mut Self {
-        self.action_log.beyond.insert("what was registered long ago");
+        self.action_log.beyond.insert("services that were registered before the run started");
         let living = self.living();
         let mut views = Vec::with_capacity(living.len());
         for &host in &living {

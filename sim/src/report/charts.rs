@@ -81,8 +81,8 @@ impl Recording {
         self.over_time(
             "messages",
             "Messages per member",
-            "Datagrams a member sends each second; a quiet member sends one ping and one ack.",
-            "datagrams a second",
+            "Datagrams sent per member per second. An idle member sends one ping and one ack.",
+            "datagrams per second",
             ("busiest member", |sample| sample.datagram_rate_max),
             Sample::datagram_rate,
         )
@@ -92,8 +92,8 @@ impl Recording {
         self.over_time(
             "bytes",
             "Bytes per member",
-            "Bytes a member sends each second, in datagrams and on streams, without headers of IP.",
-            "bytes a second",
+            "Bytes sent per member per second, in datagrams and on streams, excluding IP headers.",
+            "bytes per second",
             ("busiest member", |sample| sample.byte_rate_max),
             Sample::byte_rate,
         )
@@ -103,7 +103,7 @@ impl Recording {
         self.over_time(
             "queues",
             "Queue depth",
-            "Messages that wait to be gossiped: member updates, intents, events and queries.",
+            "Messages waiting to be gossiped: member updates, intents, events and queries.",
             "messages",
             ("longest queue", |sample| f64::from(sample.queue_max)),
             |sample| sample.queue_mean,
@@ -114,7 +114,8 @@ impl Recording {
         self.over_time(
             "awareness",
             "Awareness",
-            "Lifeguard's local health multiplier: 0 is well; a member that doubts itself waits longer.",
+            "Lifeguard's local health multiplier. A score of 0 is healthy. A member with a higher score suspects \
+             that it is slow itself, and uses longer timeouts.",
             "health score",
             ("worst member", |sample| f64::from(sample.health_max)),
             |sample| sample.health_mean,
@@ -156,17 +157,17 @@ impl Recording {
             let name = format!("{} ({})", news.as_str(), number_of(curve.items));
             series.push(Series { name, class, shape: Shape::Line(points.collect()) });
         }
-        let x = Axis::decades("since the first member knew", self.curve_start(), self.curve_end());
+        let x = Axis::decades("time since the update originated", self.curve_start(), self.curve_end());
         for series in &mut series {
             if let Shape::Line(points) = &mut series.shape {
                 points.retain(|(time, _)| *time <= x.max + 1e-9);
             }
         }
         let about = format!(
-            "Share of the reachable members that have an update, from its origin, beside the estimate \
-             that Serf publishes for {} members, fan-out {} and rounds of {}; the time runs in powers of ten. Members that \
-             a partition cut off do not count. A curve ends below 100 % where something newer overtook the \
-             update, as a refutation does a suspicion.",
+            "The percentage of reachable members that have received an update over time, compared with Serf’s \
+             published estimate for {} members, a fan-out of {} and a gossip interval of {}. The time axis is \
+             logarithmic. Members cut off by a partition are not counted. A curve ends below 100% if a newer \
+             update superseded the original, for example when a suspicion is refuted.",
             self.members,
             self.fanout,
             seconds(self.gossip_interval.as_secs_f64())
@@ -176,7 +177,7 @@ impl Recording {
             title: "Convergence",
             about,
             x,
-            y: Axis::share("share of those reachable that know"),
+            y: Axis::share("reachable members with the update"),
             series,
             shades: Vec::new(),
             below: self.spread_table(),
@@ -229,15 +230,15 @@ impl Recording {
             row.push(format!("{all} of {}", items.len()));
             rows.push(row);
         }
-        let columns = ["news", "50 %", "90 %", "99 %", "all", "reached all"];
-        table("Median time until so many knew", &columns, rows)
+        let columns = ["update", "50 %", "90 %", "99 %", "all", "reached all"];
+        table("Median time to reach a given percentage of members", &columns, rows)
     }
 
     pub(super) fn detection(&self) -> Chart {
         let (first, full) = (self.crash_seconds(|crash| crash.first), self.crash_seconds(|crash| crash.full));
         let most = first.iter().chain(&full).copied().fold(0.0, f64::max);
         let bin = bin_width(if most > 0.0 { most } else { 1.0 });
-        let x = Axis::time("after the crash", bin * ((most / bin).floor() + 1.0));
+        let x = Axis::time("time since the crash", bin * ((most / bin).floor() + 1.0));
         let (first_bars, a) = histogram(&first, bin, 0.0, 0.5, "first detection");
         let (full_bars, b) = histogram(&full, bin, 0.5, 1.0, "full dissemination");
         let about = if self.crashes.is_empty() {
@@ -247,7 +248,7 @@ impl Recording {
         };
         Chart {
             id: "detection",
-            title: "Detection of crashes",
+            title: "Crash detection",
             about,
             x,
             y: Axis::numbers("crashes", a.max(b).max(1.0)),
@@ -265,27 +266,26 @@ impl Recording {
         if self.crashes.is_empty() {
             return String::new();
         }
-        let columns = ["crashed", "at", "first detection", "known to all", "back after"];
+        let columns = ["member", "crashed at", "first detection", "known to all", "restarted after"];
         let rows = self.crashes.iter().take(CRASHES_MAX).map(|crash| {
             let at = clock(self.at(crash.at));
             [crash.member.clone(), at, time(crash.first), time(crash.full), time(crash.back)]
         });
         let mut html = table("", &columns, rows);
         if self.crashes.len() > CRASHES_MAX {
-            let _ = write!(html, "<p>The first {CRASHES_MAX} of {}.</p>", self.crashes.len());
+            let _ = write!(html, "<p>Showing the first {CRASHES_MAX} of {}.</p>", self.crashes.len());
         }
         html
     }
 
     fn detection_summary(&self, first: &[f64], full: &[f64]) -> String {
         let back = self.crashes.iter().filter(|crash| crash.first.is_none() && crash.back.is_some()).count();
-        let mut about =
-            format!("{} crashed, {} were detected", number_of(self.crashes.len() as u64), first.len());
+        let mut about = format!("{} crashed, {} detected", number_of(self.crashes.len() as u64), first.len());
         if back > 0 {
-            let _ = write!(about, ", {back} came back undetected");
+            let _ = write!(about, ", {back} restarted before being detected");
         }
         about.push('.');
-        for (values, what) in [(first, "first detection"), (full, "until all held it failed")] {
+        for (values, what) in [(first, "time to first detection"), (full, "time until all members knew")] {
             if let Some(median) = median(values) {
                 let _ = write!(about, " Median {what}: {}.", seconds(median));
             }
@@ -333,8 +333,9 @@ impl Recording {
         let negative = self.failure_count(Alarm::FalseByHealthy);
         let false_ones = self.false_positives();
         format!(
-            "Delivered failure events, by the real condition of the member. <b>FP {}</b> (about a member that was well), \
-             <b>FP− {}</b> of them by a member that was well itself. {} suspicions were refuted.",
+            "Failure events, grouped by the actual condition of the member reported as failed. False positives \
+             (the member was healthy): <b>FP {}</b>. Of those, reported by a member that was also healthy: <b>FP− \
+             {}</b>. Refuted suspicions: {}.",
             number_of(false_ones),
             number_of(negative),
             number_of(self.refuted)

@@ -113,7 +113,7 @@ impl Report {
     /// The report's title.
     #[must_use]
     pub fn title(&self) -> &str {
-        if self.name.is_empty() { "A run of a cluster" } else { &self.name }
+        if self.name.is_empty() { "Cluster simulation" } else { &self.name }
     }
 
     /// The report as a self-contained HTML file.

@@ -76,7 +76,7 @@ fn verdict(report: &Report, html: &mut String) {
         Some(violation) => writeln!(
             html,
             "<section class=\"verdict bad\"><strong>Violation: {}</strong><p>At {} of virtual time; members {}.</p>\
-             <pre>{}</pre><p>Replay with <code>{}</code>, by the same build.</p></section>",
+             <pre>{}</pre><p>Replay with <code>{}</code>, using the same build.</p></section>",
             escape(&violation.invariant),
             violation.at,
             escape(&violation.members.join(", ")),
@@ -108,15 +108,15 @@ fn tiles(report: &Report, html: &mut String) {
             number(false_ones as f64),
             format!("{} refuted", number(recording.refuted as f64)),
         ),
-        ("datagrams each", format!("{}/s", each(datagrams)), format!("{} in all", number(datagrams))),
-        ("bytes each", format!("{}/s", each(bytes)), format!("{} in all", number(bytes))),
-        ("updates at all members", median_time(&spread), "median".into()),
+        ("datagrams per member", format!("{}/s", each(datagrams)), format!("{} total", number(datagrams))),
+        ("bytes per member", format!("{}/s", each(bytes)), format!("{} total", number(bytes))),
+        ("update propagation", median_time(&spread), "median".into()),
         (
-            "hops to the last",
+            "hops to last member",
             copies.hops_median().map_or_else(|| "–".into(), |hops| number(hops as f64)),
-            format!("median, {} at most", copies.hops.len().saturating_sub(1)),
+            format!("median (max {})", copies.hops.len().saturating_sub(1)),
         ),
-        ("surplus copies", number(copies.surplus_each()), "of an update, for each member".into()),
+        ("redundant copies", number(copies.surplus_each()), "per update per member".into()),
         ("datagrams lost", format!("{} %", number(100.0 * recording.loss)), "in the network".into()),
     ];
     html.push_str("<dl class=\"tiles\">");
@@ -127,7 +127,7 @@ fn tiles(report: &Report, html: &mut String) {
 }
 
 fn number_rate(report: &Report) -> String {
-    format!("{}/s simulated", number(report.events as f64 / report.recording.length()))
+    format!("{} per virtual second", number(report.events as f64 / report.recording.length()))
 }
 
 fn faults(report: &Report, html: &mut String) {
@@ -138,11 +138,11 @@ fn faults(report: &Report, html: &mut String) {
         return;
     }
     if recording.faults.len() > FAULTS_MAX {
-        let _ = write!(html, "<p>The first {FAULTS_MAX} of {}.</p>", recording.faults.len());
+        let _ = write!(html, "<p>Showing the first {FAULTS_MAX} of {}.</p>", recording.faults.len());
     }
     html.push_str(
         "<div class=\"scroll\"><table><thead><tr><th scope=\"col\">from</th><th scope=\"col\">to</th>\
-         <th scope=\"col\">lasted</th><th class=\"text\" scope=\"col\">what</th></tr></thead><tbody>",
+         <th scope=\"col\">duration</th><th class=\"text\" scope=\"col\">fault</th></tr></thead><tbody>",
     );
     for span in recording.faults.iter().take(FAULTS_MAX) {
         let clock_of = |time: Time| clock(recording.at(time));
@@ -164,14 +164,16 @@ fn footer(report: &Report, html: &mut String) {
     let recording = &report.recording;
     let _ = writeln!(
         html,
-        "<footer><p>Measured in steps of {}. <b>False positives.</b> A failure event is judged by the time since \
-         the probe began on which it rests: it is <b>false (FP)</b> if in all that time the member it is about ran, \
-         no fault froze, blocked or slowed it, and no partition, blocked or held link lay between it and those who \
-         probed or reported it. Random packet loss is no excuse. It is <b>FP−</b> if the reporting \
-         member was itself neither frozen, blocked nor slowed in that time, and its clock was right. <b>Known to \
-         all</b> means: to all others that run and are neither frozen, blocked nor slowed. Serf’s estimate is \
-         1 / (1 + (n+1)·e<sup>−½·f·(1−loss)·x</sup>) after x rounds with fan-out f; it is known to be pessimistic \
-         in the middle of the curve, and no first packet waits for a round where gossip is prompt.{}</p></footer>",
+        "<footer><p>Sampled every {}. <b>False positives.</b> Each failure event is classified by what happened \
+         since the start of the probe that led to it. The event is a <b>false positive (FP)</b> if, for that whole \
+         period, the member was running, was not frozen, blocked or slowed by a fault, and was not separated from \
+         the members that probed or reported it by a partition or by a blocked or stalled link. Events caused by \
+         random packet loss count as false positives. A false positive also counts as <b>FP−</b> if the reporting \
+         member was not frozen, blocked or slowed in that period either, and its clock was correct. <b>Known to \
+         all</b> means known to every other member that is running and is not frozen, blocked or slowed. Serf’s \
+         estimate is 1 / (1 + (n+1)·e<sup>−½·f·(1−loss)·x</sup>) after x rounds with fan-out f. The estimate is \
+         known to be pessimistic in the middle of the curve. Also, members that gossip immediately send their \
+         first packet without waiting for the next round.{}</p></footer>",
         recording.samples.first().map_or_else(|| "–".into(), |sample| seconds(sample.span.as_secs_f64())),
         if recording.items_left_out > 0 {
             format!(" {} updates were not tracked.", number(recording.items_left_out as f64))

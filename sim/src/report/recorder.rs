@@ -142,7 +142,9 @@ impl Recorder {
     #[must_use]
     pub fn finish<R: Rider>(&self, cluster: &Cluster<R>) -> Recording {
         let watching = self.0.borrow_mut().take();
-        watching.expect("a cluster was watched").finish(cluster)
+        watching
+            .expect("the recorder must be attached to a cluster before `finish` is called")
+            .finish(cluster)
     }
 }
 

@@ -49,8 +49,9 @@ pub(super) fn figure(recording: &Recording, violation: Option<f64>) -> String {
         html,
         "<figure class=\"card wide\"><figcaption><h2>Members over time</h2><p>{}</p></figcaption>\n\
          <svg viewBox=\"0 0 {WIDTH} {:.0}\" role=\"img\" aria-labelledby=\"strip-t strip-d\">\
-         <title id=\"strip-t\">Members over time</title><desc id=\"strip-d\">One row for each member: what the \
-         others held it to be, and below, how it truly was; faults above.</desc>\n",
+         <title id=\"strip-t\">Members over time</title>\
+         <desc id=\"strip-d\">One row per member, showing its state as seen by the other members, \
+         with its actual state underneath. Faults are shown at the top.</desc>\n",
         about(recording, rows.len(), hidden),
         bottom + 26.0,
     );
@@ -73,21 +74,22 @@ pub(super) fn figure(recording: &Recording, violation: Option<f64>) -> String {
     html
 }
 
-const LEGEND: &str = "<ul class=\"legend\"><li><i class=\"box alive\"></i>held alive by all</li>\
-    <li><i class=\"box suspect k3\"></i>suspected</li><li><i class=\"box failed k3\"></i>held failed</li>\
-    <li><i class=\"box left k3\"></i>has left</li>\
-    <li><i class=\"box failed k1\"></i><i class=\"box failed k2\"></i><i class=\"box failed k3\"></i>by some, many, \
-    nearly all of the others</li><li><i class=\"box down\"></i>truly down</li>\
-    <li><i class=\"box hampered\"></i>truly frozen, blocked or slow</li></ul>\n";
+const LEGEND: &str = "<ul class=\"legend\"><li><i class=\"box alive\"></i>seen as alive by all</li>\
+    <li><i class=\"box suspect k3\"></i>suspected</li><li><i class=\"box failed k3\"></i>marked as failed</li>\
+    <li><i class=\"box left k3\"></i>marked as left</li>\
+    <li><i class=\"box failed k1\"></i><i class=\"box failed k2\"></i><i class=\"box failed k3\"></i>\
+    by some, many or nearly all other members</li><li><i class=\"box down\"></i>actually down</li>\
+    <li><i class=\"box hampered\"></i>actually frozen, blocked or slow</li></ul>\n";
 
 fn about(recording: &Recording, shown: usize, hidden: usize) -> String {
     let mut text = String::from(
-        "Each row is a member as the others hold it; the thin line below is how it truly is. Faults are above.",
+        "Each row shows a member’s state as seen by the other members. The thin line under it shows the member’s \
+         actual state. Faults are shown at the top.",
     );
     if recording.rows.is_empty() {
         let _ = write!(
             text,
-            " <b>All {} members</b> were alive in all views, all the time: one row stands for them.",
+            " <b>All {} members</b> were alive in all views for the entire run, so they are shown as a single row.",
             recording.members
         );
     } else if shown < recording.members {
@@ -96,14 +98,14 @@ fn about(recording: &Recording, shown: usize, hidden: usize) -> String {
             " <b>{shown} of {} members are shown</b>: {}.",
             recording.members,
             if shown < recording.rows.len() || recording.rows_left_out {
-                "the most eventful"
+                "those that were unhealthy, or seen as unhealthy, the longest"
             } else {
-                "the others were alive in all views, all the time"
+                "the others were alive in all views for the entire run"
             }
         );
     }
     if recording.holders_sampled {
-        text.push_str(" Views were sampled from 256 members at most, evenly spread.");
+        text.push_str(" Views were sampled from at most 256 evenly spaced members.");
     }
     if hidden > 0 {
         let _ = write!(text, " {hidden} more faults are in the list below.");
@@ -250,7 +252,13 @@ fn summary(recording: &Recording, row: &Row) -> String {
         spent[3] += if *truth == Truth::Down { span } else { 0.0 };
         spent[4] += if *truth == Truth::Hampered { span } else { 0.0 };
     }
-    let words = ["suspected", "held failed", "held left", "truly down", "truly frozen, blocked or slow"];
+    let words = [
+        "suspected",
+        "marked as failed",
+        "marked as left",
+        "actually down",
+        "actually frozen, blocked or slow",
+    ];
     let parts: Vec<String> = spent
         .iter()
         .zip(words)

@@ -212,7 +212,7 @@ impl Chart {
             Shape::Line(points) => {
                 let most = points.iter().map(|point| point.1).fold(0.0, f64::max);
                 let last = points.last().map_or(0.0, |point| point.1);
-                format!("{}: at most {}, in the end {}", series.name, number(most), number(last))
+                format!("{}: peak {}, final value {}", series.name, number(most), number(last))
             }
             Shape::Bars(bars) => {
                 let texts: Vec<_> = bars.iter().take(BARS_DESCRIBED).map(|bar| bar.4.as_str()).collect();
@@ -275,7 +275,7 @@ impl Chart {
                 write!(html, "<li><i class=\"{shape} {}\"></i>{}</li>", series.class, escape(&series.name));
         }
         if !self.shades.is_empty() {
-            html.push_str("<li><i class=\"box shade\"></i>faults at work</li>");
+            html.push_str("<li><i class=\"box shade\"></i>active faults</li>");
         }
         html.push_str("</ul>\n");
     }

@@ -27,17 +27,17 @@ pub(super) fn demand(holds: bool, path: impl Display, why: impl Display) -> Chec
 
 /// Validates a probability or a share.
 pub(super) fn share(path: impl Display, share: f64) -> Checked {
-    demand((0.0..=1.0).contains(&share), path, "allowed are 0.0 to 1.0")
+    demand((0.0..=1.0).contains(&share), path, "must be in the range 0.0 to 1.0")
 }
 
 /// Validates a repeat interval.
 pub(super) fn often(path: impl Display, every: Duration) -> Checked {
-    demand(every >= OFTEN, path, format!("allowed is {} and more", crate::span::format(OFTEN)))
+    demand(every >= OFTEN, path, format!("must be at least {}", crate::span::format(OFTEN)))
 }
 
 /// Validates a time that the run waits for.
 pub(super) fn awaited(path: impl Display, time: Duration) -> Checked {
-    demand(time <= LONGEST, path, format!("allowed is up to {}", crate::span::format(LONGEST)))
+    demand(time <= LONGEST, path, format!("must be at most {}", crate::span::format(LONGEST)))
 }
 
 /// The members that a script can pick.
@@ -87,17 +87,26 @@ impl Pickable {
             Pick::All | Pick::Share(_) => Ok(()),
             Pick::These(hosts) => {
                 let known = !hosts.is_empty() && hosts.iter().all(|host| *host < fewest);
-                let drawn =
-                    if fewest < members { ", since `random.members_min` allows for so few" } else { "" };
-                demand(known, path, format!("allowed are one or more of 0 to {}{drawn}", fewest - 1))
+                let drawn = if fewest < members {
+                    ", because `random.members_min` allows a cluster that small"
+                } else {
+                    ""
+                };
+                demand(
+                    known,
+                    path,
+                    format!("must list one or more members in the range 0 to {}{drawn}", fewest - 1),
+                )
             }
             Pick::Random(count) => {
                 let enough = (1..=members).contains(count);
-                demand(enough, path, format!("allowed are \"random 1\" to \"random {members}\""))
+                demand(enough, path, format!("must be in the range \"random 1\" to \"random {members}\""))
             }
-            Pick::Zone(zone) => {
-                demand(*zone < zones, path, format!("`net.zones` is {zones}, and the first is \"zone 0\""))
-            }
+            Pick::Zone(zone) => demand(
+                *zone < zones,
+                path,
+                format!("no such zone; `net.zones` is {zones}, and zones are numbered from 0"),
+            ),
         }
     }
 }

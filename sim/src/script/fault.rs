@@ -10,10 +10,10 @@ use crate::streams::kind;
 /// Validates a fault's parameters, except its targets.
 pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable) -> Checked {
     let longer = |key: &str, time: Duration| {
-        demand(!time.is_zero(), format!("{path}.{key}"), "allowed is more than 0s")
+        demand(!time.is_zero(), format!("{path}.{key}"), "must be greater than 0s")
     };
     let often = |key: &str, every: Duration| often(format!("{path}.{key}"), every);
-    let positive = |key: &str, holds: bool| demand(holds, format!("{path}.{key}"), "allowed is 1 and more");
+    let positive = |key: &str, holds: bool| demand(holds, format!("{path}.{key}"), "must be at least 1");
     match fault_kind {
         FaultKind::Loss { rate, .. }
         | FaultKind::Duplicate { rate, .. }
@@ -29,10 +29,10 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
             share(format!("{path}.rate"), *rate)?;
             awaited(format!("{path}.until"), *until)?;
             let most = crate::span::format(*until);
-            demand(after <= until, format!("{path}.after"), format!("allowed is up to `until`, {most}"))
+            demand(after <= until, format!("{path}.after"), format!("must not exceed `until` ({most})"))
         }
         FaultKind::DropType { message, .. } => {
-            let allowed = format!("allowed are {}", SORTS.map(|(name, _)| name).join(", "));
+            let allowed = format!("must be one of {}", SORTS.map(|(name, _)| name).join(", "));
             demand(sort(message).is_some(), format!("{path}.message"), allowed)
         }
         FaultKind::DropNth { nth, .. } => positive("nth", *nth > 0),
@@ -40,7 +40,7 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
             positive("bytes_per_second", *bytes_per_second > 0)
         }
         FaultKind::Block { datagrams, streams, .. } => {
-            demand(*datagrams || *streams, path, "allowed is to block datagrams, streams or both")
+            demand(*datagrams || *streams, path, "must block datagrams, streams or both")
         }
         FaultKind::Partition { shape } => parted(path, shape, pickable),
         FaultKind::Flap { shape, every } => {
@@ -49,7 +49,7 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
         FaultKind::Mend { shape, stages } => {
             parted(path, shape, pickable)?;
             let some = (2..=STAGES_MAX).contains(stages);
-            demand(some, format!("{path}.stages"), format!("allowed are 2 to {STAGES_MAX}"))
+            demand(some, format!("{path}.stages"), format!("must be in the range 2 to {STAGES_MAX}"))
         }
         FaultKind::Pauses { on, off, .. } | FaultKind::Naps { on, off, .. } => {
             often("on", *on).and_then(|()| often("off", *off))
@@ -63,11 +63,15 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
         | FaultKind::LateTimers { by, .. } => longer("by", *by),
         FaultKind::ClockDrift { ppm, .. } => {
             let possible = (-DRIFT_MAX..=DRIFT_MAX).contains(ppm);
-            demand(possible, format!("{path}.ppm"), format!("allowed are -{DRIFT_MAX} to {DRIFT_MAX}"))
+            demand(
+                possible,
+                format!("{path}.ppm"),
+                format!("must be in the range -{DRIFT_MAX} to {DRIFT_MAX}"),
+            )
         }
         FaultKind::Hostile { every, lies, .. } => {
             often("every", *every)?;
-            demand(!lies.is_empty(), format!("{path}.lies"), "allowed are one or more")
+            demand(!lies.is_empty(), format!("{path}.lies"), "must not be empty")
         }
         _ => Ok(()),
     }
@@ -79,11 +83,15 @@ const STAGES_MAX: u32 = 1000;
 fn parted(path: &str, shape: &Shape, pickable: Pickable) -> Checked {
     match shape {
         Shape::Zones => {
-            demand(pickable.zones > 1, format!("{path}.shape"), "allowed where `net.zones` is 2 or more")
+            demand(pickable.zones > 1, format!("{path}.shape"), "requires `net.zones` to be at least 2")
         }
         Shape::Apart(members) | Shape::OneWay(members) => {
             let rest = !pickable.are_all(members);
-            demand(rest, format!("{path}.shape.{}", kind(shape)), "allowed are some members, not all")
+            demand(
+                rest,
+                format!("{path}.shape.{}", kind(shape)),
+                "must select some of the members, but not all",
+            )
         }
         _ => Ok(()),
     }

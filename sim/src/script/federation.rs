@@ -164,26 +164,30 @@ impl FederationScript {
     }
 
     fn validate(&self) -> Checked {
-        demand(self.time <= TIME_MAX, "time", "allowed is up to 24h")?;
+        demand(self.time <= TIME_MAX, "time", "must be at most 24h")?;
         often("round_trip.min", self.round_trip.min)?;
         let is_range = (self.round_trip.min..=ROUND_TRIP_MAX).contains(&self.round_trip.max);
-        demand(is_range, "round_trip.max", "allowed is from `min` to 1s")?;
+        demand(is_range, "round_trip.max", "must be between `min` and 1s")?;
         often("question_every", self.question_every)?;
         often("change_every", self.change_every)?;
         let is_several = (2..=CLUSTERS_MAX).contains(&self.datacenter.len());
-        demand(is_several, "datacenter", format!("allowed are 2 to {CLUSTERS_MAX} of these"))?;
+        demand(is_several, "datacenter", format!("a script must have 2 to {CLUSTERS_MAX} datacenters"))?;
         for (number, Datacenter { name, agents, gateways, clock, .. }) in self.datacenter.iter().enumerate() {
             let path = |key| format!("datacenter.{number}.{key}");
             let is_label = datacenter_of(&wan_name("n0", name)) == Some(name);
-            demand(is_label, path("name"), "allowed are 1 to 63 of a-z, 0-9, - and _")?;
+            demand(
+                is_label,
+                path("name"),
+                "must be 1 to 63 characters long and contain only a-z, 0-9, - and _",
+            )?;
             demand(
                 (1..=GATEWAYS_MAX).contains(gateways),
                 path("gateways"),
-                format!("allowed are 1 to {GATEWAYS_MAX}"),
+                format!("must be in the range 1 to {GATEWAYS_MAX}"),
             )?;
-            let allowed = format!("allowed are more than `gateways`, {gateways}, and up to {AGENTS_MAX}");
+            let allowed = format!("must be greater than `gateways` ({gateways}) and at most {AGENTS_MAX}");
             demand((gateways + 1..=AGENTS_MAX).contains(agents), path("agents"), allowed)?;
-            demand(*clock <= TIME_MAX, path("clock"), "allowed is up to 24h")?;
+            demand(*clock <= TIME_MAX, path("clock"), "must be at most 24h")?;
         }
         self.fault.iter().enumerate().try_for_each(|(number, fault)| self.validate_fault(number, fault))
     }
@@ -191,16 +195,16 @@ impl FederationScript {
     fn validate_fault(&self, number: usize, fault: &WanFault) -> Checked {
         let path = |key: &str| format!("fault.{number}.{key}");
         let time = crate::span::format(self.time);
-        demand(fault.at <= self.time, path("at"), format!("allowed is up to `time`, {time}"))?;
-        demand(fault.lasts != Some(Duration::ZERO), path("for"), "allowed is more than 0s")?;
+        demand(fault.at <= self.time, path("at"), format!("must not exceed `time` ({time})"))?;
+        demand(fault.lasts != Some(Duration::ZERO), path("for"), "must be greater than 0s")?;
         let last = self.datacenter.len() - 1;
-        demand(fault.datacenter <= last, path("datacenter"), format!("allowed are 0 to {last}"))?;
+        demand(fault.datacenter <= last, path("datacenter"), format!("must be in the range 0 to {last}"))?;
         let other = |kind: &str, to: Option<usize>| {
             let is_other = to.is_none_or(|to| to <= last && to != fault.datacenter);
             demand(
                 is_other,
                 path(&format!("do.{kind}.to")),
-                format!("allowed are 0 to {last}, but not `datacenter`"),
+                format!("must be in the range 0 to {last} and differ from `datacenter`"),
             )
         };
         let some = |kind: &str, count: usize| {
@@ -208,7 +212,7 @@ impl FederationScript {
             demand(
                 (1..=all).contains(&count),
                 path(&format!("do.{kind}.gateways")),
-                format!("allowed are 1 to {all}"),
+                format!("must be in the range 1 to {all}"),
             )
         };
         match fault.what {
@@ -217,7 +221,7 @@ impl FederationScript {
                 demand(
                     (FLAP_MIN..=TIME_MAX).contains(&every),
                     path("do.flap.every"),
-                    "allowed is 1s to 24h",
+                    "must be between 1s and 24h",
                 )?;
                 other("flap", to)
             }
@@ -237,24 +241,27 @@ mod tests {
     fn errors_name_line_key_and_allowed_values() {
         let fault = |rest: &str| format!("name = 'b'\n[[fault]]\nat = '1s'\n{rest}");
         for (rest, described) in [
-            ("name = 'B'".into(), "line 5: datacenter.name = 'B': allowed are 1 to 63 of"),
+            ("name = 'B'".into(), "line 5: datacenter.name = 'B': must be 1 to 63 characters long"),
             (
                 "name = 'b'\nagents = 3".into(),
-                "line 6: datacenter.agents = 3: allowed are more than `gateways`, 3",
+                "line 6: datacenter.agents = 3: must be greater than `gateways` (3)",
             ),
             ("name = 'b'\ngateway = 1".into(), "unknown field `gateway`"),
-            (fault("datacenter = 2\ndo.cut = {}"), "line 8: fault.datacenter = 2: allowed are 0 to 1"),
+            (
+                fault("datacenter = 2\ndo.cut = {}"),
+                "line 8: fault.datacenter = 2: must be in the range 0 to 1",
+            ),
             (
                 fault("datacenter = 1\ndo.cut.to = 1"),
-                "line 9: fault.do.cut.to = 1: allowed are 0 to 1, but not",
+                "line 9: fault.do.cut.to = 1: must be in the range 0 to 1 and differ",
             ),
             (
                 fault("datacenter = 1\ndo.freeze.gateways = 4"),
-                "fault.do.freeze.gateways = 4: allowed are 1 to 3",
+                "fault.do.freeze.gateways = 4: must be in the range 1 to 3",
             ),
             (
                 fault("datacenter = 1\ndo.flap.every = '0s'"),
-                "fault.do.flap.every = '0s': allowed is 1s to 24h",
+                "fault.do.flap.every = '0s': must be between 1s and 24h",
             ),
         ] {
             let text = format!("time = '5s'\n[[datacenter]]\nname = 'a'\n[[datacenter]]\n{rest}");

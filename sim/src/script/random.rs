@@ -327,8 +327,8 @@ mod tests {
     #[test]
     fn impossible_mixtures_are_refused() {
         for (random, parts) in [
-            ("members_min = 61", ["members_min = 61", "1 to members, which is 60"]),
-            ("members_min = 0", ["members_min = 0", "1 to members"]),
+            ("members_min = 61", ["members_min = 61", "1 to `members` (60)"]),
+            ("members_min = 0", ["members_min = 0", "1 to `members`"]),
             ("faults = 1\ngroups = []", ["groups = []", "\"packets\", \"delay\""]),
             ("groups = ['weather']", ["weather", "`packets`"]),
             ("settings = 2.0", ["random.settings = 2", "0.0 to 1.0"]),

@@ -32,7 +32,7 @@ pub(crate) fn text_of(bytes: &[u8]) -> Result<String, String> {
     let utf_16 = |join: fn([u8; 2]) -> u16| {
         let units: Option<Vec<u16>> = bytes.chunks(2).map(|pair| pair.try_into().ok().map(join)).collect();
         let text = units.and_then(|units| String::from_utf16(&units).ok());
-        text.ok_or_else(|| "it is damaged UTF-16; save the file as UTF-8".to_owned())
+        text.ok_or_else(|| "the file is not valid UTF-16; save the file as UTF-8".to_owned())
     };
     // UTF-16 begins with a byte-order mark, or with an ASCII character of which one byte is zero.
     match bytes {
@@ -50,12 +50,12 @@ fn pasted(text: &str) -> Option<&'static str> {
     let at = DeTable::parse(text).err()?.span()?.start;
     let line = text.lines().nth(text.get(..at)?.matches('\n').count())?;
     if line.starts_with("```") {
-        return Some("a code fence of Markdown; remove it");
+        return Some("a Markdown code fence; remove it");
     }
     line.chars().find_map(|c| match c {
-        '\u{a0}' | '\u{202f}' => Some("a no-break space; write a plain one"),
-        '\u{2018}'..='\u{201f}' => Some("a typographic quote; write '\"'"),
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some("a typographic dash; write '-'"),
+        '\u{a0}' | '\u{202f}' => Some("a no-break space; replace it with a regular space"),
+        '\u{2018}'..='\u{201f}' => Some("a typographic quote; replace it with '\"'"),
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some("a typographic dash; replace it with '-'"),
         _ => None,
     })
 }
@@ -72,12 +72,12 @@ const NUMBERS: [(&str, i128, i128); 4] = [
 const SLIPS: [(&str, &str); 4] = [
     (
         "invalid type: map, expected a sequence",
-        "there may be several of these: `[[...]]`, with two brackets, begins each",
+        "this section can be repeated, so its header needs double brackets: `[[...]]`",
     ),
     ("wanted exactly 1 element, more than 1 element", "only one of these names is allowed here"),
     (
         "missing field `do`",
-        "missing `do`, which names the action: `do.NAME = { ... }`, by the names in sim/docs/scripts.md",
+        "missing `do`; specify the action as `do.NAME = { ... }` (sim/docs/scripts.md lists the names)",
     ),
     ("expected struct variant", "expected settings in braces: `NAME = { KEY = VALUE }`"),
 ];
@@ -90,7 +90,7 @@ fn end_of(rest: &str) -> &str {
 /// The message for a parse error.
 pub(super) fn unread(text: &str, error: &toml::de::Error) -> String {
     if let Some(cause) = pasted(text) {
-        return format!("{error}this line has {cause}\n");
+        return format!("{error}this line contains {cause}\n");
     }
     if let Some(refused) = out_of_range(text, error) {
         return refused.describe(text);
@@ -116,8 +116,9 @@ fn out_of_range(text: &str, error: &toml::de::Error) -> Option<Refused> {
         format!("{}{}{}", &text[..location.start], number.clamp(least, most), &text[location.end..]);
     let script: Option<Script> = toml::from_str(&nearest).ok();
     let refused = script.and_then(|script| script.validate().err()).filter(|refused| refused.path == path);
-    let range = if most > i128::from(u32::MAX) { "is 0 and more".into() } else { format!("are 0 to {most}") };
-    Some(refused.unwrap_or_else(|| Refused::new(path, format!("allowed {range}"))))
+    let range =
+        if most > i128::from(u32::MAX) { "at least 0".into() } else { format!("in the range 0 to {most}") };
+    Some(refused.unwrap_or_else(|| Refused::new(path, format!("must be {range}"))))
 }
 
 /// The key path of the value at a span of the text.
@@ -144,16 +145,19 @@ mod tests {
     #[test]
     fn range_errors_show_what_the_key_allows() {
         for (line, described) in [
-            ("members = -1", "line 2: members = -1: allowed are 1 to 1000000"),
-            ("members = 9\nconfig.protocol = 300", "line 3: config.protocol = 300: allowed are 2 to 5"),
-            ("members = 9\nrandom.work = -4", "line 3: random.work = -4: allowed is 0 and more"),
+            ("members = -1", "line 2: members = -1: must be in the range 1 to 1000000"),
+            (
+                "members = 9\nconfig.protocol = 300",
+                "line 3: config.protocol = 300: must be in the range 2 to 5",
+            ),
+            ("members = 9\nrandom.work = -4", "line 3: random.work = -4: must be at least 0"),
             (
                 "members = 9\n[[work]]\nat = '1s'\ndo.query = { name = 'q', relay = 256 }",
-                "line 5: work.do.query.relay = 256: allowed are 0 to 255",
+                "line 5: work.do.query.relay = 256: must be in the range 0 to 255",
             ),
             (
                 "members = 9\n[[fault]]\nat = '1s'\ndo.drop-nth.nth = -2",
-                "line 5: fault.do.drop-nth.nth = -2: allowed is 1 and more",
+                "line 5: fault.do.drop-nth.nth = -2: must be at least 1",
             ),
         ] {
             assert_eq!(Script::parse(&format!("time = '5s'\n{line}")).unwrap_err(), described);
@@ -165,7 +169,7 @@ mod tests {
     #[test]
     fn common_mistakes_get_helpful_messages() {
         for (lines, described) in [
-            ("[fault]\nat = '1s'\ndo.clog = {}", "with two brackets"),
+            ("[fault]\nat = '1s'\ndo.clog = {}", "needs double brackets"),
             ("[[fault]]\nat = '1s'\ndo.clog = {}\ndo.suspend = { members = 'all' }", "only one of these"),
             ("[[work]]\nat = '1s'", "missing `do`"),
             ("[[fault]]\nat = '1s'\ndo.freeze = 'all'", "string \"all\", expected settings in braces: `NAME"),

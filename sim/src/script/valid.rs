@@ -32,18 +32,18 @@ impl Script {
 
     pub(crate) fn validate(&self) -> Checked {
         let many = (1..=MEMBERS_MAX).contains(&self.members);
-        demand(many, "members", format!("allowed are 1 to {MEMBERS_MAX}"))?;
+        demand(many, "members", format!("must be in the range 1 to {MEMBERS_MAX}"))?;
         let seeds = (1..=self.members).contains(&self.seeds);
-        demand(seeds, "seeds", format!("allowed are 1 to members, which is {}", self.members))?;
+        demand(seeds, "seeds", format!("must be in the range 1 to `members` ({})", self.members))?;
         let apart = self.seeds == 1 || !self.converged;
-        demand(apart, "seeds", "allowed is more than 1 only with `converged = false`")?;
+        demand(apart, "seeds", "a value greater than 1 requires `converged = false`")?;
         awaited("time", self.time)?;
         awaited("quiet", self.quiet)?;
         if let Some(known) = self.known {
             share("known", known)?;
-            demand(self.converged, "known", "allowed without `converged = false`")?;
+            demand(self.converged, "known", "cannot be combined with `converged = false`")?;
             let few = self.members <= KNOWN_MAX;
-            demand(few, "known", format!("allowed with up to {KNOWN_MAX} members"))?;
+            demand(few, "known", format!("requires a cluster of at most {KNOWN_MAX} members"))?;
         }
         if let Some(random) = &self.random {
             drawn(random, self.members)?;
@@ -61,12 +61,12 @@ impl Script {
             demand(
                 at <= self.time,
                 path,
-                format!("allowed is up to `time`, {}", crate::span::format(self.time)),
+                format!("must not exceed `time` ({})", crate::span::format(self.time)),
             )
         };
         for (number, Fault { at, lasts, what, .. }) in self.fault.iter().enumerate() {
             in_time(format!("fault.{number}.at"), *at)?;
-            demand(*lasts != Some(Duration::ZERO), format!("fault.{number}.for"), "allowed is more than 0s")?;
+            demand(*lasts != Some(Duration::ZERO), format!("fault.{number}.for"), "must be greater than 0s")?;
             fault_kind(&format!("fault.{number}.do.{}", kind(what)), what, pickable)?;
             pickable.all_in(&format!("fault.{number}.do"), what)?;
         }
@@ -89,7 +89,7 @@ impl Script {
     }
 }
 
-const WITH_REGISTRY: &str = "allowed only with a `[registry]` section";
+const WITH_REGISTRY: &str = "requires a `[registry]` section";
 
 /// Validates the `[random]` part.
 fn drawn(random: &Random, members: usize) -> Checked {
@@ -98,23 +98,27 @@ fn drawn(random: &Random, members: usize) -> Checked {
     share("random.accidents", random.accidents)?;
     share("random.zones", random.zones)?;
     let some = random.members_min.is_none_or(|min| (1..=members).contains(&min));
-    demand(some, "random.members_min", format!("allowed are 1 to members, which is {members}"))?;
+    demand(some, "random.members_min", format!("must be in the range 1 to `members` ({members})"))?;
     for (key, count) in [("faults", random.faults), ("work", random.work), ("registry", random.registry)] {
-        demand(count <= DRAWN_MAX, format!("random.{key}"), format!("allowed are 0 to {DRAWN_MAX}"))?;
+        demand(
+            count <= DRAWN_MAX,
+            format!("random.{key}"),
+            format!("must be in the range 0 to {DRAWN_MAX}"),
+        )?;
     }
     let all = Group::ALL.map(Group::name).join("\", \"");
     let of_some = random.faults == 0 || random.groups.as_ref().is_none_or(|groups| !groups.is_empty());
-    demand(of_some, "random.groups", format!("allowed are one or more of \"{all}\""))
+    demand(of_some, "random.groups", format!("must list one or more of \"{all}\""))
 }
 
 /// Validates repetitions and sizes. Oversized events are allowed, to test that nodes reject them.
 fn work(path: &str, work: &Work) -> Checked {
-    demand(work.times > 0, format!("{path}.times"), "allowed is 1 and more")?;
+    demand(work.times > 0, format!("{path}.times"), "must be at least 1")?;
     if work.times > 1 {
-        demand(work.every.is_some(), format!("{path}.times"), "allowed is more than 1 only with `every`")?;
+        demand(work.every.is_some(), format!("{path}.times"), "a value greater than 1 requires `every`")?;
     }
     if let Some(every) = work.every {
-        let again = "allowed with `times`, how often it is done, of 2 and more";
+        let again = "requires `times` (the number of repetitions) to be at least 2";
         demand(work.times > 1, format!("{path}.every"), again)?;
         often(format!("{path}.every"), every)?;
     }
@@ -126,7 +130,11 @@ fn work(path: &str, work: &Work) -> Checked {
         Task::Registry(RegistryTask::Register { bytes, .. }) => ("registry.register", *bytes),
         _ => return Ok(()),
     };
-    demand(bytes <= BYTES_MAX, format!("{path}.do.{key}.bytes"), format!("allowed are 0 to {BYTES_MAX}"))
+    demand(
+        bytes <= BYTES_MAX,
+        format!("{path}.do.{key}.bytes"),
+        format!("must be in the range 0 to {BYTES_MAX}"),
+    )
 }
 
 fn net(net: &NetSettings) -> Checked {
@@ -135,16 +143,16 @@ fn net(net: &NetSettings) -> Checked {
             self::latency(&format!("net.{key}.{}", kind(latency)), latency)?;
         }
     }
-    demand(net.zones != Some(0), "net.zones", "allowed is 1 and more")?;
+    demand(net.zones != Some(0), "net.zones", "must be at least 1")?;
     let between = net.between_zones.is_none() || net.zones > Some(1);
-    demand(between, "net.between_zones", "allowed where `net.zones` is 2 or more")?;
+    demand(between, "net.between_zones", "requires `net.zones` to be at least 2")?;
     for (number, route) in net.routes.iter().enumerate() {
         let (path, zones) = (format!("net.routes.{number}"), net.zones.unwrap_or(1));
         let there = route.zones.iter().all(|zone| *zone < zones);
         demand(
             there,
             format!("{path}.zones"),
-            format!("allowed are 0 to {}: `net.zones` is {zones}", zones - 1),
+            format!("must be in the range 0 to {} (`net.zones` is {zones})", zones - 1),
         )?;
         latency(&format!("{path}.latency.{}", kind(&route.latency)), &route.latency)?;
     }
@@ -155,13 +163,13 @@ fn latency(path: &str, latency: &Latency) -> Checked {
     match latency {
         Latency::Uniform { min, max } => {
             let most = crate::span::format(*max);
-            demand(min <= max, format!("{path}.min"), format!("allowed is up to `max`, {most}"))
+            demand(min <= max, format!("{path}.min"), format!("must not exceed `max` ({most})"))
         }
         Latency::LogNormal { sigma, .. } => {
-            demand((0.0..=10.0).contains(sigma), format!("{path}.sigma"), "allowed are 0.0 to 10.0")
+            demand((0.0..=10.0).contains(sigma), format!("{path}.sigma"), "must be in the range 0.0 to 10.0")
         }
         Latency::HeavyTail { shape, .. } => {
-            demand(*shape >= SHAPE_MIN, format!("{path}.shape"), format!("allowed is {SHAPE_MIN} and more"))
+            demand(*shape >= SHAPE_MIN, format!("{path}.shape"), format!("must be at least {SHAPE_MIN}"))
         }
         Latency::Constant(_) | Latency::Exponential { .. } => Ok(()),
     }
@@ -179,7 +187,7 @@ fn settings(path: &str, settings: &Settings, config: &mut Config) -> Checked {
         often(format!("{path}.{key}"), time)?;
     }
     let served = settings.push_pull_concurrent_max != Some(0);
-    demand(served, format!("{path}.push_pull_concurrent_max"), "allowed is 1 and more")?;
+    demand(served, format!("{path}.push_pull_concurrent_max"), "must be at least 1")?;
     settings.apply(config);
     config.validate().map_err(|wrong| match wrong {
         ConfigError::Field { field, problem } => {
@@ -190,7 +198,7 @@ fn settings(path: &str, settings: &Settings, config: &mut Config) -> Checked {
             Refused::new(format!("{path}.{key}"), problem)
         }
         ConfigError::ProtocolTooLow(_) | ConfigError::ProtocolTooHigh(_) => {
-            Refused::new(format!("{path}.protocol"), "allowed are 2 to 5")
+            Refused::new(format!("{path}.protocol"), "must be in the range 2 to 5")
         }
         other => Refused::new(path, other),
     })
@@ -214,31 +222,37 @@ mod tests {
                 "config.suspicion_mult = -4.0: must be above 0 and at most 1,000,000",
             ),
             ("config.indirect_checks = 90", "config.indirect_checks = 90: is 90, must be 0 to 64"),
-            ("core = { members = [5] }", "core.members = [5]: allowed are one or more of 0 to 4"),
-            ("random.core = 3.0", "random.core = 3.0: allowed are 0.0 to 1.0"),
-            ("random.members_min = 9", "random.members_min = 9: allowed are 1 to members, which is 5"),
-            ("registry.check_losses = 2.0", "registry.check_losses = 2.0: allowed are 0.0 to 1.0"),
-            ("registry.members = [7]", "registry.members = [7]: allowed are one or more of 0 to 4"),
-            ("net.zones = 0", "net.zones = 0: allowed is 1 and more"),
-            ("config.protocol = 9", "config.protocol = 9: allowed are 2 to 5"),
-            ("config.protocol = 1", "config.protocol = 1: allowed are 2 to 5"),
-            ("config.gossip_interval = '1ns'", "config.gossip_interval = '1ns': allowed is 1ms and more"),
-            ("config.push_pull_concurrent_max = 0", "concurrent_max = 0: allowed is 1 and more"),
-            ("quiet = '9000h'", "quiet = '9000h': allowed is up to 8760h"),
-            ("random.faults = 99999999", "random.faults = 99999999: allowed are 0 to 1000"),
-            ("random.registry = 3", "registry = 3: allowed only with a `[registry]` section"),
-            ("seeds = 3", "seeds = 3: allowed is more than 1 only with `converged = false`"),
-            ("known = 1.5", "known = 1.5: allowed are 0.0 to 1.0"),
+            (
+                "core = { members = [5] }",
+                "core.members = [5]: must list one or more members in the range 0 to 4",
+            ),
+            ("random.core = 3.0", "random.core = 3.0: must be in the range 0.0 to 1.0"),
+            ("random.members_min = 9", "random.members_min = 9: must be in the range 1 to `members` (5)"),
+            ("registry.check_losses = 2.0", "registry.check_losses = 2.0: must be in the range 0.0 to 1.0"),
+            (
+                "registry.members = [7]",
+                "registry.members = [7]: must list one or more members in the range 0 to 4",
+            ),
+            ("net.zones = 0", "net.zones = 0: must be at least 1"),
+            ("config.protocol = 9", "config.protocol = 9: must be in the range 2 to 5"),
+            ("config.protocol = 1", "config.protocol = 1: must be in the range 2 to 5"),
+            ("config.gossip_interval = '1ns'", "config.gossip_interval = '1ns': must be at least 1ms"),
+            ("config.push_pull_concurrent_max = 0", "concurrent_max = 0: must be at least 1"),
+            ("quiet = '9000h'", "quiet = '9000h': must be at most 8760h"),
+            ("random.faults = 99999999", "random.faults = 99999999: must be in the range 0 to 1000"),
+            ("random.registry = 3", "registry = 3: requires a `[registry]` section"),
+            ("seeds = 3", "seeds = 3: a value greater than 1 requires `converged = false`"),
+            ("known = 1.5", "known = 1.5: must be in the range 0.0 to 1.0"),
             (
                 "net = { zones = 2, routes = [{ zones = [0, 2], latency.constant = '1ms' }] }",
-                "net.routes.zones = [0, 2]: allowed are 0 to 1: `net.zones` is 2",
+                "net.routes.zones = [0, 2]: must be in the range 0 to 1 (`net.zones` is 2)",
             ),
-            ("net.between_zones.constant = '1ms'", "allowed where `net.zones` is 2 or more"),
+            ("net.between_zones.constant = '1ms'", "requires `net.zones` to be at least 2"),
             (
                 "net.latency.uniform = { min = '9ms', max = '1ms' }",
-                "net.latency.uniform.min = '9ms': allowed is up to `max`, 1ms",
+                "net.latency.uniform.min = '9ms': must not exceed `max` (1ms)",
             ),
-            ("net.latency.heavy-tail = { min = '9ms', shape = -2 }", "shape = -2: allowed is 0.01 and more"),
+            ("net.latency.heavy-tail = { min = '9ms', shape = -2 }", "shape = -2: must be at least 0.01"),
         ] {
             let error = refused(script);
             assert!(error.starts_with("line 3: ") && error.ends_with(described), "{script}: {error}");
@@ -247,85 +261,91 @@ mod tests {
         assert_eq!(variant, "line 5: variant.config.gossip_nodes = 0: is 0, must be 1 to 64");
         assert_eq!(
             Script::parse("time = '5s'\nmembers = 0").unwrap_err(),
-            "line 2: members = 0: allowed are 1 to 1000000"
+            "line 2: members = 0: must be in the range 1 to 1000000"
         );
     }
 
     #[test]
     fn faults_that_mean_nothing_are_refused() {
         for (what, described) in [
-            ("burst = { enter = 0.1, leave = 7 }", "leave = 7: allowed are 0.0 to 1.0"),
+            ("burst = { enter = 0.1, leave = 7 }", "leave = 7: must be in the range 0.0 to 1.0"),
             (
                 "replay = { rate = 0.1, after = '9s', until = '3s' }",
-                "after = '9s': allowed is up to `until`, 3s",
+                "after = '9s': must not exceed `until` (3s)",
             ),
-            ("drop-type = { message = 'pong' }", "message = 'pong': allowed are gossip, ping, indirect-ping"),
-            ("drop-nth = { nth = 0 }", "nth = 0: allowed is 1 and more"),
             (
-                "block = { datagrams = false, streams = false }",
-                "allowed is to block datagrams, streams or both",
+                "drop-type = { message = 'pong' }",
+                "message = 'pong': must be one of gossip, ping, indirect-ping",
             ),
-            ("freeze = { members = [9] }", "members = [9]: allowed are one or more of 0 to 4"),
-            ("freeze = { members = [] }", "members = []: allowed are one or more of 0 to 4"),
+            ("drop-nth = { nth = 0 }", "nth = 0: must be at least 1"),
+            ("block = { datagrams = false, streams = false }", "must block datagrams, streams or both"),
+            (
+                "freeze = { members = [9] }",
+                "members = [9]: must list one or more members in the range 0 to 4",
+            ),
+            ("freeze = { members = [] }", "members = []: must list one or more members in the range 0 to 4"),
             (
                 "freeze = { members = 'random 30' }",
-                "members = 'random 30': allowed are \"random 1\" to \"random 5\"",
+                "members = 'random 30': must be in the range \"random 1\" to \"random 5\"",
             ),
             (
                 "freeze = { members = 'zone 9' }",
-                "members = 'zone 9': `net.zones` is 1, and the first is \"zone 0\"",
+                "members = 'zone 9': no such zone; `net.zones` is 1, and zones are numbered from 0",
             ),
             (
                 "loss = { rate = 0.5, links = { from = [6] } }",
-                "links.from = [6]: allowed are one or more of 0 to 4",
+                "links.from = [6]: must list one or more members in the range 0 to 4",
             ),
             (
                 "partition = { shape = { apart = [0, 5] } }",
-                "shape.apart = [0, 5]: allowed are one or more of 0 to 4",
+                "shape.apart = [0, 5]: must list one or more members in the range 0 to 4",
             ),
-            ("partition = { shape = 'zones' }", "shape = 'zones': allowed where `net.zones` is 2 or more"),
-            ("partition = { shape = { apart = 'all' } }", "apart = 'all': allowed are some members, not all"),
+            ("partition = { shape = 'zones' }", "shape = 'zones': requires `net.zones` to be at least 2"),
+            (
+                "partition = { shape = { apart = 'all' } }",
+                "apart = 'all': must select some of the members, but not all",
+            ),
             (
                 "mend = { shape = { one-way = [4, 3, 2, 1, 0] }, stages = 2 }",
-                "allowed are some members, not all",
+                "must select some of the members, but not all",
             ),
-            ("mend = { shape = 'halves', stages = 1 }", "stages = 1: allowed are 2 to 1000"),
-            ("flap = { shape = 'halves', every = '1ns' }", "every = '1ns': allowed is 1ms and more"),
-            ("pauses = { members = 'all', on = '1ns', off = '1s' }", "on = '1ns': allowed is 1ms and more"),
-            ("naps = { members = 'all', on = '1s', off = '1ns' }", "off = '1ns': allowed is 1ms and more"),
-            ("clock-back = { members = 'all', by = '0s' }", "by = '0s': allowed is more than 0s"),
+            ("mend = { shape = 'halves', stages = 1 }", "stages = 1: must be in the range 2 to 1000"),
+            ("flap = { shape = 'halves', every = '1ns' }", "every = '1ns': must be at least 1ms"),
+            ("pauses = { members = 'all', on = '1ns', off = '1s' }", "on = '1ns': must be at least 1ms"),
+            ("naps = { members = 'all', on = '1s', off = '1ns' }", "off = '1ns': must be at least 1ms"),
+            ("clock-back = { members = 'all', by = '0s' }", "by = '0s': must be greater than 0s"),
             (
                 "clock-drift = { members = 'all', ppm = -2000000 }",
-                "ppm = -2000000: allowed are -500000 to 500000",
+                "ppm = -2000000: must be in the range -500000 to 500000",
             ),
-            ("hostile = { members = 'all', every = '1s', lies = [] }", "lies = []: allowed are one or more"),
+            ("hostile = { members = 'all', every = '1s', lies = [] }", "lies = []: must not be empty"),
         ] {
             let error = refused(&format!("[[fault]]\nat = '1s'\ndo.{what}"));
             assert!(error.starts_with("line 5: fault.do.") && error.contains(described), "{what}: {error}");
         }
         let late = refused("[[fault]]\nat = '6s'\ndo.clog = {}");
-        assert_eq!(late, "line 4: fault.at = '6s': allowed is up to `time`, 5s");
+        assert_eq!(late, "line 4: fault.at = '6s': must not exceed `time` (5s)");
         let short = refused("[[fault]]\nat = '1s'\nfor = '0s'\ndo.clog = {}");
-        assert_eq!(short, "line 5: fault.for = '0s': allowed is more than 0s");
+        assert_eq!(short, "line 5: fault.for = '0s': must be greater than 0s");
     }
 
     #[test]
     fn work_that_means_nothing_is_refused() {
         for (work, described) in [
-            ("at = '6s'\ndo.leave = {}", "line 4: work.at = '6s': allowed is up to `time`, 5s"),
-            ("at = '1s'\ntimes = 0\ndo.leave = {}", "line 5: work.times = 0: allowed is 1 and more"),
+            ("at = '6s'\ndo.leave = {}", "line 4: work.at = '6s': must not exceed `time` (5s)"),
+            ("at = '1s'\ntimes = 0\ndo.leave = {}", "line 5: work.times = 0: must be at least 1"),
             (
                 "at = '1s'\ntimes = 3\ndo.leave = {}",
-                "work.times = 3: allowed is more than 1 only with `every`",
+                "work.times = 3: a value greater than 1 requires `every`",
             ),
             (
                 "at = '1s'\nevery = '3s'\ndo.leave = {}",
-                "line 5: work.every = '3s': allowed with `times`, how often it is done, of 2 and more",
+                "line 5: work.every = '3s': requires `times` (the number of repetitions) to be at least 2",
             ),
-            ("at = '1s'\ntimes = 3\nevery = '1ns'\ndo.leave = {}", "every = '1ns': allowed is 1ms and more"),
+            ("at = '1s'\ntimes = 3\nevery = '1ns'\ndo.leave = {}", "every = '1ns': must be at least 1ms"),
             (
                 "at = '1s'\ndo.event = { name = 'e', bytes = 9000000 }",
-                "bytes = 9000000: allowed are 0 to 1048576",
+                "bytes = 9000000: must be in the range 0 to 1048576",
             ),
             (
                 "at = '1s'\ndo.registry.describe = { members = [8] }",
@@ -336,7 +356,7 @@ mod tests {
             assert!(error.contains(described), "{work}: {error}");
         }
         let nowhere = refused("[[work]]\nat = '1s'\ndo.registry.describe = {}");
-        let described = "line 5: work.do.registry.describe = {}: allowed only with a `[registry]` section";
+        let described = "line 5: work.do.registry.describe = {}: requires a `[registry]` section";
         assert_eq!(nowhere, described);
     }
 
@@ -347,7 +367,7 @@ mod tests {
             Script::parse(&format!("members = 50\ntime = '5s'\n{more}{members} }}"))
         };
         let error = script("[3]").unwrap_err();
-        assert!(error.contains("0 to 2, since `random.members_min`"), "{error}");
+        assert!(error.contains("0 to 2, because `random.members_min`"), "{error}");
         // In a cluster smaller than 20, the pick is capped at the cluster size.
         for seed in 0..50 {
             let drawn = script("'random 20'").unwrap().expand(seed);

@@ -36,7 +36,7 @@ impl Script {
     /// Serializes the script so that [`Script::parse`] returns an equal one.
     #[must_use]
     pub fn to_text(&self) -> String {
-        write(self).unwrap_or_else(|error| format!("# not writable: {error}\n"))
+        write(self).unwrap_or_else(|error| format!("# cannot serialize the script: {error}\n"))
     }
 }
 

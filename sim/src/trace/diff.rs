@@ -38,7 +38,7 @@ impl Source {
         for (number, text) in file.lines().enumerate() {
             let text = text.map_err(|error| wrong(&error))?;
             let line: Line = serde_json::from_str(&text)
-                .map_err(|error| wrong(&format!("line {}: no line of a trace: {error}", number + 1)))?;
+                .map_err(|error| wrong(&format!("line {} is not a valid trace line: {error}", number + 1)))?;
             if filter.passes(&line) && each(line).is_break() {
                 break;
             }

@@ -136,7 +136,7 @@ fn known<'a>(
             return Ok(kebab);
         }
         let list: Vec<_> = allowed.clone().collect();
-        Err(format!("there is no {what} `{word}`; allowed: {}", list.join(", ")))
+        Err(format!("unknown {what} `{word}`; valid values: {}", list.join(", ")))
     };
     words.iter().map(find).collect()
 }
@@ -155,11 +155,11 @@ impl Filter {
     ) -> Result<Filter, String> {
         if let Some(to) = to.filter(|to| *to < from) {
             let (from, to) = (crate::span::format(from), crate::span::format(to));
-            return Err(format!("the trace ends before it begins: --from {from}, --to {to}"));
+            return Err(format!("--to {to} is earlier than --from {from}"));
         }
         let sorts = DECISIONS.into_iter().chain(HAPPENINGS).chain(DATAGRAMS);
-        let kinds = known("sort of line", kinds, sorts)?;
-        let messages = known("kind of message", messages, Decoded::kinds().chain(std::iter::once("any")))?;
+        let kinds = known("event kind", kinds, sorts)?;
+        let messages = known("message type", messages, Decoded::kinds().chain(std::iter::once("any")))?;
         let mut choices = vec![Choice { kinds, messages }];
         if let Some(name) = invariant {
             let id = name.split(' ').next().unwrap_or_default();
@@ -167,7 +167,7 @@ impl Filter {
             let fits = |known: &str| id == known || known == "L" && liveness;
             let Some((_, sorts, messages)) = INVARIANTS.iter().find(|(known, ..)| fits(known)) else {
                 return Err(format!(
-                    "there is no invariant `{name}`; allowed: M1 to M16, S1 to S7, R1 to R7, L1 to L9"
+                    "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, R1 to R7, L1 to L9"
                 ));
             };
             choices.push(Choice { kinds: owned(sorts), messages: owned(messages) });

@@ -121,19 +121,22 @@ impl<R: Rider> World<R> {
         for (name, _) in &views {
             let held = reference.get(name).map_or(Status::None, Member::status);
             if held != Status::Alive {
-                return Err(wrong(name, format!("{first} holds {name} {held}")));
+                return Err(wrong(name, format!("{first} sees {name} as {held}")));
             }
         }
         let alive = reference.iter().filter(|member| here(member));
         if alive.clone().count() != views.len() {
             let known: BTreeSet<&str> = views.iter().map(|(name, _)| *name).collect();
             let ghost = alive.map(Member::name).find(|name| !known.contains(name)).unwrap_or_default();
-            return Err(wrong(ghost, format!("{first} holds {ghost} alive, who is not to be reached")));
+            return Err(wrong(
+                ghost,
+                format!("{first} sees {ghost} as alive, but {ghost} is down or unreachable"),
+            ));
         }
         let mut departures = Departures::new();
         for (name, view) in &views[1..] {
             if let Some((about, what)) = first_difference(reference, view, equal) {
-                let what = format!("{first} and {name} differ about {about}: {what}");
+                let what = format!("{first} and {name} disagree about {about}: {what}");
                 return Err(Disagreement { at: (*name).into(), about, what });
             }
             for (about, what) in departed((first, reference), (name, view), &mut departures) {
@@ -268,7 +271,7 @@ fn first_difference(a: &View, b: &View, equal: fn(&Member, &Member) -> bool) -> 
     each_difference(a, b, equal, |name, old, new| {
         let is_departed = |member: Option<&Member>| member.is_some_and(|member| !here(member));
         if found.is_none() && !(is_departed(old) && is_departed(new)) {
-            found = Some((name.to_owned(), format!("{} and {}", held(old), held(new))));
+            found = Some((name.to_owned(), format!("{} vs. {}", held(old), held(new))));
         }
     });
     found
@@ -328,7 +331,7 @@ fn departed<'a>(
         let witness = known.map_or((status, name), |known| (known.status(), first));
         let (before, other) = *departures.entry(about.to_owned()).or_insert(witness);
         if before != status {
-            let what = format!("{other} and {name} differ about {about}: {before} and {status}");
+            let what = format!("{other} and {name} disagree about {about}: {before} vs. {status}");
             found.push((about.to_owned(), what));
         }
     });
@@ -337,7 +340,7 @@ fn departed<'a>(
 
 /// Describes a view's entry for a member.
 fn held(member: Option<&Member>) -> String {
-    let Some(member) = member else { return "nothing".into() };
+    let Some(member) = member else { return "no entry".into() };
     let suspect = if member.state() == State::Suspect { ", suspect" } else { "" };
     format!(
         "{}{suspect} at {} with incarnation {} and {}",

@@ -236,7 +236,7 @@ impl<R: Rider> World<R> {
     /// If the process is already running, or its configuration is invalid.
     pub fn start(&mut self, host: HostId, how: Start<'_>) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
-        assert!(machine.node.is_none(), "{} runs already", machine.name());
+        assert!(machine.node.is_none(), "{} is already running", machine.name());
         let seed = SeededRng::of(self.seed, Purpose::Node, host as u64).part(u64::from(machine.life)).seed();
         if machine.life > 0 {
             let previous = std::mem::replace(&mut machine.rider, (self.make_rider)(host));
@@ -258,7 +258,7 @@ impl<R: Rider> World<R> {
                 Node::restore(config, seed, local, &restored)
             }
         };
-        let mut node = node.unwrap_or_else(|error| panic!("the configuration of host {host}: {error}"));
+        let mut node = node.unwrap_or_else(|error| panic!("invalid configuration for host {host}: {error}"));
         node.share_settings(&mut self.pool);
         self.hosts[host].node = Some(node);
         self.hosts[host].restored = matches!(how, Start::Restored);

@@ -105,7 +105,11 @@ impl<R: Rider> World<R> {
         }
         self.wakes_at_once += 1;
         let most = WAKES_AT_ONCE * (self.hosts.len() as u64 + 1);
-        assert!(self.wakes_at_once < most, "{} sets time-outs without end at {now}", machine.config.name);
+        assert!(
+            self.wakes_at_once < most,
+            "{} keeps setting timers that fire immediately, so virtual time is stuck at {now}",
+            machine.config.name
+        );
         Some(machine.clock.local(now))
     }
 

@@ -50,8 +50,10 @@ impl Firewalls {
                     && world.now().since(since) < shortest_suspicion(world)
                 {
                     let paused = world.now().since(since);
-                    let what =
-                        format!("declared dead {paused:?} into a pause, because a firewall rejects TCP");
+                    let what = format!(
+                        "a paused member was declared dead after only {paused:?} because a firewall rejected TCP \
+                         connections to it"
+                    );
                     return cx.violation("M21 firewall is no crash", member, what);
                 }
             }

@@ -61,8 +61,10 @@ impl OldEvents {
         }
         let Observation::Output(Output::Event(Event::User(event))) = observed else { return None };
         let floor = self.floors.get(&cx.host).filter(|floor| event.ltime.0 < **floor)?;
-        let what =
-            format!("event {} of time {} delivered, but it joined at {floor}", event.name, event.ltime.0);
+        let what = format!(
+            "event {} (Lamport time {}) was delivered, but the node only joined at Lamport time {floor}",
+            event.name, event.ltime.0
+        );
         cx.violation("S8 no old events", "", what)
     }
 

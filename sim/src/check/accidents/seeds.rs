@@ -36,7 +36,8 @@ impl RestartedSeeds {
         if let Some((&host, _)) = self.due.iter().find(|(_, due)| **due < world.now()) {
             self.due.remove(&host);
             let members = vec![world.host(host).name().to_owned()];
-            let what = format!("it is still alone {REJOIN_TIME:?} after a member probed it");
+            let what =
+                format!("the restarted seed node has not rejoined {REJOIN_TIME:?} after a member probed it");
             return Some(Violation {
                 invariant: "L11 restarted seed".into(),
                 at: world.now(),
@@ -116,8 +117,12 @@ impl Searches {
                 search.pause = Some((cx.local, round.next));
                 let (took, interval) = (cx.local.since(search.began), search.seeds.interval);
                 let is_early = u128::from(round.retries) * interval.as_nanos() > took.as_nanos();
-                is_early
-                    .then(|| format!("it counts {} retries of {interval:?} after {took:?}", round.retries))
+                is_early.then(|| {
+                    format!(
+                        "the node counted {} join retries in only {took:?}, but the retry interval is {interval:?}",
+                        round.retries
+                    )
+                })
             }
             // A lookup of the first seed address marks the start of a round.
             Observation::Output(Output::Resolve { host, .. }) => {
@@ -126,7 +131,9 @@ impl Searches {
                 let (ended, pause) = search.pause.take()?;
                 let took = cx.local.since(ended);
                 let is_late = took > pause + pause / 8 + SLACK && cx.was_on_time(world.host(cx.host), took);
-                is_late.then(|| format!("it announced a pause of {pause:?}, and waited {took:?}"))
+                is_late.then(|| {
+                    format!("the node announced its next join attempt in {pause:?}, but waited {took:?}")
+                })
             }
             _ => None,
         };

@@ -49,7 +49,10 @@ impl Forwards {
         match written.map(|(stamp, _)| *stamp).max() {
             Some(stamp) => Ok(Some((key, stamp))),
             None => {
-                let what = format!("{} is confirmed for {}, which never wrote it", key.id, key.owner);
+                let what = format!(
+                    "a forwarded write of {} was acknowledged, but its owner {} never wrote it",
+                    key.id, key.owner
+                );
                 let found = cx.violation("R7 reads see own writes", &key.owner, what);
                 found.map_or(Ok(None), Err)
             }

@@ -58,7 +58,7 @@ pub(super) fn of(record: &Record) -> String {
         "" => String::new(),
         id => format!(" {id}"),
     };
-    format!("{:?}{about} of {} on {} as {}", key.kind, key.owner, key.node, record.stamp())
+    format!("{:?}{about} (owner {}, node {}, version {})", key.kind, key.owner, key.node, record.stamp())
 }
 
 pub(super) fn key_of(owner: &str, node: &str, kind: Kind, id: &str) -> Key {

@@ -128,7 +128,7 @@ impl Registries {
             // Either an earlier run wrote the record, or it is this run's initial record.
             let this_run = record.stamp().generation >= node.config().registry.generation;
             if before.known && !this_run && !issued.has(record) {
-                let what = format!("it goes on with {}, which it never wrote", of(record));
+                let what = format!("the node restarted with {}, which it never wrote", of(record));
                 return cx.violation("R1 owner writes", "", what);
             }
             issued.add(record.key(), record.stamp(), Some(record.digest()));
@@ -183,7 +183,10 @@ impl Registries {
     ) -> Option<Violation> {
         match decision {
             Decision::RecordWritten { key, stamp, .. } if *key.owner != *cx.name => {
-                let what = format!("it writes {:?} {} of {} as {stamp}", key.kind, key.id, key.owner);
+                let what = format!(
+                    "the node wrote {:?} {} (version {stamp}), which belongs to {}",
+                    key.kind, key.id, key.owner
+                );
                 return cx.violation("R1 owner writes", &key.owner, what);
             }
             Decision::RecordWritten { key, stamp, digest } => {

@@ -52,25 +52,32 @@ impl Readers {
         let Some(shown) = self.0.node(name) else {
             // A member that has not left must be shown.
             let hidden = matches!(status(name), Status::None | Status::Left);
-            return (!hidden).then(|| wrong(READS, format!("{name} is not shown")))?;
+            return (!hidden).then(|| wrong(READS, format!("{name} is missing from the catalog")))?;
         };
         let owner = shown.owner();
         if matches!(status(owner), Status::None | Status::Left) {
-            return wrong("R6 member death", format!("{name} is shown, and {owner} has left or is unknown"));
+            return wrong(
+                "R6 member death",
+                format!("{name} is in the catalog, but its owner {owner} has left or is unknown"),
+            );
         }
         if status(name) == Status::Failed && shown.health() != Health::Critical {
-            return wrong("R6 member death", format!("{name} is failed, and shown {}", shown.health()));
+            return wrong(
+                "R6 member death",
+                format!("{name} has failed, but the catalog shows it as {}", shown.health()),
+            );
         }
         let held = shown.services().chain(shown.checks()).map(|it| it.record());
         let stray = held.into_iter().find(|record| view.get(record.key()) != Some(*record));
         if let Some(record) = stray {
-            return wrong(READS, format!("{} is shown, which is not held", of(record)));
+            return wrong(READS, format!("{} is in the catalog, but not in the node's registry", of(record)));
         }
         let known = shown.services().find(|it| {
             let name = it.record().service().map_or("", |service| &*service.name);
             !self.0.service(name).any(|found| found.shown.record() == it.record())
         });
-        known.map(|it| wrong(READS, format!("{} is not found by its name", of(it.record()))))?
+        known
+            .map(|it| wrong(READS, format!("a lookup by service name does not return {}", of(it.record()))))?
     }
 }
 
@@ -113,5 +120,7 @@ pub(super) fn own_write(
         },
         _ => true,
     };
-    (!fulfilled).then(|| cx.violation(READS, "", format!("not readable after the write: {command:?}")))?
+    (!fulfilled).then(|| {
+        cx.violation(READS, "", format!("a successful write is not visible to reads: {command:?}"))
+    })?
 }

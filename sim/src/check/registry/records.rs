@@ -76,26 +76,36 @@ impl RecordHistory {
         let (cx, owner) = (scene.cx, &new.key().owner);
         let wrong = |invariant: &str, what: String| cx.violation(invariant, owner, what);
         if !scene.tainted && !scene.issued.has(new) {
-            return wrong("R1 owner writes", format!("it holds {}, which its owner never wrote", of(new)));
+            return wrong(
+                "R1 owner writes",
+                format!("the node stored {}, which its owner never wrote", of(new)),
+            );
         }
         if let Some(old) =
             old.filter(|old| (old.stamp() >= new.stamp()) && !(scene.tainted && old.stamp() == new.stamp()))
         {
-            let what = format!("it held {}, and now holds {}", of(old), of(new));
+            let what = format!("the node replaced {} with {}, which is not newer", of(old), of(new));
             return wrong("R2 version order", what);
         }
         let floor = scene.floor(owner);
         if new.stamp().generation < floor {
-            let what = format!("it holds {}, and knows that all below {floor} is void", of(new));
+            let what = format!(
+                "the node stored {}, although it knows that generations below {floor} are obsolete",
+                of(new)
+            );
             return wrong("R2 version order", what);
         }
         let buried = self.deleted.get(owner).and_then(|deleted| deleted.get(new.key()));
         if let Some(buried) = buried.filter(|buried| **buried >= new.stamp()) {
-            let what = format!("it holds {}, which was deleted after {buried}", of(new));
+            let what = format!("the node stored {}, which had been deleted after version {buried}", of(new));
             return wrong("R5 no resurrection", what);
         }
-        (scene.status(owner) == Status::None && !scene.forgotten.contains(owner))
-            .then(|| wrong("R6 member death", format!("it holds {} of an unknown owner", of(new))))?
+        (scene.status(owner) == Status::None && !scene.forgotten.contains(owner)).then(|| {
+            wrong(
+                "R6 member death",
+                format!("the node stored {}, whose owner is not a known member", of(new)),
+            )
+        })?
     }
 
     fn on_removed(&mut self, scene: &RecordScene<'_>, old: &Record) -> Option<Violation> {
@@ -114,7 +124,10 @@ impl RecordHistory {
         if scene.tainted {
             return None;
         }
-        let what = format!("it dropped {}, which was not deleted; the owner is {status:?}", of(old));
+        let what = format!(
+            "the node dropped {}, which was never deleted; the owner's status is {status:?}",
+            of(old)
+        );
         let dead = matches!(status, Status::Failed | Status::Left);
         let invariant = if dead { "R6 member death" } else { "R1 owner writes" };
         scene.cx.violation(invariant, owner, what)
@@ -125,7 +138,8 @@ impl RecordHistory {
         let left = |owner: &&Arc<str>| self.owners.get(*owner).is_some_and(|count| *count > 0);
         let unknown = |owner: &&Arc<str>| scene.status(owner) == Status::None;
         let owner = scene.forgotten.iter().find(|owner| left(owner) && unknown(owner))?;
-        let what = format!("{owner} is forgotten, and {} of its records are held", self.owners[owner]);
+        let what =
+            format!("the node has forgotten {owner}, but still stores {} of its records", self.owners[owner]);
         scene.cx.violation("R6 member death", owner, what)
     }
 }

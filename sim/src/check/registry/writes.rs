@@ -69,7 +69,7 @@ impl Writes {
         });
         lost.map(|(key, stamp)| {
             let what =
-                format!("after a restart, {} {} is not as it was confirmed at {stamp}", key.node, key.id);
+                format!("a restart lost the acknowledged write of {} {} (version {stamp})", key.node, key.id);
             cx.violation("R7 reads see own writes", "", what)
         })?
     }
