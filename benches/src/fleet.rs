@@ -41,10 +41,10 @@ impl Options {
     ///
     /// # Errors
     /// What cannot be understood.
-    pub fn parse(defaults: &[usize]) -> Result<Options, Failure> {
+    pub fn parse(words: impl IntoIterator<Item = String>, defaults: &[usize]) -> Result<Options, Failure> {
         let mut numbers = Vec::new();
         let (mut program, mut others) = (None, None);
-        let mut words = env::args().skip(1);
+        let mut words = words.into_iter();
         while let Some(word) = words.next() {
             match word.as_str() {
                 "--serf" => program = Some("serf".into()),
@@ -54,9 +54,9 @@ impl Options {
                 "--among" => {
                     let percent = |word: String| word.parse().ok().filter(|percent| *percent <= 100);
                     others = words.next().map(PathBuf::from).zip(words.next().and_then(percent));
-                    others
-                        .as_ref()
-                        .ok_or("--among needs the path of a program and how many of 100 are of it")?;
+                    others.as_ref().ok_or(
+                        "--among needs the path of a program and the percentage of agents that run it",
+                    )?;
                 }
                 "--" => break,
                 number => {
@@ -68,7 +68,7 @@ impl Options {
         }
         let given = numbers.len();
         if given > defaults.len() {
-            return Err(format!("{} numbers at most, {given} given", defaults.len()));
+            return Err(format!("expected at most {} numbers, got {given}", defaults.len()));
         }
         numbers.extend_from_slice(&defaults[given..]);
         let program = program.map_or_else(beside, Ok)?;
@@ -96,7 +96,8 @@ impl Options {
 
 /// The agent built by the same cargo, in the same profile.
 fn beside() -> Result<PathBuf, Failure> {
-    let this = env::current_exe().map_err(|error| format!("where this program is: {error}"))?;
+    let this =
+        env::current_exe().map_err(|error| format!("cannot find the path of this program: {error}"))?;
     let agent = this.with_file_name("tidings");
     if agent.exists() {
         Ok(agent)
@@ -120,8 +121,31 @@ pub struct Agent {
     pub client: Client,
 }
 
+/// A child process that is killed when it is dropped.
 #[derive(Debug)]
-struct Process(Child);
+pub struct Process(Child);
+
+impl Process {
+    /// Starts a program, and discards its output.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn spawn(command: &mut Command) -> Result<Process, Failure> {
+        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        child
+            .map(Process)
+            .map_err(|error| format!("cannot start {}: {error}", command.get_program().display()))
+    }
+
+    /// Its CPU time and memory.
+    ///
+    /// # Errors
+    /// It has exited.
+    pub fn usage(&self) -> Result<Usage, Failure> {
+        let pid = self.0.id();
+        Usage::of(pid).map_err(|error| format!("cannot read the usage of process {pid}: {error}"))
+    }
+}
 
 impl Drop for Process {
     fn drop(&mut self) {
@@ -140,25 +164,21 @@ impl Agent {
         let gossip = address(i, 7946);
         let rpc = address(i, 7373);
         let program = options.program(i);
-        let child = Command::new(program)
-            .arg("agent")
-            .arg(format!("-node=agent-{i}"))
-            .arg(format!("-bind={gossip}"))
-            .arg(format!("-rpc-addr={rpc}"))
-            .arg("-log-level=err")
-            .args(&options.flags)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .map_err(|error| format!("cannot start {}: {error}", program.display()))?;
-        let process = Process(child);
+        let process = Process::spawn(
+            Command::new(program)
+                .arg("agent")
+                .arg(format!("-node=agent-{i}"))
+                .arg(format!("-bind={gossip}"))
+                .arg(format!("-rpc-addr={rpc}"))
+                .arg("-log-level=err")
+                .args(&options.flags),
+        )?;
         let deadline = Instant::now() + START_TIME;
         let client = loop {
             match Client::connect(&rpc.to_string(), None).await {
                 Ok(client) => break client,
                 Err(error) if Instant::now() > deadline => {
-                    return Err(format!("agent {i} does not answer at {rpc}: {error}"));
+                    return Err(format!("agent {i} does not respond at {rpc}: {error}"));
                 }
                 Err(_) => tokio::time::sleep(LOOK_AGAIN).await,
             }
@@ -180,8 +200,7 @@ impl Agent {
     /// # Errors
     /// When it has ended.
     pub fn usage(&self) -> Result<Usage, Failure> {
-        let pid = self.process.0.id();
-        Usage::of(pid).map_err(|error| format!("process {pid} of {}: {error}", self.gossip))
+        self.process.usage()
     }
 
     /// Bytes of memory it takes, where what it shares with others counts in part.
@@ -220,7 +239,7 @@ pub fn address(i: usize, port: u16) -> SocketAddr {
 /// The first agent that does not start or join.
 pub async fn start(options: &Options, count: usize, at_a_time: usize) -> Result<Vec<Agent>, Failure> {
     if !(1..=AGENTS_MAX).contains(&count) {
-        return Err(format!("{count} agents: 1 to {AGENTS_MAX} can be started"));
+        return Err(format!("cannot start {count} agents: use 1 to {AGENTS_MAX}"));
     }
     let first = Agent::start(options.clone(), 0).await?;
     let seed = first.gossip;
@@ -280,13 +299,27 @@ where
     F: FnOnce(Options) -> T,
     T: Future<Output = Result<(), Failure>>,
 {
-    let outcome = Options::parse(defaults).and_then(|options| {
+    measure_with(env::args().skip(1), bound, defaults, run)
+}
+
+/// Like [`measure`], for a program that has taken its own flags out of the arguments.
+pub fn measure_with<F, T>(
+    words: impl IntoIterator<Item = String>,
+    bound: Duration,
+    defaults: &[usize],
+    run: F,
+) -> ExitCode
+where
+    F: FnOnce(Options) -> T,
+    T: Future<Output = Result<(), Failure>>,
+{
+    let outcome = Options::parse(words, defaults).and_then(|options| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|error| format!("cannot start the runtime: {error}"))?;
         runtime.block_on(async {
-            let late = |_| format!("not done within {bound:?}");
+            let late = |_| format!("timed out after {bound:?}");
             tokio::time::timeout(bound, run(options)).await.map_err(late)?
         })
     });

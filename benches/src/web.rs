@@ -77,16 +77,21 @@ impl Connection {
             }
             if let Some(end) = self.buffer.windows(4).position(|four| four == b"\r\n\r\n") {
                 let (status, length, index) = head(&self.buffer[..end])
-                    .ok_or_else(|| io::Error::other("an answer that is not understood"))?;
+                    .ok_or_else(|| io::Error::other("cannot parse the HTTP response"))?;
                 break (end + 4, status, length, index);
             }
         };
-        while self.buffer.len() < end + length {
+        // JSON has no raw line breaks of this kind, so only the last chunk matches.
+        let is_complete = |buffer: &[u8]| match length {
+            Some(length) => buffer.len() >= end + length,
+            None => buffer.ends_with(b"\r\n0\r\n\r\n"),
+        };
+        while !is_complete(&self.buffer) {
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        Ok(Answered { status, index, bytes: end + length })
+        Ok(Answered { status, index, bytes: self.buffer.len() })
     }
 
     /// The head and body that came last.
@@ -96,16 +101,18 @@ impl Connection {
     }
 }
 
-/// Status, length of the body, and index.
-fn head(head: &[u8]) -> Option<(u16, usize, u64)> {
+/// Status, length of the body (`None` if it is chunked), and index.
+fn head(head: &[u8]) -> Option<(u16, Option<usize>, u64)> {
     let text = std::str::from_utf8(head).ok()?;
     let mut lines = text.split("\r\n");
     let status = lines.next()?.split(' ').nth(1)?.parse().ok()?;
-    let (mut length, mut index) = (0, 0);
+    let (mut length, mut index) = (Some(0), 0);
     for line in lines {
         let (name, value) = line.split_once(": ")?;
         if name.eq_ignore_ascii_case("content-length") {
-            length = value.parse().ok()?;
+            length = Some(value.parse().ok()?);
+        } else if name.eq_ignore_ascii_case("transfer-encoding") {
+            length = None;
         } else if name.eq_ignore_ascii_case("x-consul-index") {
             index = value.parse().ok()?;
         }
@@ -120,8 +127,9 @@ mod tests {
     #[test]
     fn a_head_is_searched_for_what_counts() {
         let text = b"HTTP/1.1 200 OK\r\nX-Consul-Index: 77\r\ncontent-length: 12\r\nvary: a";
-        assert_eq!(head(text), Some((200, 12, 77)));
-        assert_eq!(head(b"HTTP/1.1 404 Not Found"), Some((404, 0, 0)));
+        assert_eq!(head(text), Some((200, Some(12), 77)));
+        assert_eq!(head(b"HTTP/1.1 404 Not Found"), Some((404, Some(0), 0)));
+        assert_eq!(head(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked"), Some((200, None, 0)));
         assert_eq!(head(b"nonsense"), None);
     }
 }

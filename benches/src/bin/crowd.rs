@@ -36,13 +36,13 @@ async fn run(options: Options) -> Result<(), Failure> {
     tokio::time::sleep(Duration::from_secs(seconds as u64)).await;
     let after = (agent.usage()?, own_usage()?);
     let alive = agent.alive().await?;
-    println!("an agent that takes {alive} of {members} members for alive, watched for {seconds} s");
+    println!("one agent that sees {alive} of {members} members alive, measured for {seconds} s");
     let share = |before: Usage, after: Usage| (after.cpu - before.cpu).as_secs_f64() / seconds as f64 * 100.0;
     let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-    println!("of a core:     {:.2} %", share(before.0, after.0));
+    println!("CPU:           {:.2} % of a core", share(before.0, after.0));
     println!("resident:      {:.1} MiB", mib(after.0.resident));
-    println!("of it its own: {:.1} MiB", mib(after.0.anonymous));
-    println!("the others:    {:.1} % of a core together", share(before.1, after.1));
+    println!("private:       {:.1} MiB", mib(after.0.anonymous));
+    println!("other members: {:.1} % of a core in total", share(before.1, after.1));
     Ok(())
 }
 

@@ -19,11 +19,9 @@ async fn run(options: Options) -> Result<(), Failure> {
     if !(1..count).contains(&kills) {
         return Err(format!("{kills} kills among {count} agents: at least one, and one agent has to remain"));
     }
-    println!(
-        "{kills} of {count} agents killed one after the other, until the last agent reports the failure"
-    );
+    println!("{kills} of {count} agents killed one at a time; time until the last agent reports the failure");
     println!("Tidings:   {}", measure(&options.beside()?, count, kills).await?);
-    println!("the other: {}", measure(&options, count, kills).await?);
+    println!("peer:      {}", measure(&options, count, kills).await?);
     Ok(())
 }
 

@@ -32,7 +32,7 @@ fn run(server: &str, name: &str, seconds: &str) -> Result<(), String> {
     let counted = srv::count(server, name, Duration::from_secs(seconds))
         .map_err(|error| format!("{server}: {error}"))?;
     println!(
-        "{} answers a second, {} bytes each, {} times nothing came in time",
+        "{} responses per second, {} bytes each, {} timeouts",
         counted.answers / seconds,
         counted.bytes / counted.answers.max(1),
         counted.lost,

@@ -25,15 +25,15 @@ async fn run(options: Options) -> Result<(), Failure> {
     let spent: Vec<Duration> =
         before.iter().zip(&after).map(|(before, after)| (after.cpu - before.cpu).mul_f64(a_minute)).collect();
     let mean = spent.iter().sum::<Duration>() / count as u32;
-    println!("{count} agents that agree, watched for {seconds} s");
-    println!("processor time a minute: {mean:.1?} (mean), {}", Spread::of(spent));
+    println!("{count} idle agents, measured for {seconds} s");
+    println!("CPU time per minute:     {mean:.1?} (mean), {}", Spread::of(spent));
     let kib = |bytes: fn(&tidings_benches::usage::Usage) -> u64| {
         Spread::of(after.iter().map(|usage| bytes(usage) >> 10).collect())
     };
     println!("resident, KiB:           {}", kib(|usage| usage.resident));
-    println!("of it its own, KiB:      {}", kib(|usage| usage.anonymous));
+    println!("private, KiB:            {}", kib(|usage| usage.anonymous));
     let proportional = agents.iter().map(Agent::proportional).collect::<Result<Vec<_>, _>>()?;
     let proportional = proportional.into_iter().map(|bytes| bytes >> 10).collect();
-    println!("its share of all, KiB:   {}", Spread::of(proportional));
+    println!("proportional (PSS), KiB: {}", Spread::of(proportional));
     Ok(())
 }

@@ -54,7 +54,7 @@ fn compare() -> Result<(), String> {
     let (toolchain, counts) = (toolchain()?, count()?);
     let same = made_with == toolchain;
     if !same {
-        println!("the baseline is of {made_with}, and this is {toolchain}: its figures are only shown");
+        println!("the baseline was made with {made_with}, not {toolchain}, so it is shown but not enforced");
     }
     let mut wrong = Vec::new();
     println!("{:<46} {:>12} {:>12} {:>7}", "instructions of", "now", "baseline", "ratio");
@@ -95,7 +95,7 @@ fn scaling(counts: &Counts) -> Vec<String> {
 
 fn read_baseline() -> Result<(String, Counts), String> {
     let text = std::fs::read_to_string(FILE).map_err(|error| format!("{FILE}: {error}"))?;
-    let broken = || format!("{FILE} is no baseline: rewrite it with --write");
+    let broken = || format!("{FILE} is not a valid baseline: rewrite it with --write");
     let json: Value = serde_json::from_str(&text).map_err(|_| broken())?;
     let toolchain = json["toolchain"].as_str().ok_or_else(broken)?;
     let counts = json["instructions"].as_object().ok_or_else(broken)?;

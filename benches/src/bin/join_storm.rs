@@ -13,7 +13,7 @@ fn main() {
     let storm = Duration::from_secs(1);
     let took = storm + cluster.join_storm(storm).eventually(Duration::from_secs(600), |c| c.missing() == 0);
     println!(
-        "{n} nodes: full views everywhere after {took:?} of virtual time, {:.1?} of ours; \
+        "{n} nodes: converged after {took:?} of virtual time, {:.1?} of wall time; \
          {} datagrams, {} bytes",
         wall.elapsed(),
         cluster.net().datagrams,

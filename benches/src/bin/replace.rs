@@ -51,7 +51,7 @@ struct Workload {
 async fn run(options: Options) -> Result<(), Failure> {
     let [count, a_second] = options.numbers[..] else { unreachable!("there are defaults") };
     if count < 2 || a_second == 0 {
-        return Err("two agents at least, and one event a second".into());
+        return Err("at least two agents and one event per second are needed".into());
     }
     let ours = options.beside()?;
     let (words, received) = mpsc::unbounded_channel();
@@ -169,6 +169,6 @@ impl Workload {
                 println!("  events {lost:?} at the agent that was to deliver {:?}", due(run_index));
             }
         }
-        println!("taken for failed: {failed:?}");
+        println!("marked as failed: {failed:?}");
     }
 }

@@ -38,7 +38,7 @@ async fn run(options: Options) -> Result<(), Failure> {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     let span = Duration::from_secs(seconds);
-    println!("lists of {members} members a second, for {seconds} s each");
+    println!("`members` calls per second with {members} members, measured for {seconds} s each");
     for connections in [1, 4, 16] {
         let mut counting = JoinSet::new();
         for _ in 0..connections {

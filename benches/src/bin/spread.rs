@@ -62,7 +62,9 @@ async fn run(options: Options) -> Result<(), Failure> {
     println!("{events} events through {count} agents, from the request to its arrival over RPC");
     println!("at the last agent: {}", Spread::of(last));
     let all_others = agents.iter().filter(|agent| options.is_other(agent.number)).count();
-    for (of, all, there) in [("", count - all_others, ours), ("; one of the others", all_others, others)] {
+    for (of, all, there) in
+        [("", count - all_others, ours), (" that runs the other program", all_others, others)]
+    {
         if !there.is_empty() {
             let lost = format!("{} of {} lost", all * events - there.len(), all * events);
             println!(
@@ -72,10 +74,13 @@ async fn run(options: Options) -> Result<(), Failure> {
         }
     }
     let spent: Duration = before.iter().zip(&after).map(|(before, after)| after.cpu - before.cpu).sum();
-    println!("processor time:    {:.1?} an event, of all agents, idle ones' included", spent / events as u32);
+    println!(
+        "CPU time:          {:.1?} per event, all agents together, including idle work",
+        spent / events as u32
+    );
     if let (Some(sent), Some(received)) = (sent, received) {
         let kib = (received - sent) / 1024 / events as u64;
-        println!("on loopback:       {kib} KiB an event, RPC included");
+        println!("on loopback:       {kib} KiB per event, RPC included");
     }
     Ok(())
 }

@@ -22,15 +22,15 @@ async fn run(options: Options) -> Result<(), Failure> {
     let agreed = start.elapsed();
     let storm = fleet::usage(&agents)?;
     println!("{count} agents, {at_a_time} at a time, started and joined after {joined:.2?}");
-    println!("all agree after {agreed:.2?}");
+    println!("converged after {agreed:.2?}");
     let total: Duration = storm.iter().map(|usage| usage.cpu).sum();
-    println!("processor time until then: {total:.2?}, {:.1?} an agent", total / count as u32);
+    println!("CPU time until then: {total:.2?}, {:.1?} per agent", total / count as u32);
 
     let mut before = total;
     for second in 1..=QUIET.as_secs() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let now: Duration = fleet::usage(&agents)?.iter().map(|usage| usage.cpu).sum();
-        println!("second {second:2} after: {:.2?} of processor time", now - before);
+        println!("second {second:2} after: {:.2?} of CPU time", now - before);
         before = now;
     }
     let rest = before - total;
@@ -39,6 +39,6 @@ async fn run(options: Options) -> Result<(), Failure> {
         100.0 * rest.as_secs_f64() / QUIET.as_secs_f64()
     );
     let resident = fleet::usage(&agents)?.iter().map(|usage| usage.resident >> 10).collect();
-    println!("resident, KiB an agent: {}", Spread::of(resident));
+    println!("resident, KiB per agent: {}", Spread::of(resident));
     fleet::agree(&agents).await
 }

@@ -77,9 +77,11 @@ async fn measure(options: Options, clients: usize, keys: usize, data: &str) -> R
         woken.push(last - begun);
     }
     let memory = agent.usage()?.resident >> 20;
-    println!("{clients} clients wait for {keys} keys at an agent without a store, which takes {memory} MiB");
-    println!("a write there is answered:   {}", Spread::of(answered));
-    println!("all that wait for it know:   {}", Spread::of(woken));
+    println!(
+        "{clients} clients wait for {keys} keys on an agent that does not host the store; it uses {memory} MiB"
+    );
+    println!("write latency:               {}", Spread::of(answered));
+    println!("until the last client wakes: {}", Spread::of(woken));
     Ok(())
 }
 
@@ -92,7 +94,7 @@ async fn fraction_of_core(agent: &Agent) -> Result<f64, Failure> {
 }
 
 fn expect(expected: u16, status: u16) -> Result<(), Failure> {
-    if status == expected { Ok(()) } else { Err(format!("a request was answered with {status}")) }
+    if status == expected { Ok(()) } else { Err(format!("a request failed with status {status}")) }
 }
 
 fn broken(error: std::io::Error) -> Failure {

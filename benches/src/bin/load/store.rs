@@ -1,12 +1,9 @@
 //! Keys and sessions that an agent keeps on its disk.
 
-use std::fs;
-use std::path::PathBuf;
-
-use tidings_benches::fleet::{Failure, Options};
+use tidings_benches::fleet::Failure;
 use tokio::task::JoinSet;
 
-use crate::report::{Aim, Row};
+use crate::report::Row;
 use crate::waiters::{self, Change};
 use crate::{Bench, CLIENTS, MakeRequest, broken};
 
@@ -18,37 +15,22 @@ const SESSIONS: usize = 10_000;
 /// A value of 100 bytes, as transactions have it.
 const VALUE: &str = "eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eA==";
 
-/// A directory that is removed with what is in it.
-struct Directory(PathBuf);
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        // No longer needed; a reboot removes it at the latest.
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
-pub(crate) async fn run(mut options: Options) -> Result<(), Failure> {
-    let dir = Directory(std::env::temp_dir().join(format!("tidings-load-{}", std::process::id())));
-    options.flags.extend([format!("-data-dir={}", dir.0.display()), "-store".to_owned()]);
-    let bench = Bench::start(options, 2).await?;
+pub(crate) async fn run(bench: &Bench) -> Result<Vec<Row>, Failure> {
     let write: MakeRequest = |client, n| ("PUT", format!("/v1/kv/own/{client}"), n.to_string());
-    bench.rate("a key written, and on disk", Aim::None, write).await?;
-    bench
-        .rate("a key read", Aim::None, |client, _| ("GET", format!("/v1/kv/own/{client}"), String::new()))
-        .await?;
+    let read: MakeRequest = |client, _| ("GET", format!("/v1/kv/own/{client}"), String::new());
+    let mut rows =
+        vec![bench.rate("KV writes, synced to disk", write).await?, bench.rate("KV reads", read).await?];
     let change = Change { before: ("/v1/kv/one", "1"), read: "/v1/kv/one", change: ("/v1/kv/one", "2") };
-    waiters::wake(&bench, 100, "last of 100 readers of a key woken", Aim::None, &change).await?;
-    fill(&bench).await?;
-    let resident = bench.agent().usage()?.resident as f64 / f64::from(1 << 20);
-    Row { what: "memory with 100,000 keys", measured: resident, unit: "MiB", aim: Aim::None, each: None }
-        .print();
-    let sessions = sessions(&bench).await?;
+    rows.push(waiters::wake(bench, 100, "last of 100 blocking KV reads woken", &change).await?);
+    fill(bench).await?;
+    rows.push(bench.memory("memory with 100,000 keys")?);
+    let sessions = sessions(bench).await?;
     let renew = move |client: usize, n: usize| {
         let id = &sessions[(client * (SESSIONS / CLIENTS) + n) % SESSIONS];
         ("PUT", format!("/v1/session/renew/{id}"), String::new())
     };
-    bench.rate("a session renewed, of 10,000", Aim::None, renew).await
+    rows.push(bench.rate("renewals among 10,000 sessions", renew).await?);
+    Ok(rows)
 }
 
 /// Writes many keys.
@@ -60,7 +42,7 @@ async fn fill(bench: &Bench) -> Result<(), Failure> {
         let body = format!("[{}]", keys.map(set).collect::<Vec<_>>().join(","));
         let answer = connection.call("PUT", "/v1/txn", &body).await.map_err(broken)?;
         if answer.status != 200 {
-            return Err(format!("a transaction was answered with {}", answer.status));
+            return Err(format!("a transaction failed with status {}", answer.status));
         }
     }
     Ok(())
@@ -79,7 +61,9 @@ async fn sessions(bench: &Bench) -> Result<Vec<String>, Failure> {
                 let text = String::from_utf8_lossy(connection.last());
                 // `{"ID":"..."}`
                 let id = text.rsplit('"').nth(1).filter(|id| status == 200 && id.len() == 36);
-                ids.push(id.ok_or_else(|| format!("a session was answered with {status}"))?.to_owned());
+                ids.push(
+                    id.ok_or_else(|| format!("creating a session failed with status {status}"))?.to_owned(),
+                );
             }
             Ok::<_, Failure>(ids)
         });

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tidings_benches::fleet::Failure;
 use tokio::sync::mpsc;
 
-use crate::report::{Aim, Row};
+use crate::report::Row;
 use crate::{Bench, FILES, broken};
 
 /// What is waited for: paths, and bodies to be put there.
@@ -26,9 +26,8 @@ pub(crate) async fn wake(
     bench: &Bench,
     count: usize,
     what: &'static str,
-    aim: Aim,
     Change { before, read, change }: &Change<'_>,
-) -> Result<(), Failure> {
+) -> Result<Row, Failure> {
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     if limit.is_some_and(|limit| limit < FILES.min(count as u64 + 200)) {
         return Err(format!("{count} waiters need as many open files; see ulimit -n"));
@@ -59,16 +58,16 @@ pub(crate) async fn wake(
     }
     drop(notify);
     // Until the agent has nothing to do: all of them wait.
-    let mut cpu = bench.agent().usage()?.cpu;
+    let mut cpu = bench.server.usage()?.cpu;
     loop {
         tokio::time::sleep(Duration::from_millis(300)).await;
-        let now = bench.agent().usage()?.cpu;
+        let now = bench.server.usage()?.cpu;
         if now.saturating_sub(cpu) < Duration::from_millis(20) {
             break;
         }
         cpu = now;
     }
-    let before = bench.agent().usage()?.cpu;
+    let before = bench.server.usage()?.cpu;
     let start = Instant::now();
     changer.send("PUT", change.0, change.1).await.map_err(broken)?;
     for _ in 0..count {
@@ -79,7 +78,6 @@ pub(crate) async fn wake(
     }
     let measured = start.elapsed().as_secs_f64() * 1000.0;
     changer.answer().await.map_err(broken)?;
-    let each = bench.agent().usage()?.cpu.saturating_sub(before) / count as u32;
-    Row { what, measured, unit: "ms", aim, each: Some(each) }.print();
-    Ok(())
+    let each = bench.server.usage()?.cpu.saturating_sub(before) / count as u32;
+    Ok(Row { what, measured, unit: "ms", each: Some(each) })
 }
