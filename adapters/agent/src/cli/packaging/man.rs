@@ -12,17 +12,11 @@ const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value
     the next argument. Boolean flags accept a value only after an equals sign (\\fB\\-x=false\\fR). Flag parsing \
     stops at \\fB\\-\\-\\fR and, for some commands, at the first positional argument, so put flags first.";
 
-const ENVIRONMENT: [(&str, &str); 9] = [
+pub(super) const ENVIRONMENT: [(&str, &str); 9] = [
     ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "RPC address of the agent. Overridden by -rpc-addr."),
     ("TIDINGS_RPC_AUTH, SERF_RPC_AUTH", "RPC auth key of the agent. Overridden by -rpc-auth."),
-    (
-        "TIDINGS_HTTP_ADDR, CONSUL_HTTP_ADDR",
-        "Address of the agent's HTTP API. Overridden by -http-addr.",
-    ),
-    (
-        "TIDINGS_HTTP_TOKEN, CONSUL_HTTP_TOKEN",
-        "ACL token for the agent's HTTP API. Overridden by -token.",
-    ),
+    ("TIDINGS_HTTP_ADDR, CONSUL_HTTP_ADDR", "Address of the agent's HTTP API. Overridden by -http-addr."),
+    ("TIDINGS_HTTP_TOKEN, CONSUL_HTTP_TOKEN", "ACL token for the agent's HTTP API. Overridden by -token."),
     (
         "TIDINGS_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE",
         "File containing an ACL token for HTTP and RPC. Used only if no flag or other variable provides one.",
@@ -31,14 +25,8 @@ const ENVIRONMENT: [(&str, &str); 9] = [
         "TIDINGS_HTTP_CA_FILE, CONSUL_CACERT",
         "PEM file of CA certificates to trust for the agent's HTTP API. Overridden by -http-ca-file.",
     ),
-    (
-        "CONSUL_HTTP_SSL",
-        "If true, connect to the HTTP API over TLS, unless its address begins with http://.",
-    ),
-    (
-        "TIDINGS_DISCOVERY",
-        "URL of the store used by elect, register -keep and watch. Overridden by -store.",
-    ),
+    ("CONSUL_HTTP_SSL", "If true, connect to the HTTP API over TLS, unless its address begins with http://."),
+    ("TIDINGS_DISCOVERY", "URL of the store used by elect, register -keep and watch. Overridden by -store."),
     ("SSL_CERT_FILE", "PEM file of CA certificates to trust instead of the system CAs."),
 ];
 
@@ -84,14 +72,11 @@ pub(super) fn page_name(command: &Command) -> String {
 /// A command's page, built from its help.
 pub(super) fn command(command: &Command) -> String {
     let name = page_name(command);
-    let usage = (command.usage)();
-    let (synopsis, rest) = usage.split_once('\n').expect("a line of usage");
-    let about = rest.trim_start().split("\n\n").next().unwrap_or_default();
-    let about: Vec<&str> = about.lines().map(str::trim).collect();
+    let (synopsis, description) = super::synopsis_and_description(command);
 
     let mut page = head(&name, command.synopsis);
-    let _ = writeln!(page, ".SH SYNOPSIS\n{}", line(synopsis.trim_start_matches("Usage: ")));
-    let _ = writeln!(page, ".SH DESCRIPTION\n{}", line(&about.join(" ")));
+    let _ = writeln!(page, ".SH SYNOPSIS\n{}", line(&synopsis));
+    let _ = writeln!(page, ".SH DESCRIPTION\n{}", line(&description));
     let flags = (command.flags)();
     if !flags.is_empty() {
         let _ = writeln!(page, ".SH OPTIONS\n{GRAMMAR}");

@@ -1,4 +1,4 @@
-//! Generates manual pages and shell completions from the commands and their flags.
+//! Generates manual pages, shell completions and the command reference from the commands and their flags.
 //!
 //! clap's generators do not support single-dash flags that end at the first positional argument. The results are
 //! committed; a test compares them, and rewrites them with `TIDINGS_PACKAGING=write`.
@@ -6,6 +6,7 @@
 mod bash;
 mod fish;
 mod man;
+mod markdown;
 mod zsh;
 
 use std::collections::BTreeMap;
@@ -54,6 +55,15 @@ fn offered(command: &super::Command) -> Vec<FlagHelp> {
     (command.flags)().into_iter().filter(|flag| !flag.help.starts_with("(not supported)")).collect()
 }
 
+/// The usage line of a command's help, and the paragraph below it.
+fn synopsis_and_description(command: &super::Command) -> (String, String) {
+    let usage = (command.usage)();
+    let (synopsis, rest) = usage.split_once('\n').expect("a line of usage");
+    let description = rest.trim_start().split("\n\n").next().unwrap_or_default();
+    let lines: Vec<&str> = description.lines().map(str::trim).collect();
+    (synopsis.trim_start_matches("Usage: ").to_owned(), lines.join(" "))
+}
+
 /// Whether the words of a command are files.
 fn takes_files(command: &super::Command) -> bool {
     (command.usage)()
@@ -89,6 +99,7 @@ fn files() -> BTreeMap<String, String> {
         ("completions/_tidings".to_owned(), zsh::script(COMMANDS)),
         ("completions/tidings.fish".to_owned(), fish::script(COMMANDS)),
         ("man/tidings.1".to_owned(), man::program()),
+        ("../docs/commands.md".to_owned(), markdown::reference()),
     ]);
     for command in COMMANDS {
         files.insert(format!("man/{}.1", man::page_name(command)), man::command(command));
