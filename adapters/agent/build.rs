@@ -21,7 +21,10 @@ fn main() {
 fn given() -> Option<String> {
     let commit = env::var("TIDINGS_COMMIT").ok()?.trim().to_owned();
     let is_word = commit.len() <= 64 && commit.bytes().all(|byte| byte.is_ascii_graphic());
-    assert!(is_word, "TIDINGS_COMMIT is {commit:?}: it must be at most 64 printable ASCII characters, without spaces");
+    assert!(
+        is_word,
+        "TIDINGS_COMMIT is {commit:?}: it must be at most 64 printable ASCII characters, without spaces"
+    );
     (!commit.is_empty()).then_some(commit)
 }
 

@@ -121,7 +121,7 @@ impl Context {
     pub(crate) fn witness(&mut self, clock: &mut LamportClock, time: LamportTime) -> bool {
         let accepted = bug!(self, StopsItsClock) || clock.witness(time);
         if let (false, Cause::Packet(source) | Cause::Stream(source)) = (accepted, &self.cause) {
-            self.refuse(*source, Refusal::Other("a Lamport time that cannot be true"));
+            self.refuse(*source, Refusal::Other("an implausible Lamport time"));
         }
         accepted
     }

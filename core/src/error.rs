@@ -112,8 +112,8 @@ pub enum Refusal {
     },
     /// It belongs to another datacenter.
     #[error(
-        "member {node} is of datacenter {theirs}, this agent of {ours}: the two clusters stay apart. An address of \
-         one is known to the other"
+        "member {node} is in datacenter {theirs}, but this agent is in {ours}, so the two clusters will not merge. Check \
+         the join addresses"
     )]
     Datacenter {
         /// The member.
@@ -128,8 +128,8 @@ pub enum Refusal {
     NotAllowed(core::net::IpAddr),
     /// It is meant for another node, which advertises this node's address.
     #[error(
-        "it is meant for node {node}, which advertises the address of this one, {addr}. Unless that is a former name \
-         of this node: give each host an address of its own (-advertise)"
+        "it is addressed to node {node}, which advertises the same address as this node, {addr}. Unless this node was \
+         renamed, give each host a unique address (-advertise)"
     )]
     SharedAddress {
         /// The other node.
@@ -138,7 +138,7 @@ pub enum Refusal {
         addr: SocketAddr,
     },
     /// It is meant for another node.
-    #[error("it is meant for node {0}")]
+    #[error("it is addressed to node {0}")]
     WrongNode(String),
     /// A table or budget is full.
     #[error("{0} is full")]

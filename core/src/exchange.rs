@@ -263,9 +263,8 @@ impl Node {
 }
 
 /// The error for a peer that accepts a connection and closes it.
-const NO_ANSWER: &str = "the peer closed the stream without an answer. If that is a member's port for RPC, give the \
-                         one that it gossips on (-bind). Otherwise check that both have the same label \
-                         (cluster_name)";
+const NO_ANSWER: &str = "the peer closed the connection without responding. Use its gossip port (-bind), not its RPC \
+                         port, and check that both nodes have the same label (cluster_name)";
 
 /// Recognises common servers by the first byte of their reply.
 const fn server(first: u8) -> Option<&'static str> {
@@ -286,7 +285,9 @@ fn error_text(refusal: &Refusal) -> String {
         Refusal::Plaintext => "Encryption is configured but remote state is not encrypted".into(),
         Refusal::UnknownType(first) if server(*first).is_some() => {
             let server = server(*first).unwrap_or_default();
-            format!("{server} answers there, not a member: give the port that a member gossips on (-bind)")
+            format!(
+                "this address belongs to {server}, not to a cluster member: use a member's gossip port (-bind)"
+            )
         }
         other => other.to_string(),
     }

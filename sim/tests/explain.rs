@@ -54,15 +54,15 @@ fn a_crash_is_explained_by_the_unanswered_probe() {
         assert_eq!(why.headline, format!("At 30.000000s {member} holds n3 failed."));
         let reported = details(&why);
         let origin = why.steps.last().unwrap();
-        assert!(origin.what.contains("holds n3 suspect"), "{why}");
+        assert!(origin.what.contains("marks n3 as suspect"), "{why}");
         let accuser = &origin.member;
         for part in [
             format!("ping {accuser} → n3: lost to a process that does not run"),
             format!("stream {accuser} → n3: failed: "),
-            "no answer in time: indirect probes start".into(),
+            "no ack before the timeout; starting indirect probes".into(),
             format!("indirect ping {accuser} → "),
-            "its suspicion ran out undefended".into(),
-            "n3 did not run then".into(),
+            "the suspicion timed out without being refuted".into(),
+            "n3 was not running at the time".into(),
         ] {
             assert!(reported.contains(&part), "{part} is missing in {why}");
         }
@@ -73,7 +73,7 @@ fn a_crash_is_explained_by_the_unanswered_probe() {
 fn an_initial_state_is_explained_as_such() {
     let why = why(CRASH, 1, 4, "n0", "n3");
     assert_eq!(why.headline, "At 4.000000s n0 holds n3 alive.");
-    assert!(why.steps.len() == 1 && why.steps[0].what.contains("starts and holds n3 alive"), "{why}");
+    assert!(why.steps.len() == 1 && why.steps[0].what.contains("starts with n3 marked as alive"), "{why}");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_one_way_link_is_distinguished_from_a_crash() {
     let origin = &why.steps.last().unwrap().member;
     assert!(reported.contains(&format!("ping {origin} → n2: read at ")), "the way there is open: {why}");
     assert!(reported.contains(&format!("ack n2 → {origin}: lost to a partition or blocked link")), "{why}");
-    assert!(reported.contains("stream") && !reported.contains("n2 did not run then"), "{why}");
+    assert!(reported.contains("stream") && !reported.contains("n2 was not running at the time"), "{why}");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_false_suspicion_is_explained_by_the_slow_member_that_raised_it() {
                     reported.contains("after the probe had ended") || reported.contains("never read"),
                     "{why}"
                 );
-                assert!(reported.contains("n2 was slow then"), "{why}");
+                assert!(reported.contains("n2 was slow at the time"), "{why}");
                 found += 1;
             }
         }
@@ -151,17 +151,17 @@ fn a_refutation_is_followed_to_the_accusation() {
     assert!(why.headline.ends_with("holds n2 alive."), "{why}");
     let defence = why.steps.iter().find(|step| step.what.contains("refutes")).expect("a refutation");
     assert_eq!(defence.member, "n2");
-    assert!(details(&why).contains("n2 was frozen then"), "{why}");
+    assert!(details(&why).contains("n2 was frozen at the time"), "{why}");
 }
 
 #[test]
 fn questions_without_an_answer_are_refused() {
     let script = Script::parse(CRASH).unwrap();
     for (member, about, part) in [
-        ("n9", "n3", "no member `n9`; allowed: n0, n1"),
-        ("n0", "n9", "no member `n9`"),
-        ("n0", "n0", "holds itself alive"),
-        ("n3", "n0", "n3 does not run at 20.000000s"),
+        ("n9", "n3", "unknown member `n9`; valid members: n0, n1"),
+        ("n0", "n9", "unknown member `n9`"),
+        ("n0", "n0", "considers itself alive"),
+        ("n3", "n0", "n3 is not running at 20.000000s"),
     ] {
         let error = explain(&script, 1, at(20), member, about).expect_err("no answer");
         assert!(error.contains(part), "{error}");

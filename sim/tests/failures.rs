@@ -40,7 +40,7 @@ fn an_assertion_that_fails_reports_seed_time_members_and_how_to_see_it_again() {
     let again = "cargo test failures::an_assertion_that_fails_reports_seed_time_members_and_how_to_see_it_again -- --exact";
     assert_contains(
         &reported,
-        &["seed     9", "at       41.0", "members  n0, n3", "n0 holds n3 failed", again],
+        &["seed     9", "at       41.0", "members  n0, n3", "n0 sees n3 as failed", again],
     );
     assert_contains(&reported, &["tidings-sim run FILE --seed 9", "do.partition"]);
 }
@@ -53,7 +53,7 @@ fn a_condition_that_never_comes_reports_how_long_it_was_waited_for() {
     });
     assert_contains(
         &reported,
-        &["not within 3s; all hosts agree", "seed     2", "at       3.0", "members  all"],
+        &["condition not met within 3s; all hosts agree", "seed     2", "at       3.0", "members  all"],
     );
 }
 
@@ -91,8 +91,8 @@ fn parallel_seeds_report_all_failures_and_the_smallest_in_full() {
         });
     });
     let lines: Vec<&str> = text.lines().map(|line| line.split(';').next().unwrap()).collect();
-    let failed = [1, 4, 7].map(|seed| format!("  seed {seed}: it does not hold"));
-    assert_eq!(lines[..4], ["the test fails with 3 of 8 seeds", &failed[0], &failed[1], &failed[2]]);
+    let failed = [1, 4, 7].map(|seed| format!("  seed {seed}: assertion failed"));
+    assert_eq!(lines[..4], ["the test failed for 3 of 8 seeds", &failed[0], &failed[1], &failed[2]]);
     assert_contains(
         &text,
         &["seed     1", "replay   TIDINGS_SIM_SEED=1 cargo test failures::parallel_seeds_report"],
@@ -103,9 +103,9 @@ fn parallel_seeds_report_all_failures_and_the_smallest_in_full() {
 fn the_environment_of_a_test_selects_seeds_budget_and_threads() {
     let test = "failures::parallel_seeds_report_all_failures_and_the_smallest_in_full";
     let table: [(&[(&str, &str)], &str); 3] = [
-        (&[("SEEDS", "4..6")], "the test fails with 1 of 2 seeds"),
-        (&[("BUDGET", "1ns"), ("JOBS", "1")], "TIDINGS_SIM_BUDGET was over: seeds 1..8 were not run"),
-        (&[("JOBS", "many")], "TIDINGS_SIM_JOBS=many: allowed is a number of threads from 1 to 1024"),
+        (&[("SEEDS", "4..6")], "the test failed for 1 of 2 seeds"),
+        (&[("BUDGET", "1ns"), ("JOBS", "1")], "TIDINGS_SIM_BUDGET exhausted: seeds 1..8 were not run"),
+        (&[("JOBS", "many")], "TIDINGS_SIM_JOBS=many: expected a number of threads from 1 to 1024"),
     ];
     for (variables, printed) in table {
         let mut command = std::process::Command::new(std::env::current_exe().unwrap());

@@ -76,7 +76,9 @@ fn lies_without_end_or_content_are_refused() {
         );
         let error = Script::parse(&text).unwrap_err();
         assert!(
-            ["1ms and more", "one or more", "`phantom`"].iter().any(|reported| error.contains(reported)),
+            ["at least 1ms", "must not be empty", "`phantom`"]
+                .iter()
+                .any(|reported| error.contains(reported)),
             "{error}"
         );
     }

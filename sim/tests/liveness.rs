@@ -111,7 +111,7 @@ fn all_agree_about_departed_members_that_some_never_knew() {
     cluster.run(secs(2)).heal();
     let (left, failed) = (cluster.status(1, 4), cluster.status(2, 4));
     assert_eq!((left, failed), (Some(Status::Left), Some(Status::Failed)));
-    let differ = "n1 and n2 differ about n4: left and failed";
+    let differ = "n1 and n2 disagree about n4: left vs. failed";
     cluster.eventually(secs(10), |c| c.agreement().is_err_and(|wrong| wrong.what == differ));
     cluster.eventually(secs(120), |c| c.converged());
     assert_eq!(cluster.status(2, 4), Some(Status::Left));

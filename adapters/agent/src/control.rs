@@ -179,7 +179,9 @@ impl Control {
                 let RemovalReport { node, agree, asked, .. } = report;
                 self.0.log.warn(
                     "agent",
-                    format_args!("only {agree} of {asked} members agree on the status of {node} after force-leave"),
+                    format_args!(
+                        "only {agree} of {asked} members agree on the status of {node} after force-leave"
+                    ),
                 );
             }
             Err(error) => self.0.log.warn("agent", format_args!("failed to remove node: {error}")),

@@ -472,7 +472,10 @@ async fn an_agent_without_rest_reports_it_and_goes_on() {
         client.routers().await.unwrap_err(),
         client.update_routers(Vec::new()).await.unwrap_err(),
     ] {
-        assert_eq!(error.to_string(), "this agent serves no REST for apps; start it with -rest-addr");
+        assert_eq!(
+            error.to_string(),
+            "the REST API for apps is not enabled on this agent; start it with -rest-addr"
+        );
     }
     assert_eq!(client.members().await.unwrap().len(), 1);
 }
@@ -558,6 +561,6 @@ async fn routers_are_taken_over_from_the_command_line() {
         "{sent}"
     );
     let (status, sent) = run(&["apps"], old).await;
-    let expected = "Error retrieving apps: this agent serves no REST for apps; start it with -rest-addr\n";
+    let expected = "Error retrieving apps: the REST API for apps is not enabled on this agent; start it with -rest-addr\n";
     assert_eq!((status, sent.as_str()), (Some(1), expected));
 }

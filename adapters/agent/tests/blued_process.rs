@@ -18,8 +18,8 @@ fn a_start_that_cannot_work_prints_why_in_one_line() {
         (vec!["-rest-addr=nowhere:x".into()], "Invalid REST address: address x: invalid port".to_owned()),
         (
             vec!["-rest-addr=0.0.0.0:0".into()],
-            "REST on 0.0.0.0:0 can be reached from other hosts, who could register and deregister services: \
-             set -http-token, or -http-open to allow that"
+            "REST on 0.0.0.0:0 can be reached from other hosts, so anyone could register and deregister services: \
+             set -http-token, or set -http-open to accept the risk"
                 .to_owned(),
         ),
         (

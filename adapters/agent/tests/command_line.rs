@@ -135,29 +135,32 @@ fn words_without_effect_are_refused_or_named() {
         let (exit, stdout, stderr) = run(args, &[]);
         assert!(exit == 1 && (stdout + &stderr).contains(expected), "{args:?}: {expected}");
     };
-    message(&["leave", "b"], "Error: Unexpected argument \"b\": this makes the agent itself leave");
+    message(&["leave", "b"], "Error: Unexpected argument \"b\": this command makes the agent itself leave");
     message(&["tags", "-set", "a=1", "b=2"], "Error: Unexpected argument \"b=2\"");
     message(&["tags", "-set", "a=1", "-set", "a=2"], "Error: Invalid tag: 'a' is given twice");
     message(&["members", "-tag", "role=web", "-tag", "role=db"], "-tag='KEY=(A|B)'");
     message(&["keys", "-list", "x"], "Error: Unexpected argument \"x\"");
     message(&["services", "web"], "Error: Unexpected argument \"web\"");
-    message(&["register", "web.json", "-port=80"], "leave out the flags");
-    message(&["register", "-keep", "-name=web"], "With -keep, -name and a command must be given.");
-    message(&["register", "-keep", "-name=web", "-tcp=:80", "x"], "an instance with -keep has none");
-    message(&["register", "-store=etcd://127.0.0.1:1", "-name=web"], "-store needs -keep and a command");
-    message(&["elect", "job"], "A name and a command must be given.");
-    message(&["elect", "-store=etcd://127.0.0.1:1", "-token=x", "job", "y"], "put all into its URL");
-    message(&["elect", "-store=etcd://127.0.0.1:1", "a/b", "y"], "the name of an election is \"a/b\"");
-    message(&["watch", "-store=nope://h", "web"], "Error: there is no store nope://");
+    message(&["register", "web.json", "-port=80"], "in a file or with flags, not both");
+    message(&["register", "-keep", "-name=web"], "-keep requires -name and a command.");
+    message(&["register", "-keep", "-name=web", "-tcp=:80", "x"], "cannot be used with -keep");
+    message(&["register", "-store=etcd://127.0.0.1:1", "-name=web"], "-store requires -keep and a command");
+    message(&["elect", "job"], "Specify an election name and a command.");
+    message(&["elect", "-store=etcd://127.0.0.1:1", "-token=x", "job", "y"], "Put those settings in the URL");
+    message(&["elect", "-store=etcd://127.0.0.1:1", "a/b", "y"], "the election name \"a/b\" is invalid");
+    message(&["watch", "-store=nope://h", "web"], "Error: unknown store scheme nope://");
     assert_eq!(run(&["services", "web"], &[]).1, "", "commands of our own print errors on stderr");
 
-    message(&["event", "-wait", "5s", "deploy"], "-wait takes its time after an equals sign: -wait=5s");
+    message(&["event", "-wait", "5s", "deploy"], "-wait needs an equals sign before its value: -wait=5s");
 
     let agent = || format!("-rpc-addr={}", Agent::start(Script::default()).addr());
     for (command, flag) in [("members", "-status=["), ("members", "-tag=role=["), ("query", "-tag=role=[")] {
         // `members` also reports that it takes no argument.
         let (_, _, stderr) = run(&[command, &agent(), flag, "load"], &[]);
-        assert!(stderr.contains("\"[\" is no regular expression: unclosed character class"), "{stderr}");
+        assert!(
+            stderr.contains("\"[\" is not a valid regular expression: unclosed character class"),
+            "{stderr}"
+        );
     }
     let (exit, stdout, stderr) = run(&["event", &agent(), "deploy", "-coalesce=false"], &[]);
     assert_eq!((exit, stdout.as_str()), (0, "Event 'deploy' dispatched! Coalescing enabled: true\n"));
@@ -165,7 +168,7 @@ fn words_without_effect_are_refused_or_named() {
     let (exit, _, stderr) = run(&["members", &agent(), "web"], &[]);
     assert_eq!(
         (exit, stderr.as_str()),
-        (0, "Warning: \"web\" has no effect: this command takes flags alone\n")
+        (0, "Warning: ignoring \"web\": this command takes no positional arguments\n")
     );
 }
 
@@ -215,7 +218,7 @@ fn a_service_starts_without_its_store_and_prints_no_secrets() {
     let words = ["register", "-name=web", "-keep", "sh", "-c", "exit 3", "-h", "-name=x"];
     let (exit, stdout, stderr) = run(&words, &[("TIDINGS_DISCOVERY", store)]);
     assert_eq!((exit, stdout.as_str()), (3, ""), "{stderr}");
-    assert!(stderr.ends_with("; 'web' is registered once it answers\n"), "{stderr}");
+    assert!(stderr.ends_with("; 'web' will be registered when the store is available\n"), "{stderr}");
     assert!(stderr.contains("connection refused") && !stderr.contains("s3cret"), "{stderr}");
 }
 

@@ -100,8 +100,8 @@ fn the_missing_interpreter_of_a_handler_is_named() {
     let script = r"printf '#!/no/python -u\n' > a; printf '#!/bin/sh\r\n' > b; chmod +x a b";
     assert!(Command::new("sh").args(["-c", script]).current_dir(dir.path()).status().unwrap().success());
     let agent = start_alpha(dir.path(), &["-event-handler=./a x", "-event-handler=./b"]);
-    agent.wait_for(r#"interpreter "/no/python" is not there"#, 1);
-    agent.wait_for(r#"interpreter "/bin/sh\r" is not there"#, 1);
+    agent.wait_for(r#"interpreter "/no/python" not found"#, 1);
+    agent.wait_for(r#"interpreter "/bin/sh\r" not found"#, 1);
 }
 
 /// By systemd.exec(5) and capabilities(7).

@@ -121,7 +121,10 @@ async fn forbidden_and_malformed_queries_get_errors() {
     let (status, why) = reported("POST", "/v1/control/event", &[], r#"{"nam": "x"}"#).await;
     assert!(status == 400 && why.starts_with("unknown field `nam`, expected one of `name`"), "{why}");
     let (status, why) = reported("GET", "/v1/control/members?name=(", &[], "").await;
-    assert!(status == 400 && why.starts_with("\"(\" is no regular expression: unclosed group"), "{why}");
+    assert!(
+        status == 400 && why.starts_with("\"(\" is not a valid regular expression: unclosed group"),
+        "{why}"
+    );
     let page = [("Origin", "http://evil.example")];
     let (status, why) = reported("POST", "/v1/control/leave", &page, "").await;
     assert!(status == 403 && why.contains("cross-site request"), "{why}");
@@ -169,7 +172,7 @@ fn an_agent_is_commanded_by_a_socket_file() {
     drop(first);
     let (status, printed) = run(dir.path(), None, &["members", &flag]);
     assert!(
-        status == Some(1) && printed.contains("connect: connection refused\nHint: the agent that made"),
+        status == Some(1) && printed.contains("connect: connection refused\nHint: the agent that created"),
         "{printed}"
     );
     let second = start();
@@ -194,7 +197,7 @@ fn without_rpc_an_agent_is_commanded_over_http_or_by_signals() {
     let agent = start_alpha(dir.path(), &["-rpc-addr=none"]);
     agent.wait_for("Log data will now stream", 1);
     assert!(
-        agent.printed().contains("Warning: RPC is off, and so is control over HTTP"),
+        agent.printed().contains("Warning: RPC and the HTTP control API are both disabled"),
         "{}",
         agent.printed()
     );

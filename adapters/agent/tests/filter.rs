@@ -325,7 +325,7 @@ fn errors_of_meaning_are_found_before_any_object_is() {
 #[test]
 fn expressions_beyond_the_bounds_are_refused() {
     let long = format!("Text == {}", "x".repeat(EXPRESSION_BYTES_MAX));
-    assert_eq!(error(&long), format!("the expression has {} bytes, and 8192 are allowed", long.len()));
+    assert_eq!(error(&long), format!("the expression is {} bytes long; the limit is 8192", long.len()));
 
     let nested = |open: &str, close: &str, depth: usize| {
         format!("{}Number == 80{}", open.repeat(depth), close.repeat(depth))

@@ -52,12 +52,12 @@ fn what_was_wrong_is_the_last_line() {
         (
             "agent -client=a",
             1,
-            "flag provided but not defined: -client; it is Consul's: use -http-addr and -dns-addr",
+            "flag provided but not defined: -client; this is a Consul flag: use -http-addr and -dns-addr",
         ),
         ("agent -node", 1, "flag needs an argument: -node"),
         ("event -coalesce=x a", 1, "invalid boolean value \"x\" for -coalesce: parse error"),
         ("event", 1, "Hint: An event name must be specified."),
-        ("elect job", 1, "A name and a command must be given."),
+        ("elect job", 1, "Specify an election name and a command."),
     ] {
         let (exit, printed) = on_screen(Path::new("."), words);
         assert_eq!((exit, printed.lines().last()), (Some(status), Some(last)), "{words}");
@@ -87,7 +87,7 @@ fn a_second_agent_starts_by_its_hint() {
     // Without an agent at the gossip port there is none to join.
     let (_, printed) =
         on_screen(dir.path(), &format!("{words} -bind={ip}:7000 -rpc-addr={ip}:7001 -dns-addr={ip}:7002"));
-    assert!(printed.lines().last().unwrap().contains("give it another port with -http-addr"), "{printed}");
+    assert!(printed.lines().last().unwrap().contains("choose another port with -http-addr"), "{printed}");
 }
 
 #[test]

@@ -79,7 +79,7 @@ fn a_bad_reload_leaves_all_as_it_was_and_reports_why() {
     for (file, expected) in [
         (
             json!({"services": [{"name": "x"}, {"name": "y", "prot": 1}]}),
-            "Error in 'conf/a.json': services[1]: unknown key 'prot'; allowed are address, check, checks,",
+            "Error in 'conf/a.json': services[1]: unknown key 'prot'; valid keys are address, check, checks,",
         ),
         (
             json!({"services": "x"}),
@@ -87,11 +87,11 @@ fn a_bad_reload_leaves_all_as_it_was_and_reports_why() {
         ),
         (
             json!({"services": [{"name": "x"}, {"name": "y", "tags": big}]}),
-            "Services of configuration files: service \"y\": the registration has",
+            "Cannot register the services in the configuration files: service \"y\": the registration has",
         ),
         (
             json!({"service": {"name": "x"}, "check": {"name": "c", "ttl": "1m", "service_id": "nobody"}}),
-            "Services of configuration files: check \"c\": ServiceID \"nobody\" does not exist",
+            "Cannot register the services in the configuration files: check \"c\": ServiceID \"nobody\" does not exist",
         ),
     ] {
         write(dir.path(), "a.json", &file);
@@ -104,7 +104,11 @@ fn a_bad_reload_leaves_all_as_it_was_and_reports_why() {
     // The same at a start ends it.
     let (status, printed) = start_alpha(dir.path(), &FLAGS).end();
     assert_eq!(status, Some(1));
-    assert!(printed.contains("==> Services of configuration files: check \"c\": ServiceID"), "{printed}");
+    assert!(
+        printed
+            .contains("==> Cannot register the services in the configuration files: check \"c\": ServiceID"),
+        "{printed}"
+    );
 }
 
 #[test]
@@ -187,7 +191,7 @@ fn programs_that_may_not_be_run_any_more_are_not() {
     let addr = agent.shown("HTTP addr");
     assert_eq!(checks(addr), ["local"]);
     assert_eq!(status(addr, "local"), "passing");
-    agent.wait_for("check 'remote' is removed: it runs a program", 1);
+    agent.wait_for("removing script check 'remote' because", 1);
     // What ran when the agent was killed has ended by now.
     let before = (size("local"), size("remote"));
     while size("local") < before.0 + 6 {
@@ -308,7 +312,7 @@ fn what_exceeds_a_limit_is_refused_before_any_change() {
     for (names, expected) in [
         (&["b", "c", "d", "e"][..], "at most 4 are allowed"),
         (&["b", &"x".repeat(2000)], "has 2000 bytes"),
-        (&["b", "tidings-store"], "announced by agents"),
+        (&["b", "tidings-store"], "reserved for agents"),
     ] {
         services(names, 1);
         let (status, output) = start_alpha(dir.path(), &[FLAGS[1], "-check-config"]).end();

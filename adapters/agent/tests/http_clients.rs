@@ -276,7 +276,7 @@ async fn what_has_no_effect_here_is_done_or_named() {
     assert_eq!(register(check(tuned)).await.status, 200);
     for (body, warned) in [
         (json!({"Name": "url", "Address": "http://10.0.0.6"}), "it is a URL"),
-        (json!({"Name": "a.b.c"}), "its name has a dot"),
+        (json!({"Name": "a.b.c"}), "its name contains a dot"),
         (json!({"Name": "good", "Address": "fd00::1"}), ""),
     ] {
         let answer = register(body).await;

@@ -117,9 +117,9 @@ async fn a_catalog_write_about_another_agent_goes_there() {
     }
     let answer = put(alpha, "/v1/catalog/register", &write("bravo", "serfHealth")).await;
     assert_eq!(answer.status, 500);
-    assert_eq!(answer.text(), "check \"serfHealth\" is probed by its agent: its state cannot be written");
+    assert_eq!(answer.text(), "check \"serfHealth\" is run by its agent, so its status cannot be set");
     let answer = put(alpha, "/v1/catalog/deregister", r#"{"Node":"bravo"}"#).await;
-    assert_eq!(answer.text(), "node \"bravo\" is an agent, and alive: it goes when it leaves");
+    assert_eq!(answer.text(), "node \"bravo\" is a live agent: it is removed when it leaves the cluster");
     let answer = put(alpha, "/v1/catalog/deregister", r#"{"Node":"bravo","ServiceID":"w1"}"#).await;
     assert_eq!(answer.text(), "true");
     assert_eq!(get(bravo, "/v1/agent/services").await.json(), json!({}));

@@ -198,7 +198,11 @@ async fn requests_that_wait_keep_out_nothing_but_each_other() {
         }
     };
     assert_eq!(refused.status, 429);
-    assert!(refused.text().contains("127.0.0.1 has 20 requests that wait"), "{}", refused.text());
+    assert!(
+        refused.text().contains("127.0.0.1 has reached its limit of 20 concurrent blocking queries"),
+        "{}",
+        refused.text()
+    );
     assert_eq!(waiting("1s").await.status, 429);
     let monitor = send(addr, "GET", "/v1/agent/monitor", &[], "").await;
     assert_eq!(monitor.status, 429, "what goes on for ever is no different");

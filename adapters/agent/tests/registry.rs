@@ -63,7 +63,7 @@ fn registrations_outlive_another_name_and_that_is_logged() {
     let found = request(agent.shown("HTTP addr"), "GET", "/v1/health/service/web?passing", "").json();
     assert_eq!((&found[0]["Node"]["Node"], &found[0]["Service"]["Port"]), (&json!("beta"), &json!(80)));
     agent.wait_for(
-        "this agent was called \"alpha\" when it last ran; its registrations (2) go on as \"beta\"",
+        "this agent was named \"alpha\" when it last ran; its registrations (2) now belong to \"beta\"",
         1,
     );
 }
@@ -141,25 +141,25 @@ fn a_start_that_cannot_work_prints_why_in_one_line() {
         ),
         (
             vec!["-recursor=192.0.2.1".into()],
-            "-recursor needs DNS to be served: set -dns-addr".to_owned(),
+            "-recursor requires the DNS server: set -dns-addr to enable it".to_owned(),
         ),
         (vec!["-http-addr=nowhere:x".into()], "Invalid HTTP address: address x: invalid port".to_owned()),
         (
             vec!["-http-addr=0.0.0.0:0".into()],
-            "HTTP on 0.0.0.0:0 can be reached from other hosts, who could register and deregister services: \
-             set -http-token, -http-cert-file and -http-key-file, or -http-open to allow that"
+            "HTTP on 0.0.0.0:0 can be reached from other hosts, so anyone could register and deregister services: \
+             set -http-token, enable TLS with -http-cert-file and -http-key-file, or set -http-open to accept the risk"
                 .to_owned(),
         ),
         (vec!["-data-dir=file".into()], "Failed to start the Serf agent: mkdir file: file exists".to_owned()),
         (
             vec!["-data-dir=foreign".into()],
-            "Failed to start the Serf agent: cannot read foreign/registrations.log: byte 0: this is no log of \
-             registrations; rename it to start without it"
+            "Failed to start the Serf agent: cannot read foreign/registrations.log: byte 0: not a registration \
+             log; move the file aside to start without it"
                 .to_owned(),
         ),
         (
             vec!["-dev".into(), "-data-dir=d".into()],
-            "-dev stores nothing on disk; leave out one of -dev and -data-dir".to_owned(),
+            "-dev stores nothing on disk; use either -dev or -data-dir, not both".to_owned(),
         ),
     ] {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
@@ -338,7 +338,7 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
     assert_eq!(run(&["service", "web"]), (Some(0), "alpha  w1  10.0.0.1:80  critical  v1\n".into()));
     let none = "No instance of 'web' matches the filters\n";
     assert_eq!(run(&["service", "web", "-passing"]), (Some(2), none.into()));
-    let unknown = "Error: no service 'wbe'; `tidings services` lists all\n";
+    let unknown = "Error: service 'wbe' not found; run `tidings services` to list all services\n";
     for command in ["service", "health"] {
         assert_eq!(run(&[command, "wbe"]), (Some(2), unknown.into()));
     }
@@ -386,18 +386,18 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
     std::fs::write(dir.path().join("more.json"), r#"{"service":{"name":"a"},"check":{"name":"b"}}"#).unwrap();
 
     for (words, expected) in [
-        (&["register", "more.json"][..], "'check' beside 'service' or 'services' cannot be registered"),
-        (&["register"], "Either a file or -name must be given."),
-        (&["register", "s.json", "-name=x"], "Either a file or -name must be given."),
+        (&["register", "more.json"][..], "unexpected key 'check' next to 'service' or 'services'"),
+        (&["register"], "Specify either a file or -name."),
+        (&["register", "s.json", "-name=x"], "Specify either a file or -name."),
         (
             &["register", "half.json"],
             "Error in 'half.json': services[1]: 'port' must be a whole number, not string",
         ),
-        (&["register", "-name=x", "-meta=zz"], "Error: Invalid meta data: 'zz': it must be KEY=VALUE"),
-        (&["deregister", "db", "nope"], "Error: no service or check `nope` at this agent"),
+        (&["register", "-name=x", "-meta=zz"], "Error: Invalid metadata: 'zz': it must be KEY=VALUE"),
+        (&["deregister", "db", "nope"], "Error: no service or check `nope` is registered with this agent"),
         (&["register", "none.json"], "Error reading 'none.json': open none.json: no such file or directory"),
         (&["register", "-name=x", "-ttl=1"], "Request decode failed: "),
-        (&["service"], "One service name must be given."),
+        (&["service"], "Specify exactly one service name."),
         (&["health", "-state=odd"], "The state must be any, passing, warning or critical."),
         (&["services", "-format=yaml"], "Invalid output format"),
     ] {
@@ -415,7 +415,7 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
     assert_eq!(status, Some(1));
     assert_eq!(
         printed,
-        "Error querying agent: dial tcp 127.0.0.1:1: connect: connection refused; an agent serves this if it is started with \
+        "Error querying agent: dial tcp 127.0.0.1:1: connect: connection refused; check that the agent is running and was started with \
                       -http-addr or -dev\n"
     );
 }

@@ -81,7 +81,7 @@ fn a_member_that_does_not_come_back_is_failed_unless_it_has_left() {
     )
     .unwrap();
     let a = agent(dir.path(), "a", &a_addr, &["-event-handler=member-failed=cut -f1 >> failed"]);
-    a.wait_for("have not come back (1): c\n", 1);
+    a.wait_for("have not rejoined (1): c\n", 1);
     written(&dir.path().join("failed"), "c");
     assert_eq!(fs::read_to_string(dir.path().join("failed")).unwrap(), "c\n");
     assert!(!fs::read_to_string(&path).unwrap().contains("not-alive: c"), "the next start tries it again");
@@ -158,7 +158,7 @@ fn an_agent_that_left_rejoins_only_if_configured() {
             b.wait_for("Ignoring previous leave in snapshot", 1);
             b.wait_for("Re-joined to previously known node: a", 1);
         } else {
-            b.wait_for("The snapshot is void, since this agent left", 1);
+            b.wait_for("Ignoring the members in the snapshot because this agent left", 1);
         }
         b.signal("INT");
         let (_, printed) = b.end();
@@ -173,7 +173,7 @@ fn a_damaged_snapshot_is_kept_and_another_file_is_left_alone() {
     let path = dir.path().join("a.snap");
     fs::write(&path, "alive: b 127.0.0.1:9\nal\u{0}ve: c 127.0.0.1:9\nclock: 7\nclock: ").unwrap();
     let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);
-    a.wait_for("a.snap: 1 invalid lines are ignored; the file is saved as", 1);
+    a.wait_for("a.snap: ignoring invalid lines (1); the original file was saved as", 1);
     a.wait_for("Attempting re-join to previously known node: b: 127.0.0.1:9", 1);
     a.signal("INT");
     a.end();
@@ -184,7 +184,7 @@ fn a_damaged_snapshot_is_kept_and_another_file_is_left_alone() {
     for content in ["clock: 7\nalive: b 127.0.", "\0\0\0\0"] {
         fs::write(&path, content).unwrap();
         let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);
-        a.wait_for("a.snap: its truncated last line is ignored; the file is saved as", 1);
+        a.wait_for("a.snap: ignoring the truncated last line; the original file was saved as", 1);
         a.signal("INT");
         a.end();
     }
@@ -192,7 +192,7 @@ fn a_damaged_snapshot_is_kept_and_another_file_is_left_alone() {
     fs::write(&path, "{\"tags\": {}}\n").unwrap();
     let (status, printed) = agent(dir.path(), "a", "127.0.0.1:0", &[]).end();
     assert!(
-        status == Some(1) && printed.contains("a.snap is not a snapshot: name another file"),
+        status == Some(1) && printed.contains("a.snap is not a snapshot: choose another path"),
         "{printed}"
     );
     assert_eq!(fs::read_to_string(&path).unwrap(), "{\"tags\": {}}\n");

@@ -221,12 +221,12 @@ fn a_start_that_fails_suggests_a_fix() {
     let busy = format!("-rpc-addr={}", busy.local_addr().unwrap());
     fs::write(dir.path().join("empty"), "").unwrap();
     for (flag, expected) in [
-        ("-encrypt=abc", "`tidings keygen` prints one"),
-        ("-iface=nosuch", "-iface=nosuch: the interfaces of this host with addresses are "),
+        ("-encrypt=abc", "Generate one with `tidings keygen`"),
+        ("-iface=nosuch", "-iface=nosuch: choose one of the interfaces that have an address: "),
         ("-retry-interval=5", "such as 5s"),
-        ("-bind=192.0.2.1", "This host has no address 192.0.2.1: give one that it has with -bind"),
-        (&busy, "give it another port with -rpc-addr"),
-        ("-keyring-file=empty", "`tidings keygen` prints one"),
+        ("-bind=192.0.2.1", "192.0.2.1 is not an address of this host: specify a local address with -bind"),
+        (&busy, "choose another port with -rpc-addr"),
+        ("-keyring-file=empty", "Generate a key with `tidings keygen`"),
         ("-profile=fast", "lan, wan and local"),
     ] {
         let words = ["agent", "-node=x", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", flag];

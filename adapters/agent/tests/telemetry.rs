@@ -123,7 +123,7 @@ fn a_statsd_that_starts_late_is_logged_once_and_then_fed() {
     let agent = start_alpha(dir.path(), &["-config-file=a.json"]);
     agent.wait_for("Error sending metrics to statsd", 1);
     let statsd = UdpSocket::bind(addr).unwrap();
-    agent.wait_for(&format!("Metrics are sent to statsd at {addr} again"), 1);
+    agent.wait_for(&format!("Resumed sending metrics to statsd at {addr}"), 1);
     statsd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     assert!(statsd.recv(&mut [0; 2000]).unwrap() > 0);
     assert_eq!(agent.printed().matches("Error sending metrics").count(), 1);

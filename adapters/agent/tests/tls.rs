@@ -97,11 +97,11 @@ fn http_is_served_with_a_certificate_that_can_be_replaced() {
     agent.wait_for("Failed to reload configs", 1);
     let (_, printed) = tidings(dir, &["services", &at, &trusting("second")]);
     assert!(printed.contains("lax") && !printed.contains("other"), "nothing has changed: {printed}");
-    assert!(agent.printed().contains("Invalid certificate file: server.crt: no certificate in it"));
+    assert!(agent.printed().contains("Invalid certificate file: server.crt: no certificate found"));
     assert!(tidings(dir, &["nodes", &at, &trusting("second")]).0, "what was good is still served");
     let (status, printed) = start(dir).end();
     assert_eq!(status, Some(1));
-    assert!(printed.contains("Invalid certificate file: server.crt: no certificate in it"), "{printed}");
+    assert!(printed.contains("Invalid certificate file: server.crt: no certificate found"), "{printed}");
 }
 
 #[test]

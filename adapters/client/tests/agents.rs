@@ -42,7 +42,7 @@ async fn the_reason_is_waited_for() {
     let one = leaderless(LATE).await;
     for url in [format!("consul://{one}"), format!("consul://{one},{}", leaderless(LATE).await)] {
         let error = Discovery::open(&url).unwrap().list("web").await.unwrap_err().to_string();
-        assert!(error.contains(&format!("{one} answers \"No cluster leader\"")), "{error}");
+        assert!(error.contains(&format!("{one} returned \"No cluster leader\"")), "{error}");
     }
 }
 

@@ -179,7 +179,7 @@ async fn whatever_cannot_be_understood_closes_the_connection() {
     let stray = [header("", 99), b"\x80".to_vec()].concat();
     let huge = [header("", 2), b"\x81\xa7Members\xc6\xff\xff\xff\xff".to_vec()].concat();
     let cut = [header("", 2), b"\x81\xa7Mem".to_vec()].concat();
-    let (ended, wrong) = ("client closed", "client closed: what the agent sent cannot be read: ");
+    let (ended, wrong) = ("client closed", "client closed: cannot decode data from the agent: ");
     let cases = [
         (b"\xc1\xc1".to_vec(), format!("{wrong}a value has the wrong type")),
         (b"\x05".to_vec(), format!("{wrong}a value has the wrong type")),

@@ -178,9 +178,12 @@ async fn a_refusal_is_reported_and_retried() {
     store.refuse("permission denied");
     let discovery = Discovery::with_store(store.clone());
     let a = discovery.register(web("a")).unwrap();
-    assert_eq!(a.accepted().await.unwrap_err().to_string(), "memory:// refuses: permission denied");
+    assert_eq!(
+        a.accepted().await.unwrap_err().to_string(),
+        "memory:// rejected the request: permission denied"
+    );
     let mut watch = discovery.watch("web");
-    assert_eq!(drain(&mut watch).await, "memory:// refuses: permission denied end");
+    assert_eq!(drain(&mut watch).await, "memory:// rejected the request: permission denied end");
     store.heal();
     sleep(secs(31)).await;
     a.accepted().await.unwrap();

@@ -13,18 +13,18 @@ async fn registrations_that_no_store_could_keep_are_refused() {
     let long = "x".repeat(201);
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     for (service, expected) in [
-        (Registration::new("", 80), "the name of a service is missing"),
-        (Registration::new("a/b", 80), r#"the name of a service is "a/b""#),
-        (Registration::new("..", 80), r#"the name of a service is "..""#),
-        (Registration::new(&long, 80), "the name of a service has 201 bytes, at most 200"),
-        (web().id("a\nb"), r#"the ID of an instance is "a\nb""#),
-        (web().host("h/x"), "give an address or a name without a port"),
-        (web().ttl(Duration::from_millis(999)), "a TTL is 1 s to 1 day, not 999ms"),
-        (web().ttl(Duration::from_secs(86_401)), "a TTL is 1 s to 1 day"),
-        (web().attribute("", "x"), "an attribute has no name"),
-        (web().attribute("k", "x".repeat(64 << 10)), "take 65537 bytes, at most 65536"),
-        (web().tag("x".repeat((64 << 10) + 1)), "take 65537 bytes, at most 65536"),
-        (web().health(taken.local_addr().unwrap()), "health cannot be served at 127.0.0.1:"),
+        (Registration::new("", 80), "the service name is missing"),
+        (Registration::new("a/b", 80), r#"the service name "a/b" is invalid"#),
+        (Registration::new("..", 80), r#"the service name ".." is invalid"#),
+        (Registration::new(&long, 80), "the service name is 201 bytes long; at most 200"),
+        (web().id("a\nb"), r#"the instance ID "a\nb" is invalid"#),
+        (web().host("h/x"), "use an IP address or a host name, without a port"),
+        (web().ttl(Duration::from_millis(999)), "the TTL must be between 1 s and 1 day, got 999ms"),
+        (web().ttl(Duration::from_secs(86_401)), "the TTL must be between 1 s and 1 day"),
+        (web().attribute("", "x"), "attribute names must not be empty"),
+        (web().attribute("k", "x".repeat(64 << 10)), "total 65537 bytes; at most 65536"),
+        (web().tag("x".repeat((64 << 10) + 1)), "total 65537 bytes; at most 65536"),
+        (web().health(taken.local_addr().unwrap()), "cannot serve the health endpoint on 127.0.0.1:"),
     ] {
         let error = discovery.register(service).map(drop).unwrap_err();
         let is_invalid = matches!(error, Error::Invalid(_));
@@ -32,7 +32,7 @@ async fn registrations_that_no_store_could_keep_are_refused() {
     }
     let kept = discovery.register(web()).unwrap();
     let other = kept.replace(Registration::new("db", 80).host("h")).unwrap_err().to_string();
-    assert_eq!(other, r#"this is the service "web": register "db" beside it"#);
+    assert_eq!(other, r#"cannot change the service name from "web" to "db": register "db" separately"#);
     assert!(kept.replace(web().attribute("k", "x".repeat(64 << 10))).is_err());
     assert!(kept.instance().attributes.is_empty(), "nothing has changed");
 }
@@ -41,10 +41,10 @@ async fn registrations_that_no_store_could_keep_are_refused() {
 async fn invalid_elections_report_the_reason() {
     let discovery = Discovery::with_store(Memory::new());
     for (election, expected) in [
-        (discovery.election(""), "the name of an election is missing"),
-        (discovery.election("a/b"), r#"the name of an election is "a/b""#),
-        (discovery.election("a").ttl(Duration::from_secs(1)), "is 2 s to 1 hour, not 1s"),
-        (discovery.election("a").ttl(Duration::from_secs(3601)), "is 2 s to 1 hour, not 3601s"),
+        (discovery.election(""), "the election name is missing"),
+        (discovery.election("a/b"), r#"the election name "a/b" is invalid"#),
+        (discovery.election("a").ttl(Duration::from_secs(1)), "must be between 2 s and 1 hour, got 1s"),
+        (discovery.election("a").ttl(Duration::from_secs(3601)), "must be between 2 s and 1 hour, got 3601s"),
     ] {
         let error = election.lead().await.unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
@@ -54,10 +54,10 @@ async fn invalid_elections_report_the_reason() {
 #[test]
 fn a_url_that_leads_nowhere_is_refused_without_its_secrets() {
     for (url, expected) in [
-        ("", "begins with"),
-        ("localhost:2379", "begins with"),
-        ("redis://me:s3cret@localhost", "there is no store redis://"),
-        ("etcd://me:s3/cret@localhost", "write '/' in a password as %2F"),
+        ("", "must begin with"),
+        ("localhost:2379", "must begin with"),
+        ("redis://me:s3cret@localhost", "unknown store scheme redis://"),
+        ("etcd://me:s3/cret@localhost", "encode '/' in a password as %2F"),
         ("etcd://localhost?tokne=s3cret", "tokne"),
     ] {
         let error = Discovery::open(url).unwrap_err().to_string();
@@ -69,7 +69,7 @@ fn a_url_that_leads_nowhere_is_refused_without_its_secrets() {
     // The variable of an agent may name another store.
     let vars = |name: &str| (name == "DISCOVERD").then(|| "etcd://h?tokne=x".to_owned());
     let error = Discovery::from_vars(vars).unwrap_err().to_string();
-    assert!(error.starts_with("DISCOVERD: etcd:// has no parameter"), "{error}");
+    assert!(error.starts_with("DISCOVERD: etcd:// URL has an unknown parameter"), "{error}");
 }
 
 #[test]

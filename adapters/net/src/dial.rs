@@ -124,7 +124,8 @@ pub(crate) async fn connect_unix(path: &str) -> Result<Connection, DialError> {
     #[cfg(unix)]
     let connected = tokio::net::UnixStream::connect(path).await.map(|stream| Box::new(stream) as Connection);
     #[cfg(not(unix))]
-    let connected = Err(io::Error::new(io::ErrorKind::Unsupported, "Unix sockets are not supported on this platform"));
+    let connected =
+        Err(io::Error::new(io::ErrorKind::Unsupported, "Unix sockets are not supported on this platform"));
     connected.map_err(|source| DialError::Unix { path: path.to_owned(), source })
 }
 

@@ -30,7 +30,8 @@ pub fn unframed(received: &mut BytesMut) -> Result<Option<Bytes>, String> {
         return Err("the response is compressed, but compression was not requested".to_owned());
     }
     if len > MESSAGE_MAX {
-        return Err(format!("an answer has {len} bytes, which exceeds the limit of {MESSAGE_MAX}"));
+        // The words that gRPC servers use for this.
+        return Err(format!("received message larger than max ({len} vs. {MESSAGE_MAX})"));
     }
     if received.len() < FRAME_HEAD + len {
         return Ok(None);

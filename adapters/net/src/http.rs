@@ -203,7 +203,9 @@ impl Client {
         let addr = &self.0.addr;
         let stream: Connection = match (self.socket(), &self.0.security) {
             (Some(_), Some(_)) => {
-                return Err(HttpError::Tls(format!("{addr} is a Unix socket, which cannot be used with TLS")));
+                return Err(HttpError::Tls(format!(
+                    "{addr} is a Unix socket, which cannot be used with TLS"
+                )));
             }
             (Some(path), None) => dial::connect_unix(path).await?,
             (None, None) => Box::new(dial::tcp(addr, deadline).await?),

@@ -290,7 +290,8 @@ impl Handle {
     /// The node rejects the command, or has stopped.
     pub async fn command(&self, command: Command) -> Result<Reply, Error> {
         if let Command::Request(_) = command {
-            let words = "Handle::command cannot return the response of another member: use Handle::ask_member";
+            let words =
+                "Handle::command cannot return the response of another member: use Handle::ask_member";
             return Err(CommandError::Invalid(words.to_owned()).into());
         }
         self.request(command, None, None).await

@@ -42,7 +42,9 @@ impl PersistReply {
 
 impl Drop for PersistReply {
     fn drop(&mut self) {
-        self.report(Err("the record was not written: the writer dropped it without reporting a result".into()));
+        self.report(Err(
+            "the record was not written: the writer dropped it without reporting a result".into()
+        ));
     }
 }
 

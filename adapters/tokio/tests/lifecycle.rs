@@ -58,7 +58,7 @@ async fn persistence_without_a_writer_is_refused() {
     let mut config = Config::lan("a", any_port());
     config.snapshot = true;
     let error = spawn(config, Options::default()).unwrap_err();
-    assert!(error.to_string().starts_with("`snapshot` is on, but `Options::persist` is not set"));
+    assert!(error.to_string().starts_with("`snapshot` is enabled, but `Options::persist` is not set"));
     let mut config = Config::lan("a", any_port());
     config.security.persist_keyring = true;
     assert!(matches!(spawn(config, Options::default()), Err(SpawnError::NoPersist(_))));
@@ -75,7 +75,11 @@ fn a_runtime_without_time_or_sockets_is_an_error_and_no_panic() {
     let start = || spawn(Config::lan("a", any_port()), Options::default()).unwrap_err().to_string();
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let bare = builder.build().unwrap().block_on(async { start() });
-    assert_eq!(bare, "cannot set up the sockets: the runtime was built without time or I/O");
+    assert_eq!(
+        bare,
+        "cannot set up the sockets: the tokio runtime was built without the time or I/O driver: \
+         call `enable_all` on its builder"
+    );
     assert_eq!(builder.enable_time().build().unwrap().block_on(async { start() }), bare);
     let mut builder = tokio::runtime::Builder::new_current_thread();
     assert_eq!(builder.enable_io().build().unwrap().block_on(async { start() }), bare);

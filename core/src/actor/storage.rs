@@ -57,7 +57,9 @@ pub enum StorageError {
     )]
     Version(u8),
     /// It is damaged in a way that no crash explains.
-    #[error("the file is damaged at byte {at}: restore a backup, or delete the file to start with empty storage")]
+    #[error(
+        "the file is damaged at byte {at}: restore a backup, or delete the file to start with empty storage"
+    )]
     #[non_exhaustive]
     Damaged {
         /// The offset of the first invalid entry.

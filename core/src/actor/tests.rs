@@ -192,7 +192,7 @@ fn outputs_wait_for_the_changes_before_them_and_keep_their_order() {
     driver.run(SECOND - Duration::from_nanos(1));
     assert_eq!(driver.log().len(), 3);
     driver.run(Duration::from_nanos(1));
-    assert!(driver.log()[3].ends_with("its answer is lost: it took longer than 1s"), "{:?}", driver.log());
+    assert!(driver.log()[3].ends_with("its response was lost: it took longer than 1s"), "{:?}", driver.log());
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_response_waits_for_the_disk() {
 
 #[test]
 fn a_request_to_the_own_member_can_be_empty_or_rejected() {
-    for (body, outcome) in [("", "b\"\""), ("reject", "node \"a\" did not take the request: no")] {
+    for (body, outcome) in [("", "b\"\""), ("reject", "node \"a\" rejected the request: no")] {
         let mut driver = Driver::new();
         driver.call(move |cx| cx.request("a", body, SECOND));
         driver.run(2 * SECOND);

@@ -37,7 +37,10 @@ impl Config {
             return field("name", "must be 1 to 255 bytes long");
         }
         if self.members.validate_names && !valid_name(name) {
-            return field("name", "must contain only letters, digits, '-' and '.', and be at most 128 bytes long");
+            return field(
+                "name",
+                "must contain only letters, digits, '-' and '.', and be at most 128 bytes long",
+            );
         }
         if self.members.datacenter.len() > 255 {
             return field("members.datacenter", "must be at most 255 bytes long");
@@ -46,7 +49,10 @@ impl Config {
             return field("security.label", "must be at most 255 bytes long");
         }
         if self.security.allowed.iter().any(|(ip, bits)| *bits > if ip.is_ipv4() { 32 } else { 128 }) {
-            return field("security.allowed", "the prefix length must be at most 32 for IPv4 and 128 for IPv6");
+            return field(
+                "security.allowed",
+                "the prefix length must be at most 32 for IPv4 and 128 for IPv6",
+            );
         }
         Ok(())
     }

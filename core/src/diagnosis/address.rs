@@ -83,9 +83,10 @@ fn foreign(analysis: &mut Analysis<'_>) {
         };
         if analysis.open_reports().any(misses_acks) && analysis.partners(who).is_empty() {
             let addr = member.addr;
-            let seen =
-                format!("This member advertises {addr}, which is not assigned to its host, and receives no UDP acks \
-                         at that address.");
+            let seen = format!(
+                "This member advertises {addr}, which is not assigned to its host, and receives no UDP acks \
+                         at that address."
+            );
             let advice = "Correct the agent's -advertise address. If the agent is behind NAT or in a container, \
                           forward the advertised port to it for both UDP and TCP.";
             find(analysis, who, who, seen, advice);
@@ -129,8 +130,10 @@ fn families(analysis: &mut Analysis<'_>) {
     let (odd, others) = (Vec::from_iter(odd), Vec::from_iter(others));
     let (rare, common) = if is_v6_rare { ("IPv6", "IPv4") } else { ("IPv4", "IPv6") };
     let (few, many) = (analysis.listed(&odd), analysis.listed(&others));
-    let seen = format!("UDP traffic fails between members that use {rare} ({few}) and members that use {common} \
-        ({many}).");
+    let seen = format!(
+        "UDP traffic fails between members that use {rare} ({few}) and members that use {common} \
+        ({many})."
+    );
     let advice = format!(
         "Switch {few} to {common} (-bind, -advertise), or give every host both an IPv4 and an IPv6 address and make \
          the agents listen on both (-bind=[::])."

@@ -46,7 +46,9 @@ fn addresses(analysis: &mut Analysis<'_>) {
         if let [now, ..] = there[..] {
             for former in departed {
                 let (name, now) = (analysis.name(former), analysis.name(now));
-                let seen = format!("{name} is marked as failed, and {now} is now running at the same address, {addr}.");
+                let seen = format!(
+                    "{name} is marked as failed, and {now} is now running at the same address, {addr}."
+                );
                 // From here a renamed host looks the same as a living one whose address leads to another.
                 let advice = format!(
                     "If {name} is still running, give it a unique address (-advertise). If it was renamed to {now}, \
@@ -93,7 +95,8 @@ fn keys(analysis: &mut Analysis<'_>) {
         let lack = who(&lack);
         let (using, lacking) = (analysis.listed(&users), analysis.listed(&lack));
         let seen = format!("The primary gossip key of {using} is not installed on {lacking}.");
-        let advice = "Install the key on all members: run `tidings keys -install KEY` on a member that has it.";
+        let advice =
+            "Install the key on all members: run `tidings keys -install KEY` on a member that has it.";
         let odd = if lack.len() <= users.len() { &lack } else { &users };
         analysis.note(ProblemKind::Keys, odd, &who(&have), seen, advice.to_owned(), false);
     }
@@ -110,8 +113,7 @@ fn keys(analysis: &mut Analysis<'_>) {
             analysis.listed(&common),
             analysis.listed(&odd)
         );
-        let advice =
-            "A key rotation was left unfinished. Use `tidings keys` to install the new key, make it primary and \
+        let advice = "A key rotation was left unfinished. Use `tidings keys` to install the new key, make it primary and \
              remove the old key on all members.";
         analysis.note(ProblemKind::Keys, &odd, &common, seen, advice.to_owned(), false);
     }

@@ -34,7 +34,9 @@ fn slow(analysis: &mut Analysis<'_>) {
             let slowest =
                 analysis.reports.iter().filter(|it| it.about == who).map(|it| it.peer.slowest).max();
             let millis = slowest.unwrap_or_default().as_millis();
-            seen.push(format!("This member is slow to respond to probes: the slowest response took {millis} ms."));
+            seen.push(format!(
+                "This member is slow to respond to probes: the slowest response took {millis} ms."
+            ));
         }
         if let Some(report) = analysis.by_member.get(&who) {
             if report.stalls > STALLS_MAX || report.stalled > timeout * STALL_TIMEOUTS_MAX {

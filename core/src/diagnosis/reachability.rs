@@ -68,8 +68,7 @@ fn unreached(analysis: &mut Analysis<'_>) {
     for index in hanging {
         let by = analysis.reporters_of(index, is_unacked);
         let seen = "This member accepts TCP connections, but does not respond over TCP or UDP.".to_owned();
-        let advice =
-            "Check whether the agent process is suspended, hung or blocked on disk I/O. Also check its log for a \
+        let advice = "Check whether the agent process is suspended, hung or blocked on disk I/O. Also check its log for a \
              gossip key mismatch.";
         analysis.find(ProblemKind::Hangs, &[index], &by, seen, advice.to_owned());
     }
@@ -108,7 +107,10 @@ fn isolated(analysis: &mut Analysis<'_>, hanging: &[usize], silent: &[usize]) ->
     }
     let (seen, advice) = if hanging.len() > silent.len() {
         (
-            format!("{} other members accept this member's TCP connections, but none of them responds.", hanging.len()),
+            format!(
+                "{} other members accept this member's TCP connections, but none of them responds.",
+                hanging.len()
+            ),
             "Check that this member has the same gossip key (-encrypt, -keyring-file) and `cluster_name` as the \
              others; their logs show why they reject it. If the settings match, check whether the other agents are \
              hung.",
@@ -170,7 +172,9 @@ fn describe_blocked(analysis: &Analysis<'_>, who: usize) -> (String, String) {
         )
     } else if receives && !sends {
         (
-            format!("This member receives UDP packets, but the packets that it sends do not arrive. {results}"),
+            format!(
+                "This member receives UDP packets, but the packets that it sends do not arrive. {results}"
+            ),
             format!("Allow outbound {protocols} from this member to port {port} on the other members."),
         )
     } else {
@@ -196,15 +200,17 @@ fn link(analysis: &mut Analysis<'_>, a: usize, b: usize) {
     };
     if let Some((from, to)) = one_way {
         let (from_name, to_name, addr) = (analysis.name(from), analysis.name(to), analysis.member(from).addr);
-        let seen =
-            format!("UDP packets from {from_name} do not reach {to_name}, but the opposite direction works.{tcp}");
+        let seen = format!(
+            "UDP packets from {from_name} do not reach {to_name}, but the opposite direction works.{tcp}"
+        );
         let advice = format!(
             "Check the network path between them, and make sure that the firewall on {to_name} allows traffic from \
              {addr}."
         );
         return analysis.note(ProblemKind::OneWay, &[from, to], &by, seen, advice, false);
     }
-    let seen = format!("UDP fails in both directions between {} and {}.{tcp}", analysis.name(a), analysis.name(b));
+    let seen =
+        format!("UDP fails in both directions between {} and {}.{tcp}", analysis.name(a), analysis.name(b));
     let advice = if analysis.present().count() > 2 {
         "Both can reach other members, so check the routes and firewalls between these two hosts.".to_owned()
     } else {
@@ -228,7 +234,10 @@ fn streams(analysis: &mut Analysis<'_>) {
         ),
         Direction::From(member) => (
             "TCP connections from this member to the others fail, but UDP works.".to_owned(),
-            format!("Allow outbound TCP from this member to port {} on the other members.", member.addr.port()),
+            format!(
+                "Allow outbound TCP from this member to port {} on the other members.",
+                member.addr.port()
+            ),
         ),
         Direction::Between { from, to, port } => (
             format!("TCP connections from {from} to {to} fail, but UDP works."),
@@ -335,8 +344,7 @@ fn losses(analysis: &mut Analysis<'_>) {
     }
     for Pair { a, b, failed, tried } in links.into_iter().filter(|pair| pair.failed < pair.tried) {
         let seen = format!("Between {} and {}, {}", analysis.name(a), analysis.name(b), share(failed, tried));
-        let advice =
-            "Check the network interfaces between the two hosts for errors and dropped packets (`ip -s link`).";
+        let advice = "Check the network interfaces between the two hosts for errors and dropped packets (`ip -s link`).";
         analysis.note(ProblemKind::Loss, &[a, b], &[a, b], seen, advice.to_owned(), false);
     }
 }
@@ -351,7 +359,8 @@ fn past(analysis: &mut Analysis<'_>) {
     let advice = "If this happens again, run `tidings doctor` during the outage for more detail.";
     for who in faulty {
         let by = analysis.reporters_of(who, |peer| missed(peer) > 0);
-        let seen = "This member missed some probes in the last few minutes, but is responding now.".to_owned();
+        let seen =
+            "This member missed some probes in the last few minutes, but is responding now.".to_owned();
         analysis.note(ProblemKind::Unsteady, &[who], &by, seen, advice.to_owned(), true);
     }
     for Pair { a, b, .. } in links {

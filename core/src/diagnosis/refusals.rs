@@ -91,9 +91,11 @@ fn describe_outvoted(why: Mismatch) -> Option<(ProblemKind, &'static str, &'stat
             "its protocol version is incompatible with theirs",
             "restart it with the same -protocol",
         ),
-        Mismatch::Datacenter => {
-            (ProblemKind::Refused, "its datacenter name differs from theirs", "restart it with the same -datacenter")
-        }
+        Mismatch::Datacenter => (
+            ProblemKind::Refused,
+            "its datacenter name differs from theirs",
+            "restart it with the same -datacenter",
+        ),
         Mismatch::Network => (
             ProblemKind::Refused,
             "their addresses are outside its allowed networks",

@@ -67,18 +67,22 @@ pub enum BorderError {
     NoPath,
     /// Several clusters claim the datacenter's name.
     #[error(
-        "No path to datacenter: several clusters are named \"{0}\". Rename one; `tidings doctor` there names the \
-         other's gateways"
+        "No path to datacenter: several clusters are named \"{0}\". Rename one of them; run `tidings doctor` in that \
+         datacenter to list the conflicting gateways"
     )]
     Disputed(Text),
     /// No gateway responded. Holds the reason why the last one failed.
     #[error("No path to datacenter: {0}")]
     Unavailable(String),
     /// A write may or may not have been applied.
-    #[error("it is not known whether the remote datacenter applied the write; read the data back to check: {0}")]
+    #[error(
+        "it is not known whether the remote datacenter applied the write; read the data back to check: {0}"
+    )]
     Unknown(String),
     /// One of the [`Limits`] was reached.
-    #[error("too many different questions wait for other datacenters: at most {0}, and {1} MiB of answers")]
+    #[error(
+        "too many distinct queries to remote datacenters (limits: {0} queries, {1} MiB of cached responses)"
+    )]
     Busy(usize, usize),
 }
 

@@ -121,7 +121,7 @@ impl CheckState {
                 Due::Probe
             }
             (Phase::Result { until }, Probe::Run { timeout, .. }) if until <= now => {
-                let output = format!("the check did not end within {timeout:?}");
+                let output = format!("the check timed out after {timeout:?}");
                 if self.on_result(now, Health::Critical, &output) { Due::Changed } else { Due::Nothing }
             }
             _ => Due::Nothing,

@@ -138,7 +138,7 @@ pub enum RegistryError {
     #[error("the agent on node \"{0}\" is not alive, and only that agent can change its catalog entries")]
     NotAlive(String),
     /// The node is a live agent, which cannot be deregistered.
-    #[error("node \"{0}\" is an agent, and alive: it goes when it leaves")]
+    #[error("node \"{0}\" is a live agent: it is removed when it leaves the cluster")]
     IsAlive(String),
     /// The node is a member that keeps no registry.
     #[error("node \"{0}\" does not run the service registry, so nothing can be registered on it")]
@@ -151,13 +151,13 @@ pub enum RegistryError {
     #[error("{0}")]
     Refused(String),
     /// The check is probed by its agent, which alone writes its status.
-    #[error("check \"{0}\" is probed by its agent: its state cannot be written")]
+    #[error("check \"{0}\" is run by its agent, so its status cannot be set")]
     Probed(String),
     /// The external node is unknown, and the write has no address.
     #[error("Must provide address if SkipNodeUpdate is not set")]
     NoAddress,
     /// The instance is reserved for the agent itself.
-    #[error("\"{0}\" is announced by agents themselves: clients cannot register, change or remove it")]
+    #[error("\"{0}\" is reserved for agents: clients cannot register, change or remove it")]
     Reserved(String),
     /// A part of the registration is too large.
     #[error("the {what} has {size} bytes; at most {max} are allowed")]
@@ -178,9 +178,9 @@ pub enum RegistryError {
         why: &'static str,
     },
     /// This agent has as many registrations as it may have.
-    #[error("this agent holds {0} registrations and may not hold more")]
+    #[error("this agent has reached its limit of {0} registrations")]
     TooMany(usize),
     /// The change is in force, but could not be written to disk. A restart of the agent undoes it.
-    #[error("it is in force, but could not be written to disk, and a restart undoes it: {0}")]
+    #[error("the change is in effect, but could not be written to disk and will be lost on restart: {0}")]
     NotKept(String),
 }

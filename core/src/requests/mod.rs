@@ -138,7 +138,7 @@ pub enum RequestError {
         reason: String,
     },
     /// The request was refused, by that member or by a bound of this node. It was certainly not carried out.
-    #[error("node \"{member}\" did not take the request: {reason}")]
+    #[error("node \"{member}\" rejected the request: {reason}")]
     Refused {
         /// The target member.
         member: String,
@@ -146,7 +146,7 @@ pub enum RequestError {
         reason: String,
     },
     /// The member has the request, and may have carried it out. Its answer is lost.
-    #[error("node \"{member}\" has the request, but its answer is lost: {reason}")]
+    #[error("node \"{member}\" received the request, but its response was lost: {reason}")]
     AnswerLost {
         /// The target member.
         member: String,

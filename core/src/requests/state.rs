@@ -219,11 +219,11 @@ impl Requests {
     fn full(&self, config: &Config, accepted: bool, peer: &str) -> Option<&'static str> {
         let open = || self.open.iter().filter(|(id, _)| id.is_accepted() == accepted);
         if open().count() >= usize::from(config.requests.open_max) {
-            return Some("too many requests are under way");
+            return Some("too many requests are in progress");
         }
         let of_peer = open().filter(|(_, open)| *open.peer == *peer).count();
         (of_peer >= usize::from(config.requests.per_member_max))
-            .then_some("too many requests are under way between the two members")
+            .then_some("too many requests are in progress between the two members")
     }
 
     /// The stream of an own request is connected.

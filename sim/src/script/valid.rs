@@ -221,7 +221,7 @@ mod tests {
                 "config.suspicion_mult = -4.0",
                 "config.suspicion_mult = -4.0: must be above 0 and at most 1,000,000",
             ),
-            ("config.indirect_checks = 90", "config.indirect_checks = 90: is 90, must be 0 to 64"),
+            ("config.indirect_checks = 90", "config.indirect_checks = 90: must be between 0 and 64, got 90"),
             (
                 "core = { members = [5] }",
                 "core.members = [5]: must list one or more members in the range 0 to 4",
@@ -258,7 +258,7 @@ mod tests {
             assert!(error.starts_with("line 3: ") && error.ends_with(described), "{script}: {error}");
         }
         let variant = refused("[[variant]]\nmembers = 'random 1'\nconfig.gossip_nodes = 0");
-        assert_eq!(variant, "line 5: variant.config.gossip_nodes = 0: is 0, must be 1 to 64");
+        assert_eq!(variant, "line 5: variant.config.gossip_nodes = 0: must be between 1 and 64, got 0");
         assert_eq!(
             Script::parse("time = '5s'\nmembers = 0").unwrap_err(),
             "line 2: members = 0: must be in the range 1 to 1000000"

@@ -95,7 +95,7 @@ fn a_full_disk_ends_the_process_and_confirms_nothing() {
 
     assert_eq!(hit(&mut cluster, other), None);
     assert!(cluster.host(owner).node().is_none());
-    assert!(cluster.script().1.iter().any(|left_out| left_out.contains("processes that they ended")));
+    assert!(cluster.script().1.iter().any(|left_out| left_out.contains("processes that they stopped")));
 
     cluster.run(secs(5)).restart(owner).run(secs(5));
     assert_eq!(hit(&mut cluster, other), Some(2));

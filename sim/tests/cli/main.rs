@@ -42,7 +42,7 @@ fn a_document_that_is_printed_stands_alone() {
         (&check, "--json", "[", "]\n", "2 seeds in"),
         (&check, "--junit", "<?xml", "</testsuite>\n", "2 seeds in"),
         (&check, "--stats", "  ", "per member-second\n", "2 seeds in"),
-        (&["compare", &good, &good, "--seeds", "0..2"], "--csv", "seed,script", "\n", "the same with every"),
+        (&["compare", &good, &good, "--seeds", "0..2"], "--csv", "seed,script", "\n", "identical for every"),
     ] {
         let done = sim(&[args, &[option, "-"]].concat());
         let (out, error) = (text(&done.stdout), text(&done.stderr));
@@ -58,12 +58,12 @@ fn a_document_that_is_printed_stands_alone() {
     }
     let both = sim(&[&check[..], &["--json", "-", "--junit", "-"]].concat());
     assert_eq!(both.status.code(), Some(2));
-    assert!(text(&both.stderr).contains("2 files are `-`: allowed is one"), "{}", text(&both.stderr));
+    assert!(text(&both.stderr).contains("2 outputs are set to `-`, but only one"), "{}", text(&both.stderr));
     let file = file("both", "");
     let same = file.to_str().unwrap();
     let both = sim(&[&check[..], &["--json", same, "--junit", same]].concat());
     assert_eq!(both.status.code(), Some(2));
-    assert!(text(&both.stderr).contains("two documents"), "{}", text(&both.stderr));
+    assert!(text(&both.stderr).contains("two outputs"), "{}", text(&both.stderr));
 }
 
 /// The build ID that it prints.
@@ -119,8 +119,8 @@ fn a_violation_is_reported_with_everything_needed_to_see_it_again() {
     let xml = std::fs::read_to_string(junit).unwrap();
     assert!(xml.contains("failures=\"1\"") && xml.contains("type=\"L1 completeness\""), "{xml}");
     // The packets are those that the mistaken node sent to the dead member, in all three forms.
-    let packet = "n0 > n2 (not arrived): ping ";
-    assert!(out.contains(packet) && xml.contains("n0 &gt; n2 (not arrived): ping "), "{out}{xml}");
+    let packet = "n0 > n2 (did not arrive): ping ";
+    assert!(out.contains(packet) && xml.contains("n0 &gt; n2 (did not arrive): ping "), "{out}{xml}");
     let again = sim(&["run", path, "--seed", "4", "--json", "-"]);
     assert_eq!(again.status.code(), Some(1));
     assert!(text(&again.stderr).contains("violation: L1 completeness"), "{}", text(&again.stderr));
@@ -152,7 +152,7 @@ fn errors_are_reported_with_line_key_and_what_is_allowed() {
         ("members = 3\ntime = '5s'\nconfig.probe_intervall = '1s'", &["line 3", "`probe_interval`"]),
         (
             "members = 3\ntime = '5s'\n[[fault]]\nat = '1s'\ndo.loss = { rate = 7 }",
-            &["bad.toml: line 5: fault.do.loss.rate = 7: allowed are 0.0 to 1.0\n"],
+            &["bad.toml: line 5: fault.do.loss.rate = 7: must be in the range 0.0 to 1.0\n"],
         ),
     ] {
         let done = sim(&["run", &bad(script)]);
@@ -170,10 +170,10 @@ fn impossible_requests_are_refused() {
     for (args, part) in [
         (vec!["check", good.as_str(), "--seeds", "9..3"], "below"),
         (vec!["check", good.as_str(), "--jobs", "0"], "1..=1024"),
-        (vec!["check", good.as_str(), "--budget", "long"], "no duration"),
+        (vec!["check", good.as_str(), "--budget", "long"], "not a duration"),
         (vec!["check", good.as_str(), "--json", "/nonexistent/dir/x.json"], "cannot write /nonexistent"),
         (vec!["check", good.as_str(), "--stats", "/nonexistent/x.json"], "cannot write /nonexistent/x.json"),
-        (vec!["check", good.as_str(), "--budget", "0s"], "no run would begin"),
+        (vec!["check", good.as_str(), "--budget", "0s"], "must be greater than zero"),
         (vec!["trace", good.as_str(), "--member", "n10"], "n0 to n9"),
         (vec!["shrink", good.as_str(), "--runs", "0"], "not in 1.."),
         (vec!["run", "/nonexistent.toml"], "cannot read /nonexistent.toml"),
@@ -254,7 +254,7 @@ fn two_configurations_are_compared_seed_by_seed() {
     );
     let same = sim(&["compare", a, a, "--seeds", "0..2"]);
     let out = String::from_utf8_lossy(&same.stdout).into_owned();
-    assert!(out.matches("the same with every seed").count() >= 8, "{out}");
+    assert!(out.matches("identical for every seed").count() >= 8, "{out}");
 }
 
 #[test]
@@ -265,7 +265,7 @@ fn published_experiments_are_printed_with_figures_bands_and_verdicts() {
     let header = "table,figure,published,ours,low,high,band_low,band_high,verdict";
     assert!(csv.starts_with(header) && out.contains("0 missed"), "{csv}{out}");
     let reason = out.lines().find(|line| line.contains("outside the published band")).unwrap_or_default();
-    assert!(reason.contains("k = 5: mean delay (a miss if not in") && reason.contains("because"), "{out}");
+    assert!(reason.contains("k = 5: mean delay (accepted range:") && reason.contains("because"), "{out}");
 }
 
 #[test]
@@ -273,8 +273,8 @@ fn experiments_that_cannot_be_run_are_refused() {
     let letter = file("letter.txt", "Dear Sir\n");
     let letter = letter.to_str().unwrap();
     let table: [(&[&str], &str); 4] = [
-        (&["paper", "swim", "--runs", letter], "--runs is for lifeguard"),
-        (&["paper", "lifeguard", "--runs", letter], "line 1 is not a run"),
+        (&["paper", "swim", "--runs", letter], "--runs applies only to `lifeguard`"),
+        (&["paper", "lifeguard", "--runs", letter], "line 1 is not a saved run"),
         (&["paper", "swim", "--times", "0"], "0 is not in 1..=10000"),
         (&["paper", "swim", "--json", "/nowhere/x.json"], "/nowhere/x.json"),
     ];
@@ -290,12 +290,12 @@ fn a_bench_reports_each_part_and_a_budget_what_it_left_out() {
     let done = sim(&["bench", "crash-1000", "--members", "20", "--quiet", "1s"]);
     let out = text(&done.stdout);
     assert!(done.status.success() && out.lines().count() == 3, "{out}");
-    for (line, start) in out.lines().zip(["crash-1000: 20 members, made in", "  quiet ", "  1 crash "]) {
+    for (line, start) in out.lines().zip(["crash-1000: 20 members, created in", "  quiet ", "  1 crash "]) {
         assert!(line.starts_with(start), "{out}");
     }
     let done = sim(&["check", &script("calm"), "--seeds", "7..100000", "--budget", "50ms"]);
     let out = text(&done.stdout);
-    assert!(done.status.success() && out.contains("the budget was over: seeds "), "{out}");
+    assert!(done.status.success() && out.contains("time budget exhausted: seeds "), "{out}");
     assert!(out.contains("..100000 were not run"), "{out}");
 }
 
@@ -339,8 +339,8 @@ fn scripts_of_several_datacenters_are_run_and_checked() {
         (&["check", &good, "--seeds", "0..2"], 0, "D4 known after the start"),
         (&["check", &bad, "--seeds", "4..6"], 1, "dc-bad.toml --seed 4"),
         (&["run", &bad], 1, "violation: D5 closed border"),
-        (&["shrink", &bad], 2, "is for `run` and `check`"),
-        (&["check", &good, "--stats", "-"], 2, "is for `run` and `check`"),
+        (&["shrink", &bad], 2, "work only with `run` and `check`"),
+        (&["check", &good, "--stats", "-"], 2, "work only with `run` and `check`"),
     ] {
         let done = sim(args);
         let out = text(&done.stdout) + &text(&done.stderr);

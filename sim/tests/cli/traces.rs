@@ -84,7 +84,7 @@ fn two_traces_are_compared_up_to_where_they_part() {
     let out = text(&parted.stdout);
     assert_eq!(parted.status.code(), Some(1), "{out}");
     let shown: Vec<&str> = out.lines().collect();
-    assert_eq!(shown[0], "40 lines are the same");
+    assert_eq!(shown[0], "the first 40 lines are identical");
     for (place, line) in (37..40).enumerate() {
         assert_eq!(shown[1 + place], format!("  {}", lines[line]));
     }
@@ -101,7 +101,10 @@ fn two_traces_are_compared_up_to_where_they_part() {
     // One that ends early, and a run against a file.
     let short = file("short.jsonl", &lines[..10].join("\n"));
     let ended = text(&sim(&["trace", before, "--diff", short.to_str().unwrap()]).stdout);
-    assert!(ended.starts_with("10 lines are the same") && ended.ends_with("> ends here\n"), "{ended}");
+    assert!(
+        ended.starts_with("the first 10 lines are identical") && ended.ends_with("> (end of trace)\n"),
+        "{ended}"
+    );
     let run = sim(&["trace", &good, "--seed", "2", "--to", "6s", "--kind", "state", "--diff", before]);
     assert!(run.status.success(), "{}", text(&run.stdout));
 
@@ -116,10 +119,10 @@ fn impossible_traces_are_refused_with_what_is_allowed() {
     let broken = file("broken.jsonl", "{\"at_ns\":1,\"what\":\"state\",\"text\":\"\"}\n{\"at\":1}\n");
     let broken = broken.to_str().unwrap();
     for (args, part) in [
-        (vec!["--kind", "stat"], "allowed: probe-started"),
-        (vec!["--message", "pong"], "allowed: ping, indirect-ping"),
-        (vec!["--invariant", "M99"], "allowed: M1 to M16, S1 to S7, R1 to R7"),
-        (vec!["--from", "9s", "--to", "3s"], "ends before"),
+        (vec!["--kind", "stat"], "valid values: probe-started"),
+        (vec!["--message", "pong"], "valid values: ping, indirect-ping"),
+        (vec!["--invariant", "M99"], "valid values: M1 to M16, S1 to S7, R1 to R7"),
+        (vec!["--from", "9s", "--to", "3s"], "--to 3s is earlier than --from 9s"),
         (vec!["--diff", "/nonexistent.toml"], "/nonexistent.toml"),
         (vec!["--diff", broken], "line 2"),
     ] {
@@ -146,7 +149,7 @@ fn it_is_explained_why_a_member_is_held_failed() {
     assert!(out.contains("→ n3: lost to a process that does not run"), "{out}");
     let wrong = ask("n0", "n8");
     assert_eq!(wrong.status.code(), Some(2));
-    assert!(text(&wrong.stderr).contains("allowed: n0, n1, n2, n3, n4"), "{}", text(&wrong.stderr));
+    assert!(text(&wrong.stderr).contains("valid members: n0, n1, n2, n3, n4"), "{}", text(&wrong.stderr));
 }
 
 #[test]
@@ -157,11 +160,16 @@ fn a_replay_stops_at_the_given_time_and_shows_who_holds_what() {
         text(&done.stdout)
     };
     let before = stopped("1s");
-    assert!(before.contains("1.0") && before.contains("all members that run hold the same"), "{before}");
+    assert!(before.contains("1.0") && before.contains("all running members agree"), "{before}");
     let during = stopped("40s");
-    for part in
-        ["seed 3", "under way: partition", "about n3: ", ": failed at", "F failed", "no violation by then"]
-    {
+    for part in [
+        "seed 3",
+        "active faults: partition",
+        "n3 as seen by ",
+        ": failed at",
+        "F failed",
+        "no violation so far",
+    ] {
         assert!(during.contains(part), "{part}: {during}");
     }
     let done = sim(&["replay", &script("partition"), "--stop-at", "40s", "--twice"]);

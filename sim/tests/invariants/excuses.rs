@@ -96,7 +96,7 @@ fn a_name_goes_to_another_address_only_when_it_is_free() {
     history.cluster = there(8);
     assert_finds(
         look(&mut history),
-        &["M3 precedence", "held Alive at 10.0.0.3:7946, its name goes to 10.0.0.9:7946"],
+        &["M3 precedence", "was Alive at 10.0.0.3:7946, but its name was taken over by 10.0.0.9:7946"],
     );
     // A member that has left may come back anywhere, at any incarnation; but not again and again.
     let mut history = History::of(there(2));
@@ -105,12 +105,15 @@ fn a_name_goes_to_another_address_only_when_it_is_free() {
     assert_eq!(look(&mut history), None);
     assert_eq!(history.state(Cause::Timer, Some(State::Left), State::Alive), None);
     history.cluster = there(2);
-    assert_finds(look(&mut history), &["M1 incarnation-monotone", "incarnation 1 after 1, elsewhere"]);
+    assert_finds(
+        look(&mut history),
+        &["M1 incarnation-monotone", "changed address without a higher incarnation (1 after 1)"],
+    );
     // The dead keep their names, unless configured otherwise.
     let mut history = History::of(there(2));
     assert_eq!(history.state(Cause::Timer, Some(State::Dead), State::Alive), None);
     history.cluster = there(8);
-    assert_finds(look(&mut history), &["M3 precedence", "its name goes to"]);
+    assert_finds(look(&mut history), &["M3 precedence", "its name was taken over by"]);
 }
 
 #[test]
@@ -127,12 +130,15 @@ fn what_a_larger_cluster_allowed_it_does_not_allow_for_ever() {
     for target in ["n2", "n3", "n2", "n3", "n2", "n3", "n2"] {
         assert_eq!(probe(&mut history, target), None);
     }
-    assert_finds(probe(&mut history, "n1"), &["M9 round robin", "after 8 probes, 4 members at most"]);
+    assert_finds(
+        probe(&mut history, "n1"),
+        &["M9 round robin", "wait 8 probes for its next turn, with at most 4 live members"],
+    );
     let finished = |transmits| Decision::BroadcastFinished { member: None, transmits, dropped: false };
     assert_eq!(history.decide(Cause::Timer, finished(8)), None, "it began when there were twelve");
     look(&mut history);
     assert_finds(
         history.decide(Cause::Timer, finished(5)),
-        &["M10 retransmit limit", "4 are allowed among 4"],
+        &["M10 retransmit limit", "the limit is 4 for 4 members"],
     );
 }

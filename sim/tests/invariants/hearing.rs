@@ -49,7 +49,10 @@ fn an_accused_member_refutes_in_the_same_step() {
         assert_eq!(arrives(&mut history, &accusation), None);
         let found = look(&mut history);
         if of_itself {
-            assert_finds(found, &["M6 self is alive", "accused at incarnation 1, and stays at 1"]);
+            assert_finds(
+                found,
+                &["M6 self is alive", "accusation at incarnation 1; its incarnation is still 1"],
+            );
         } else {
             assert_eq!(found, None);
         }
@@ -71,12 +74,18 @@ fn received_claims_about_others_count() {
         encoded(|out| Alive { incarnation, node, addr, port, meta: b"", versions }.encode(out))
     };
     for (payload, wrong) in [
-        (suspect("n2", 1), Some("received suspect at incarnation 1, and holds Alive at 1")),
+        (
+            suspect("n2", 1),
+            Some("received `suspect` at incarnation 1, but its view still has Alive at incarnation 1"),
+        ),
         (suspect("n2", 0), None),
-        (dead("n2", 1), Some("received dead at incarnation 1, and holds Alive at 1")),
+        (
+            dead("n2", 1),
+            Some("received `dead` at incarnation 1, but its view still has Alive at incarnation 1"),
+        ),
         (dead("n9", 1), None),
         (alive("n2", 2, 1), None),
-        (alive("n9", 9, 1), Some("received alive at incarnation 1, and holds nothing")),
+        (alive("n9", 9, 1), Some("received `alive` at incarnation 1, but its view still has no entry")),
     ] {
         let mut history = History::new();
         // That no host has issued the incarnations of n9 is another matter.
@@ -129,7 +138,10 @@ fn a_member_refutes_a_suspicion_in_a_push_pull_too() {
     for event in [accepted, StreamEvent::Data(first), StreamEvent::Data(second)] {
         assert_eq!(history.feed(&Observation::Input(&Input::Stream { id, event })), None);
     }
-    assert_finds(look(&mut history), &["M6 self is alive", "accused at incarnation 1, and stays at 1"]);
+    assert_finds(
+        look(&mut history),
+        &["M6 self is alive", "accusation at incarnation 1; its incarnation is still 1"],
+    );
 }
 
 #[test]
@@ -159,7 +171,10 @@ fn a_helper_sends_one_nack_for_each_failed_request() {
         for _ in 0..requests {
             assert_eq!(history.output(&nack), None);
         }
-        let what = format!("{} nacks of probe 4, requested {requests} times", requests + 1);
+        let what = format!(
+            "{} nacks for probe 4, more than the number of indirect ping requests ({requests})",
+            requests + 1
+        );
         assert_finds(history.output(&nack), &["M14 nack timing", &what]);
     }
     // The request in a packet that is replayed this late is not observed.
@@ -180,7 +195,10 @@ fn a_helper_sends_one_nack_for_each_failed_request() {
         assert_eq!(response.and_then(|response| history.output(response)), None);
         history.cluster.run(Duration::from_millis(2));
         match wrong {
-            true => assert_finds(look(&mut history), &["M14 nack timing", "neither ack nor nack of probe 4"]),
+            true => assert_finds(
+                look(&mut history),
+                &["M14 nack timing", "neither an ack nor a nack for probe 4"],
+            ),
             false => assert_eq!(look(&mut history), None),
         }
     }
@@ -240,5 +258,5 @@ fn other_tags_at_the_same_incarnation_are_no_transition() {
     let mut history = History::of(one);
     assert_eq!(look(&mut history), None);
     history.cluster = two;
-    assert_finds(look(&mut history), &["M3 precedence", "n0, n2", "at incarnation 2 as before"]);
+    assert_finds(look(&mut history), &["M3 precedence", "n0, n2", "its incarnation is still 2"]);
 }

@@ -53,7 +53,7 @@ fn those_who_hold_each_other_dead_must_find_each_other() {
         let what = FaultKind::Loss { rate: 0.0, links: LinkPick::default() };
         assert_eq!(history.feed(&Observation::Fault { begins: false, what: &what, lasts: None }), None);
         assert_eq!(history.after(secs(100)), None, "there is still time");
-        assert_finds(history.after(secs(2000)), &["L3 heal", "still holds"]);
+        assert_finds(history.after(secs(2000)), &["L3 heal", "still considers it dead"]);
     }
 }
 
@@ -63,7 +63,7 @@ fn a_newcomer_must_know_all_and_be_known_to_all() {
     let command = Command::Join { addresses: vec![address(1).to_string()], replay: false };
     history.command_at(2, 9, command);
     assert_eq!(history.reply_at(2, 9, Reply::Joined { contacted: 1, failures: Vec::new() }), None);
-    assert_finds(history.after(secs(100)), &["L9 join", "n2 joined", "does not know n1"]);
+    assert_finds(history.after(secs(100)), &["L9 join", "n2 joined", "does not know about n1"]);
 }
 
 /// Two hosts of one name: the first knows n0, the second n2, which declares no member dead, or no member at all.
@@ -95,7 +95,10 @@ fn contest(second_joins: bool) -> History {
 fn a_contest_about_a_name_must_end_with_one_who_has_it() {
     let mut history = contest(true);
     assert_eq!(history.after(secs(20)), None, "there is still time");
-    assert_finds(history.after(secs(100)), &["M15 conflict", "runs at 10.0.0.2:7946 and at 10.0.0.8:7946"]);
+    assert_finds(
+        history.after(secs(100)),
+        &["M15 conflict", "in use at both 10.0.0.2:7946 and 10.0.0.8:7946"],
+    );
 }
 
 #[test]
@@ -111,7 +114,7 @@ fn a_name_must_be_held_where_it_was_left() {
     assert_eq!(history.after(secs(20)), None, "there is still time");
     assert_finds(
         history.after(secs(400)),
-        &["M15 conflict", "left at 10.0.0.2:7946", "n2 holds it elsewhere"],
+        &["M15 conflict", "at 10.0.0.2:7946 won the name", "n2 still has a different address"],
     );
 }
 

@@ -102,7 +102,7 @@ fn a_catalog_write_about_another_agent_is_that_agents_to_decide() {
     assert_eq!(
         error,
         RegistryError::Refused(
-            "check \"serfHealth\" is probed by its agent: its state cannot be written".into()
+            "check \"serfHealth\" is run by its agent, so its status cannot be set".into()
         )
     );
     let erase = |what| RegistryCommand::Erase(Erase { node: "n3".into(), what });
@@ -112,7 +112,9 @@ fn a_catalog_write_about_another_agent_is_that_agents_to_decide() {
     let error = refusal(&mut cluster, 2, erase(Erased::Node));
     assert_eq!(
         error,
-        RegistryError::Refused("node \"n3\" is an agent, and alive: it goes when it leaves".into())
+        RegistryError::Refused(
+            "node \"n3\" is a live agent: it is removed when it leaves the cluster".into()
+        )
     );
     assert_eq!(refused(&cluster), 0);
 }

@@ -185,7 +185,7 @@ fn blocked_streams_between_living_members_are_named_as_the_likely_cause() {
     let reasons: Vec<&str> = reasons.collect();
     assert!(!reasons.is_empty());
     assert!(
-        reasons.iter().all(|reason| reason.contains("something may block TCP to that port")),
+        reasons.iter().all(|reason| reason.contains("a firewall may be blocking TCP on that port")),
         "{reasons:?}"
     );
 }

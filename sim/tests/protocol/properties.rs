@@ -138,7 +138,7 @@ fn keys_values_and_their_number_are_limited() {
             "the key of the property has 1025 bytes; at most 1024 are allowed",
         ),
         (key.clone(), value + "v", "the value of the property has 131073 bytes; at most 131072 are allowed"),
-        ("other".into(), String::new(), "this agent holds 2 registrations and may not hold more"),
+        ("other".into(), String::new(), "this agent has reached its limit of 2 registrations"),
     ] {
         assert_eq!(set(&mut cluster, 0, &key, Some(&value)).unwrap_err().to_string(), expected);
     }

@@ -293,7 +293,7 @@ fn more_requests_than_may_be_under_way_are_refused_and_gossip_goes_on() {
     let error = words(try_request(&mut cluster, 0, "n3", "wait 60").unwrap_err());
     assert_eq!(
         error,
-        "node \"n3\" did not take the request: too many requests are under way between the two members"
+        "node \"n3\" rejected the request: too many requests are in progress between the two members"
     );
     cluster.run(secs(1));
     for _ in 0..5 {
@@ -303,7 +303,7 @@ fn more_requests_than_may_be_under_way_are_refused_and_gossip_goes_on() {
     cluster.run(secs(1));
     let id = send_request(&mut cluster, 2, "n3", "wait 60");
     let error = words(ended(&mut cluster, secs(1), 2, id).unwrap_err());
-    assert_eq!(error, "node \"n3\" did not take the request: too many requests are under way");
+    assert_eq!(error, "node \"n3\" rejected the request: too many requests are in progress");
     assert_eq!(refused(&cluster), 1, "the node that was asked counts it");
     cluster.run(secs(58));
     assert_eq!(cluster.host(3).rider().withdrawn, 0);
@@ -432,10 +432,7 @@ fn a_reused_stream_does_not_get_past_the_limit_of_bytes() {
     answered(&mut cluster, "give 1");
     let id = send_request(&mut cluster, 0, "n1", largest);
     let error = ended(&mut cluster, secs(1), 0, id).unwrap_err().to_string();
-    assert!(
-        error.contains("did not take the request") && error.contains("the memory for requests"),
-        "{error}"
-    );
+    assert!(error.contains("rejected the request") && error.contains("the memory for requests"), "{error}");
     cluster.run(secs(70));
     assert_at_rest(&cluster);
 }

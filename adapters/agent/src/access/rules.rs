@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-const KINDS: &str =
-    "key, node, service, session, event, agent and query (each with an optional _prefix suffix), acl, operator \
+const KINDS: &str = "key, node, service, session, event, agent and query (each with an optional _prefix suffix), acl, operator \
      and keyring";
 
 /// What a rule is about.
@@ -162,13 +161,15 @@ pub(crate) fn read(word: &str, value: &Value, rules: &mut Vec<Rule>) -> Result<(
                 }
                 "intentions" if resource == Resource::Service => _ = level(&[word, name], value, false)?,
                 _ => {
-                    let reason = format!("{word} {name:?}: unknown key {key:?}; the only valid key is policy");
+                    let reason =
+                        format!("{word} {name:?}: unknown key {key:?}; the only valid key is policy");
                     return Err(Fault::new(&[word, name, key], reason));
                 }
             }
         }
         if rules.len() == before {
-            let reason = format!("{word} {name:?} needs an access level: policy = \"read\", \"write\" or \"deny\"");
+            let reason =
+                format!("{word} {name:?} needs an access level: policy = \"read\", \"write\" or \"deny\"");
             return Err(Fault::new(&[word, name], reason));
         }
     }
@@ -184,8 +185,10 @@ fn level(rule: &[&str], value: &Value, may_list: bool) -> Result<Level, Fault> {
         given => {
             let name = rule.get(1).map(|name| format!(" {name:?}")).unwrap_or_default();
             let shown = given.map_or_else(|| "(not a string)".to_owned(), |text| format!("{text:?}"));
-            let reason =
-                format!("{}{name}: unknown access level {shown}; valid levels are read, write and deny", rule[0]);
+            let reason = format!(
+                "{}{name}: unknown access level {shown}; valid levels are read, write and deny",
+                rule[0]
+            );
             Err(Fault::new(&[rule, given.as_slice()].concat(), reason))
         }
     }

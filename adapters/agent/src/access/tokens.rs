@@ -83,7 +83,9 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
     if name.len() == 36 && name.split('-').map(str::len).eq([8, 4, 4, 4, 12]) {
         return Err(
-            "the name looks like a token secret (a UUID); choose another, because names appear in logs".to_owned());
+            "the name looks like a token secret (a UUID); choose another, because names appear in logs"
+                .to_owned(),
+        );
     }
     Ok(())
 }
@@ -153,16 +155,28 @@ impl Tokens {
         } else if self.by_name.len() >= COUNT_MAX {
             ("", format!("at most {COUNT_MAX} tokens are allowed"))
         } else if let Some(other) = spec.hashes.iter().find_map(|hash| self.by_hash.get(hash)) {
-            ("hash", format!("token {:?} has the same secret; each token needs a unique secret", other.spec.name))
+            (
+                "hash",
+                format!("token {:?} has the same secret; each token needs a unique secret", other.spec.name),
+            )
         } else if needs_secret && spec.hashes.is_empty() {
             ("", "'hash' is missing; generate one with `tidings token create`".to_owned())
         } else if !needs_secret && !spec.hashes.is_empty() {
-            ("hash", "this token applies to clients that send no secret, so it cannot have a 'hash'".to_owned())
+            (
+                "hash",
+                "this token applies to clients that send no secret, so it cannot have a 'hash'".to_owned(),
+            )
         } else if spec.expires.is_some_and(|expires| expires > Utc::now() + LIFETIME_MAX) {
-            ("expires",
-                "'expires' is more than 10 years in the future; omit it for a token that never expires".to_owned())
+            (
+                "expires",
+                "'expires' is more than 10 years in the future; omit it for a token that never expires"
+                    .to_owned(),
+            )
         } else if spec.policies.len() > TOKEN_POLICIES_MAX {
-            ("policies", format!("too many policies ({}); the limit is {TOKEN_POLICIES_MAX}", spec.policies.len()))
+            (
+                "policies",
+                format!("too many policies ({}); the limit is {TOKEN_POLICIES_MAX}", spec.policies.len()),
+            )
         } else {
             return Ok(());
         };

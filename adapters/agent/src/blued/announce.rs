@@ -140,7 +140,9 @@ impl Blued {
         let counts = super::routers::uses_announcements(&self.0.directory.catalog(), &announcement.node);
         let Announcement { node, addr, services } = announcement;
         if counts && !self.0.routers.remote.announce(node, addr, services, event.ltime) {
-            self.warn(format_args!("remote app table is full: ignoring some services of '{addr}' on '{node}'"));
+            self.warn(format_args!(
+                "remote app table is full: ignoring some services of '{addr}' on '{node}'"
+            ));
         }
     }
 

@@ -109,9 +109,7 @@ pub(crate) fn body(bytes: &[u8]) -> Result<Value, DecodeError> {
         })
     })?;
     if is_lossy && let Some(field) = replaced_in("body", &value) {
-        return Err(DecodeError::Json(format!(
-            "{field:?} contains invalid UTF-8; send the body as UTF-8"
-        )));
+        return Err(DecodeError::Json(format!("{field:?} contains invalid UTF-8; send the body as UTF-8")));
     }
     Ok(value)
 }

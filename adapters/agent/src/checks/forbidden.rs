@@ -29,9 +29,10 @@ pub(super) async fn remove(control: &Control, config: &AgentConfig) -> Vec<Arc<C
             format_args!("removing script check '{id}' because 'enable_script_checks' is now disabled"),
         );
         if let Err(error) = control.node().register(RegistryCommand::DeregisterCheck(id.clone())).await {
-            control.log().error("agent", format_args!(
-                "failed to deregister check '{id}', so it may reappear: {error}"
-            ));
+            control.log().error(
+                "agent",
+                format_args!("failed to deregister check '{id}', so it may reappear: {error}"),
+            );
         }
     }
     forbidden

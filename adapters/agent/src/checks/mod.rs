@@ -90,7 +90,9 @@ async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Ou
         return Outcome::critical("the check has no probe to run");
     };
     let Ok(Ok(_permit)) = tokio::time::timeout(*timeout, permits.acquire()).await else {
-        return Outcome::critical(format!("too many checks are running concurrently (the limit is {RUNNING_MAX})"));
+        return Outcome::critical(format!(
+            "too many checks are running concurrently (the limit is {RUNNING_MAX})"
+        ));
     };
     probe(spec, action, *timeout, catalog).await
 }

@@ -39,7 +39,9 @@ impl Drop for Group {
 }
 
 pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize) -> Outcome {
-    let Some(program) = args.first() else { return Outcome::critical("the script check has no command to run") };
+    let Some(program) = args.first() else {
+        return Outcome::critical("the script check has no command to run");
+    };
     let attempt = || tokio::time::timeout(timeout, run(program, &args[1..], output_max));
     let mut result = attempt().await;
     // Some supervisors signal all processes of the agent when they stop it. That says nothing about the service.

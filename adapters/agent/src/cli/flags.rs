@@ -70,7 +70,9 @@ fn configure(command: Command) -> Command {
         .disable_help_flag(true)
         .disable_version_flag(true)
         .args_override_self(true)
-        .help_template("Usage: {usage}\n\n  {about}\n\nOptions (accepted with one or two dashes):\n\n{options}")
+        .help_template(
+            "Usage: {usage}\n\n  {about}\n\nOptions (accepted with one or two dashes):\n\n{options}",
+        )
         .term_width(100)
 }
 

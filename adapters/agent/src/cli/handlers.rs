@@ -109,7 +109,9 @@ pub(crate) async fn remove(flags: RemoveFlags, terminal: &mut Terminal<'_>) -> R
 /// Parses the handler argument into a request object.
 fn named(words: &[String]) -> Result<Map<String, Value>, Failure> {
     let [word] = words else {
-        return Err(Failure::Usage(Some("Specify the handler as a single argument, quoted if it has spaces.")));
+        return Err(Failure::Usage(Some(
+            "Specify the handler as a single argument, quoted if it has spaces.",
+        )));
     };
     let (filter, plan) = read(word).map_err(Failure::Line)?;
     let mut object = plan.object();

@@ -159,9 +159,21 @@ const COMMANDS: &[Command] = &[
     client!(Own, session::RenewFlags, session::renew, "session renew", "Renews sessions"),
     client!(Own, sync, "sync", "Copies service addresses from another agent"),
     client!(Serf, tags, "tags", "Modify tags of a running agent"),
-    client!(Own, token::CreateFlags, token::create, "token create", "Generates an ACL token for the configuration"),
+    client!(
+        Own,
+        token::CreateFlags,
+        token::create,
+        "token create",
+        "Generates an ACL token for the configuration"
+    ),
     client!(Own, token::ListFlags, token::list, "token list", "Lists the agent's ACL tokens"),
-    client!(Own, token::MayFlags, token::may, "token may", "Checks whether the current token has a permission"),
+    client!(
+        Own,
+        token::MayFlags,
+        token::may,
+        "token may",
+        "Checks whether the current token has a permission"
+    ),
     client!(Own, token::SelfFlags, token::itself, "token self", "Shows the current token and its rules"),
     client!(Own, top, "top", "Shows a live view of members, health and traffic"),
     Command {

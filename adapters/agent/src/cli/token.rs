@@ -57,10 +57,15 @@ pub(crate) struct CreateFlags {
 }
 
 pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    let [name] = &flags.words[..] else { return Err(Failure::Usage(Some("Specify exactly one token name."))) };
+    let [name] = &flags.words[..] else {
+        return Err(Failure::Usage(Some("Specify exactly one token name.")));
+    };
     flags.policy.iter().chain([name]).try_for_each(|name| check_name(name)).context("Invalid name")?;
     if WITHOUT_SECRET.contains(&&**name) || [HTTP_TOKEN, "rpc_auth"].contains(&&**name) {
-        return Err(Failure::because("Invalid name", format!("{} is reserved; choose another name", Quoted(name))));
+        return Err(Failure::because(
+            "Invalid name",
+            format!("{} is reserved; choose another name", Quoted(name)),
+        ));
     }
     if flags.service.iter().chain(&flags.node).any(String::is_empty) {
         return Err(Failure::because("Invalid name", "-service and -node must not be empty"));

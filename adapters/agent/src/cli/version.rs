@@ -8,7 +8,8 @@ pub(crate) use crate::util::version::VERSION;
 
 pub(crate) fn usage() -> String {
     "Usage: tidings version\n\n  Prints the Tidings version, the supported agent protocol versions, \
-     and the build commit.\n".to_owned()
+     and the build commit.\n"
+        .to_owned()
 }
 
 /// Any words are ignored. The first line differs from Serf's, which has the bare version.

@@ -57,8 +57,7 @@ impl AccessConfig {
             return Ok(config);
         }
         if settings.http_open {
-            let reason =
-                "'http_open' cannot be combined with 'access', because it gives every client full access: \
+            let reason = "'http_open' cannot be combined with 'access', because it gives every client full access: \
                  remove one of them";
             return Err(ConfigError::Setting { key: "http_open", reason: reason.to_owned() });
         }
@@ -153,7 +152,9 @@ fn hosts(given: &[String]) -> Result<Vec<String>, ConfigError> {
 fn add_http_token(tokens: &mut Tokens, secret: &str) -> Result<(), ConfigError> {
     let wrong = ConfigError::setting("http_token");
     if secret.len() > SECRET_MAX {
-        return Err(wrong(format!("'http_token' must be at most {SECRET_MAX} bytes long when 'access' is configured")));
+        return Err(wrong(format!(
+            "'http_token' must be at most {SECRET_MAX} bytes long when 'access' is configured"
+        )));
     }
     if secret.is_empty() {
         return Ok(());
@@ -256,7 +257,10 @@ fn read_policy(body: &Value) -> Result<Vec<Rule>, Fault> {
         bytes += value.as_str().map_or_else(|| value.to_string().len(), str::len);
         match (word, value) {
             _ if bytes > POLICY_BYTES_MAX => {
-                return Err(Fault::new(&[], format!("its rules exceed the limit of {POLICY_BYTES_MAX} bytes")));
+                return Err(Fault::new(
+                    &[],
+                    format!("its rules exceed the limit of {POLICY_BYTES_MAX} bytes"),
+                ));
             }
             ("rules", Value::String(text)) => all.append(&mut parse_rules(text)?),
             ("rules", _) => return Err(Fault::new(&[word], "'rules' must be a string")),
@@ -282,7 +286,10 @@ pub(super) fn parse_rules(text: &str) -> Result<Vec<Rule>, Fault> {
 /// No error shows a value here, but the name of a policy: it may be a secret.
 fn read_token(name: &str, body: &Value) -> Result<TokenSpec, Fault> {
     if name == HTTP_TOKEN {
-        return Err(Fault::new(&[], "this name is reserved for the 'http_token' setting; choose another name"));
+        return Err(Fault::new(
+            &[],
+            "this name is reserved for the 'http_token' setting; choose another name",
+        ));
     }
     let mut spec = TokenSpec { name: name.to_owned(), ..TokenSpec::default() };
     for (key, value) in entries(body).unwrap_or_default() {
@@ -302,8 +309,8 @@ fn read_token(name: &str, body: &Value) -> Result<TokenSpec, Fault> {
             "nodes" => spec.nodes.append(&mut names()?),
             "expires" => {
                 let time = value.as_str().and_then(|text| DateTime::parse_from_rfc3339(text).ok());
-                let time =
-                    time.ok_or_else(|| wrong("'expires' must be a timestamp such as \"2030-01-31T12:00:00Z\""))?;
+                let time = time
+                    .ok_or_else(|| wrong("'expires' must be a timestamp such as \"2030-01-31T12:00:00Z\""))?;
                 spec.expires = Some(time.to_utc());
             }
             _ => {

@@ -71,7 +71,9 @@ impl EncryptionConfig {
 /// Warns if both RPC and the HTTP control API are off.
 pub(super) fn warn_if_uncontrollable(settings: &Settings, has_http: bool, notice: &mut dyn FnMut(&str)) {
     if is_off(&settings.rpc_addr) && !(has_http && settings.control.http_control != Some(false)) {
-        notice("Warning: RPC and the HTTP control API are both disabled, so only signals can control this agent");
+        notice(
+            "Warning: RPC and the HTTP control API are both disabled, so only signals can control this agent",
+        );
     }
 }
 

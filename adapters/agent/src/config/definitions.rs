@@ -205,7 +205,7 @@ mod tests {
             (services([json!({})]), "Error in 'a.json': services[0]: Missing service name"),
             (
                 services([json!({"name": "a", "weights": {"pass": 1}})]),
-                "Error in 'a.json': services[0]: unknown key 'pass'; allowed are passing, warning",
+                "Error in 'a.json': services[0]: unknown key 'pass'; valid keys are passing, warning",
             ),
             (
                 services([json!({"name": "a"}), json!({"name": "b", "id": "a"})]),

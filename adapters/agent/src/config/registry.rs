@@ -270,7 +270,8 @@ fn http(settings: &Settings) -> Result<Option<HttpConfig>, ConfigError> {
     };
     let client_ca = Some(&settings.http_client_ca_file).filter(|file| !file.is_empty()).map(PathBuf::from);
     if client_ca.is_some() && tls.is_none() {
-        let reason = "-http-client-ca-file requires TLS: set -http-cert-file and -http-key-file as well".to_owned();
+        let reason =
+            "-http-client-ca-file requires TLS: set -http-cert-file and -http-key-file as well".to_owned();
         return Err(ConfigError::Setting { key: "http_client_ca_file", reason });
     }
     let socket = http_socket(settings, tls.is_some()).map_err(ConfigError::setting("http_addr"))?;

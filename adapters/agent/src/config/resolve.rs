@@ -221,7 +221,9 @@ fn sink(key: &'static str, addr: &str, notice: &mut dyn FnMut(&str)) -> Result<O
         return Err(ConfigError::Setting { key, reason });
     }
     if may_hold_secret(addr) || addr.contains(['/', ',', ' ']) {
-        notice(&format!("Warning: '{key}' is ignored: it must be a single HOST:PORT, without a scheme or credentials"));
+        notice(&format!(
+            "Warning: '{key}' is ignored: it must be a single HOST:PORT, without a scheme or credentials"
+        ));
         return Ok(None);
     }
     Ok(Some(addr.to_owned()))
@@ -230,9 +232,10 @@ fn sink(key: &'static str, addr: &str, notice: &mut dyn FnMut(&str)) -> Result<O
 fn cluster_name(name: &str) -> Result<String, ConfigError> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if name.len() > CLUSTER_NAME_MAX || !name.chars().all(is_allowed) {
-        let reason =
-            format!("Invalid cluster_name: use at most {CLUSTER_NAME_MAX} characters, and only letters, digits, \
-                     '-', '_' and '.'");
+        let reason = format!(
+            "Invalid cluster_name: use at most {CLUSTER_NAME_MAX} characters, and only letters, digits, \
+                     '-', '_' and '.'"
+        );
         return Err(ConfigError::Setting { key: "cluster_name", reason });
     }
     Ok(name.to_owned())

@@ -31,7 +31,9 @@ impl<T> FileContent<T> {
             Ok(backup)
         });
         Some(match backup {
-            Ok(backup) => format!("{}: {damage}; the original file was saved as {}", path.display(), backup.display()),
+            Ok(backup) => {
+                format!("{}: {damage}; the original file was saved as {}", path.display(), backup.display())
+            }
             Err(error) => format!("{}: {damage}; could not repair the file: {error}", path.display()),
         })
     }

@@ -79,7 +79,10 @@ impl GatewayConfig {
         };
         let keys: Result<Vec<Bytes>, String> = settings.wan.keys.iter().map(key).collect();
         let keys = keys.map_err(|why| {
-            wrong("wan_encrypt", format!("Invalid key in 'wan_encrypt': {why}; generate a key with `tidings keygen`"))
+            wrong(
+                "wan_encrypt",
+                format!("Invalid key in 'wan_encrypt': {why}; generate a key with `tidings keygen`"),
+            )
         })?;
         if keys.is_empty() && !bind.ip().is_loopback() {
             let reason = format!(

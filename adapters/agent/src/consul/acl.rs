@@ -33,8 +33,7 @@ fn tokens(api: &ConsulApi) -> Result<Arc<Tokens>, Response> {
 }
 
 fn in_configuration() -> Response {
-    let message =
-        "ACLs are defined in configuration files and cannot be changed through the API: run `tidings token \
+    let message = "ACLs are defined in configuration files and cannot be changed through the API: run `tidings token \
          create` to generate a token entry";
     Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
@@ -55,7 +54,8 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, 
         (&Method::GET, "replication") => return Ok(Response::json(replication())),
         (&Method::GET, _) => caller.require(Level::Read, Resource::Acl, "")?,
         (_, "bootstrap") => {
-            let reason = "ACL bootstrap no longer allowed: management tokens are defined in configuration files";
+            let reason =
+                "ACL bootstrap no longer allowed: management tokens are defined in configuration files";
             return Err(Denied::Lacks(reason.to_owned()).into());
         }
         _ => {

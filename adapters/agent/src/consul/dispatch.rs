@@ -26,8 +26,7 @@ use crate::web::request::{Api, Head, LargeBody, Request};
 use crate::web::response::{Body, Response};
 
 /// Earlier versions registered services with such characters.
-const UNPRINTABLE: &str =
-    "the path must not contain control characters; to remove a service whose ID contains one, use \
+const UNPRINTABLE: &str = "the path must not contain control characters; to remove a service whose ID contains one, use \
      /v1/catalog/deregister";
 /// Paths that name checks, nodes and prepared queries, whose names may have any character.
 const ANY_NAME: [&str; 7] = [

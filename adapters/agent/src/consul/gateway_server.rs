@@ -100,8 +100,9 @@ fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) 
         _ => return None,
     };
     let (name, datacenter) = (api.name(), &api.registry.datacenter);
-    let message =
-        format!("Permission denied: {what}, but gateway {name:?} in {datacenter} does not enforce ACLs ('access')");
+    let message = format!(
+        "Permission denied: {what}, but gateway {name:?} in {datacenter} does not enforce ACLs ('access')"
+    );
     Some(Response::error(StatusCode::FORBIDDEN, message))
 }
 

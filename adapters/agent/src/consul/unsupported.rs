@@ -9,8 +9,7 @@ use crate::web::response::Response;
 
 /// Keys, sessions, locks and transactions where there is no store. A client would take 404 for an absent key.
 pub(super) fn store() -> Response {
-    let message =
-        "KV, sessions, locks and transactions require a consistent store, and this agent has none: start one \
+    let message = "KV, sessions, locks and transactions require a consistent store, and this agent has none: start one \
          agent in the cluster with -store";
     Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }

@@ -179,9 +179,13 @@ fn socket_hint(path: &str, error: &io::Error) -> Option<String> {
         io::ErrorKind::AddrInUse => {
             "Another agent is listening on that socket: choose another path with -rpc-addr".to_owned()
         }
-        io::ErrorKind::AlreadyExists => format!("Move or delete {path}, or choose another path with -rpc-addr"),
+        io::ErrorKind::AlreadyExists => {
+            format!("Move or delete {path}, or choose another path with -rpc-addr")
+        }
         io::ErrorKind::NotFound => {
-            format!("The parent directory of {path} does not exist: create it, or choose another path with -rpc-addr")
+            format!(
+                "The parent directory of {path} does not exist: create it, or choose another path with -rpc-addr"
+            )
         }
         io::ErrorKind::PermissionDenied => {
             format!(

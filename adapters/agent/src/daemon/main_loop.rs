@@ -145,8 +145,7 @@ impl MainLoop<'_> {
 
     /// Takes the place of a leave on the store host. A leave would remove the store, but a signal usually means a reboot.
     async fn stop_store(&self, agent: &Agent) {
-        let text =
-            "This agent hosts the store, so it remains a cluster member while it is down. To remove the store, \
+        let text = "This agent hosts the store, so it remains a cluster member while it is down. To remove the store, \
              use `tidings leave`";
         self.log.info("agent", format_args!("{text}"));
         agent.parts.announce_store_stop(agent.control()).await;
@@ -237,7 +236,8 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
         );
     }
     if was_encrypted && before.key != now.key {
-        let how = "a reload cannot change gossip keys; use `tidings keys -rotate` to change them on all members";
+        let how =
+            "a reload cannot change gossip keys; use `tidings keys -rotate` to change them on all members";
         log.warn("agent", format_args!("Ignoring the changed 'encrypt_key': {how}"));
     }
     let changed = match now.checked() {

@@ -216,8 +216,7 @@ impl Gateway {
         for failure in
             round.failures.iter().filter(|it| !known.iter().any(|known| known.address == it.address))
         {
-            let advice =
-                "retrying. Check that the address is a gateway's -wan-bind address and that both gateways use \
+            let advice = "retrying. Check that the address is a gateway's -wan-bind address and that both gateways use \
                  the same -wan-encrypt key";
             self.log.warn("wan", format_args!("{failure}; {advice}"));
         }

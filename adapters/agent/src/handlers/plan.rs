@@ -100,7 +100,9 @@ impl HandlerSpec {
         }
         match parse_object(text)? {
             (None, plan) => Ok(plan),
-            (Some(_), _) => Err("specify the filter either before the '=' or in 'filter', not both".to_owned()),
+            (Some(_), _) => {
+                Err("specify the filter either before the '=' or in 'filter', not both".to_owned())
+            }
         }
     }
 

@@ -141,7 +141,9 @@ impl Queue {
         drop(state);
         if is_first {
             let text = format_args!(
-                "Queue for handler '{}' is full ({most} events), dropping the oldest", self.plan.action);
+                "Queue for handler '{}' is full ({most} events), dropping the oldest",
+                self.plan.action
+            );
             self.context.log.warn("agent", text);
         }
     }
@@ -177,7 +179,8 @@ impl Queue {
             let dropped = std::mem::take(&mut state.dropped);
             drop(state);
             if dropped > 0 {
-                let text = format_args!("Handler '{}' caught up; events dropped: {dropped}", self.plan.action);
+                let text =
+                    format_args!("Handler '{}' caught up; events dropped: {dropped}", self.plan.action);
                 self.context.log.warn("agent", text);
             }
         }
@@ -275,7 +278,8 @@ impl Queue {
         let Some(reply) = queued.reply.filter(|_| outcome.output.total > 0) else { return };
         if outcome.output.is_cut() {
             let action = &self.plan.action;
-            let text = format_args!("Query response from '{action}' exceeds {ANSWER_MAX} bytes and was not sent");
+            let text =
+                format_args!("Query response from '{action}' exceeds {ANSWER_MAX} bytes and was not sent");
             return self.context.log.warn("agent", text);
         }
         reply.answer(outcome.output.bytes);

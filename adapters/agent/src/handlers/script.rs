@@ -250,7 +250,10 @@ mod tests {
         // The script writes without end.
         let script = format!("yes & echo $! > {pid}; trap '' TERM; wait");
         let outcome = run_within(&script, b"", Some(Duration::from_secs(1))).await;
-        assert_eq!(outcome.failure.as_deref(), Some("timed out after 1s; killed the script and its child processes"));
+        assert_eq!(
+            outcome.failure.as_deref(),
+            Some("timed out after 1s; killed the script and its child processes")
+        );
         assert!(outcome.output.total > 8192);
         let status = format!("/proc/{}/stat", std::fs::read_to_string(&pid).unwrap().trim());
         let runs = || match std::fs::read_to_string(&status) {

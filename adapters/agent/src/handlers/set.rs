@@ -29,8 +29,7 @@ const ADDED_MAX: usize = 256;
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why an agent cannot run handlers on changes of services.
-const NO_CATALOG: &str =
-    "service handlers require the catalog, which is not enabled on this agent: start the agent with -http-addr \
+const NO_CATALOG: &str = "service handlers require the catalog, which is not enabled on this agent: start the agent with -http-addr \
      or -data-dir";
 
 /// An event to dispatch to the matching handlers.
@@ -205,11 +204,9 @@ impl Handlers {
             return Err(NO_CATALOG.to_owned());
         }
         if !self.programs && !matches!(plan.action, Action::Http(_)) {
-            return Err(
-                "this agent does not let clients add script or socket handlers: start it with \
+            return Err("this agent does not let clients add script or socket handlers: start it with \
                  -enable-script-checks, or add the handler to its configuration and run `tidings reload`"
-                    .to_owned(),
-            );
+                .to_owned());
         }
         let mut state = lock(&self.state);
         let new_entries: Vec<EventScript> = entries.into_iter().filter(|entry| !state.has(entry)).collect();

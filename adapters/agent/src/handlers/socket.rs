@@ -207,7 +207,10 @@ mod tests {
         let listener = UnixListener::bind(&path).unwrap();
         assert_eq!(socket.send(b"query\n", true, short).await.unwrap_err(), "no response within 100ms");
         let large = vec![b'x'; 8 << 20];
-        assert_eq!(socket.send(&large, false, short).await.unwrap_err(), "the event was not read within 100ms");
+        assert_eq!(
+            socket.send(&large, false, short).await.unwrap_err(),
+            "the event was not read within 100ms"
+        );
         let flood = async {
             // The earlier connections were abandoned.
             for _ in 0..2 {

@@ -51,10 +51,7 @@ async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Opti
         let (count, names) = (known.len(), names.join(", "));
         control.log().warn(
             "serf",
-            format_args!(
-                "Members in the snapshot that have not rejoined ({count}): {}",
-                EscapedText(&names)
-            ),
+            format_args!("Members in the snapshot that have not rejoined ({count}): {}", EscapedText(&names)),
         );
     }
 }

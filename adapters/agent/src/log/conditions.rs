@@ -75,10 +75,8 @@ impl ConditionLog {
             current.remove(reason);
             refusals
         };
-        self.log.info(
-            self.source,
-            format_args!("No longer refusing requests ({refusals} refused): {reason}"),
-        );
+        self.log
+            .info(self.source, format_args!("No longer refusing requests ({refusals} refused): {reason}"));
         true
     }
 }

@@ -51,7 +51,10 @@ impl RateLimitedLog {
         let count = std::mem::take(&mut *lock(&self.count));
         if count > LINES_MAX {
             let (more, seconds) = (count - LINES_MAX, WINDOW.as_secs());
-            self.log.warn(self.source, format_args!("Suppressed {more} more {} in the last {seconds}s", self.what));
+            self.log.warn(
+                self.source,
+                format_args!("Suppressed {more} more {} in the last {seconds}s", self.what),
+            );
         }
     }
 }

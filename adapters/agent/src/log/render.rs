@@ -230,7 +230,8 @@ impl Renderer {
         if self.window_start.elapsed() >= WINDOW {
             if self.suppressed > 0 {
                 let n = self.suppressed;
-                self.log.warn("memberlist", format_args!("Refused input {n} more times (log lines suppressed)"));
+                self.log
+                    .warn("memberlist", format_args!("Refused input {n} more times (log lines suppressed)"));
             }
             (self.window_start, self.in_window, self.suppressed) = (Instant::now(), 0, 0);
         }

@@ -144,7 +144,11 @@ mod tests {
         for (regexp, service, expected) in [
             ("(", "a", "Bad Regexp: "),
             ("", "${name", "Bad format '${name' in Service: '${' has no closing '}'"),
-            ("", "${name.first}", "Bad format '${name.first}' in Service: unknown variable 'name.first'; expected"),
+            (
+                "",
+                "${name.first}",
+                "Bad format '${name.first}' in Service: unknown variable 'name.first'; expected",
+            ),
         ] {
             let error = check(&template(regexp, service, &[])).unwrap_err();
             assert!(error.starts_with(expected), "{error}");

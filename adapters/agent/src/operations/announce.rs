@@ -60,7 +60,9 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Delivery
     let Request { name, payload, payload_base64, coalesce, wait } = request;
     authorize::require_event(&operator.caller, &name)?;
     if name.is_empty() {
-        return Err(OperationError::Invalid("\"name\" is required: specify the name of the event".to_owned()));
+        return Err(OperationError::Invalid(
+            "\"name\" is required: specify the name of the event".to_owned(),
+        ));
     }
     let payload = match payload_base64.as_str() {
         "" => payload.into_bytes(),
@@ -82,7 +84,9 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Delivery
     let command = Command::Announce { name, payload: payload.into(), coalesce, within };
     match operator.control.node().command(command).await {
         Ok(Reply::Heard(report)) => Ok(DeliveryReport::from(*report)),
-        Ok(other) => Err(OperationError::Failed(format!("internal error: unexpected reply from the node: {other:?}"))),
+        Ok(other) => {
+            Err(OperationError::Failed(format!("internal error: unexpected reply from the node: {other:?}")))
+        }
         Err(error) => {
             log.warn("agent", format_args!("failed to send user event: {error}"));
             Err(error.into())

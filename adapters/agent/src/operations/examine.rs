@@ -46,7 +46,9 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             answer.findings.sort_by_key(|finding| finding.past);
             Ok(answer)
         }
-        Ok(other) => Err(OperationError::Failed(format!("internal error: unexpected reply from the node: {other:?}"))),
+        Ok(other) => {
+            Err(OperationError::Failed(format!("internal error: unexpected reply from the node: {other:?}")))
+        }
         Err(error) => Err(error.into()),
     }
 }

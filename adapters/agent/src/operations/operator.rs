@@ -42,7 +42,9 @@ pub(crate) enum OperationError {
     #[error("unknown operation \"{0}\"")]
     Unknown(String),
     /// The operation streams its response, which `call` does not support.
-    #[error("\"{0}\" streams its response, which `call` does not support: use the \"{0}\" RPC command or HTTP")]
+    #[error(
+        "\"{0}\" streams its response, which `call` does not support: use the \"{0}\" RPC command or HTTP"
+    )]
     Streaming(&'static str),
     /// The client lacks a permission.
     #[error(transparent)]

@@ -235,7 +235,9 @@ pub(super) struct Respond {
 pub(super) async fn respond(operator: Operator, request: Respond) -> Result<Nothing, OperationError> {
     let payload = payload::read(request.payload, &request.payload_base64)?;
     let id = parse_id(&request.id).ok_or_else(|| {
-        OperationError::Invalid("invalid query id: use the id of a query received from an event stream".to_owned())
+        OperationError::Invalid(
+            "invalid query id: use the id of a query received from an event stream".to_owned(),
+        )
     })?;
     authorize::require_response(&operator.caller, &operator.hub, id)?;
     done(operator.control.node().respond(id, payload).await)

@@ -317,7 +317,7 @@ mod tests {
         assert_eq!(fs::read(dir.path().join("registrations.damaged")).unwrap(), bytes);
         fs::write(&path, "hello, world").unwrap();
         let error = DataDir::open(dir.path()).unwrap().registrations().unwrap_err().to_string();
-        assert!(error.contains("no log of registrations"), "{error}");
+        assert!(error.contains("not a registration log"), "{error}");
     }
 
     #[test]

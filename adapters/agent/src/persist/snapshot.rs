@@ -81,10 +81,13 @@ impl SnapshotFile {
         if restored.left && rejoin {
             log.info("serf", format_args!("Ignoring previous leave in snapshot"));
         } else if restored.left {
-            let advice = "use -join or -retry-join to join again, or -rejoin to keep the known members after a leave";
+            let advice =
+                "use -join or -retry-join to join again, or -rejoin to keep the known members after a leave";
             log.warn(
                 "agent",
-                format_args!("Ignoring the members in the snapshot because this agent left its cluster: {advice}"),
+                format_args!(
+                    "Ignoring the members in the snapshot because this agent left its cluster: {advice}"
+                ),
             );
         }
         let delivered = DeliveredEvents::read(&bytes, rejoin);

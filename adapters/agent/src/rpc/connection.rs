@@ -200,10 +200,16 @@ impl<'a> Connection<'a> {
             Admission::Open | Admission::Key(_) | Admission::Token => false,
         };
         if !self.handshake_done || must_authenticate {
-            return Some((handshake, "Timed out waiting for handshake or authentication, closing connection:"));
+            return Some((
+                handshake,
+                "Timed out waiting for handshake or authentication, closing connection:",
+            ));
         }
         if self.out.len() - self.sent > UNREAD_BYTES_MAX {
-            return Some((self.last_read + REQUEST_TIME, "Client is not reading its responses, closing connection:"));
+            return Some((
+                self.last_read + REQUEST_TIME,
+                "Client is not reading its responses, closing connection:",
+            ));
         }
         let awaited = self.awaiting.is_some() || !self.inbox.is_empty();
         if self.ending || self.pending.is_some() || !self.has_room() || !awaited {

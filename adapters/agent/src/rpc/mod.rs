@@ -187,14 +187,15 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
             Ok(accepted) => accepted,
             Err(_) => {
                 match listener.restore() {
-                    Ok(true) => shared
-                        .control
-                        .log()
-                        .warn("agent.ipc", format_args!("Recreated the RPC socket file after it was deleted")),
+                    Ok(true) => shared.control.log().warn(
+                        "agent.ipc",
+                        format_args!("Recreated the RPC socket file after it was deleted"),
+                    ),
                     Ok(false) => {}
-                    Err(error) => shared
-                        .client_log
-                        .write(Level::Err, format_args!("Failed to recreate deleted RPC socket file: {error}")),
+                    Err(error) => shared.client_log.write(
+                        Level::Err,
+                        format_args!("Failed to recreate deleted RPC socket file: {error}"),
+                    ),
                 }
                 continue;
             }

@@ -114,9 +114,10 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     let mut config = resolve(&settings, &mut |notice| console.headline(notice))?;
     check_start_join(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
-        console
-            .headline("Warning: other users on this host can see -http-token in the process list; set \
-                       'http_token' in a configuration file instead");
+        console.headline(
+            "Warning: other users on this host can see -http-token in the process list; set \
+                       'http_token' in a configuration file instead",
+        );
     }
     let log = Log::new(config.live.log_level.clone().unwrap_or(Level::Info), Some(console.clone()));
     if let Some(facility) = config.syslog {

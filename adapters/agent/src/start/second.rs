@@ -22,7 +22,8 @@ pub(super) fn hint(error: &StartError, flags: &Flags, config: &AgentConfig) -> O
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     let name = Some(&*config.core.name).filter(|name| name.chars().all(is_plain)).unwrap_or("agent");
     let own = format!("-node={name}-{} {moved} -join={}", offset + 1, reachable(config.bind));
-    let taken = format!("Gossip port {} is in use. If another agent is running on this host,", config.bind.port());
+    let taken =
+        format!("Gossip port {} is in use. If another agent is running on this host,", config.bind.port());
     Some(if Flags::parse(["-dev"]).as_ref() == Ok(flags) {
         format!("{taken} start a second one that joins it with:\n  tidings agent -dev {own}")
     } else {

@@ -321,7 +321,7 @@ mod tests {
         drop(opened);
         OpenOptions::new().write(true).open(&path).unwrap().set_len(len - 1).unwrap();
         let mut opened = open(dir.path()).unwrap();
-        assert!(opened.damage.as_ref().unwrap().1.contains("cut short"), "{:?}", opened.damage);
+        assert!(opened.damage.as_ref().unwrap().1.contains("incomplete last write"), "{:?}", opened.damage);
         put(&mut opened, "c", b"3");
         drop(opened);
         let opened = open(dir.path()).unwrap();

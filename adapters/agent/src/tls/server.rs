@@ -104,7 +104,7 @@ mod tests {
             (
                 "text",
                 "a.key",
-                "Invalid certificate file: DIR/text: no certificate in it; PEM with 'BEGIN CERTIFICATE' is expected"
+                "Invalid certificate file: DIR/text: no certificate found; expected a PEM file with 'BEGIN CERTIFICATE'"
                     .to_owned(),
             ),
             ("cut.crt", "a.key", "Invalid certificate file: DIR/cut.crt: ".to_owned()),
@@ -112,7 +112,7 @@ mod tests {
             (
                 "a.crt",
                 "a.crt",
-                "Invalid key file: DIR/a.crt: no private key in it; PEM with 'BEGIN PRIVATE KEY' is expected".to_owned(),
+                "Invalid key file: DIR/a.crt: no private key found; expected a PEM file with 'BEGIN PRIVATE KEY'".to_owned(),
             ),
             ("a.crt", "b.key", "The certificate in DIR/a.crt does not match the key in DIR/b.key: ".to_owned()),
         ] {
@@ -158,6 +158,6 @@ mod tests {
         let locked = "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n";
         fs::write(at("key"), locked).unwrap();
         let error = Certificates::load(&at("crt"), &at("key")).unwrap_err().to_string();
-        assert!(error.contains("the key has a password"), "{error}");
+        assert!(error.contains("the key is password-protected"), "{error}");
     }
 }

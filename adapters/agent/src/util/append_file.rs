@@ -88,8 +88,9 @@ pub(crate) fn back_up_damaged(
     let backup = path.with_extension("damaged");
     files::replace_now(&backup, bytes)?;
     let (lost, backup) = (bytes.len() - good_len, backup.display());
-    let message =
-        format!("{path_shown}: {fault}; discarded the remaining {lost} bytes and saved the original file as {backup}");
+    let message = format!(
+        "{path_shown}: {fault}; discarded the remaining {lost} bytes and saved the original file as {backup}"
+    );
     Ok((Level::Err, message))
 }
 

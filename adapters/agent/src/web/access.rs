@@ -18,8 +18,7 @@ pub(crate) struct Access<'a> {
     pub(crate) open: bool,
 }
 
-const LOCAL_ONLY: &str =
-    "Permission denied: without a token or a client certificate, writes are accepted only from this host (set \
+const LOCAL_ONLY: &str = "Permission denied: without a token or a client certificate, writes are accepted only from this host (set \
      -http-token or -http-client-ca-file, or -http-open to accept them from any host)";
 
 /// Whether a method changes nothing.

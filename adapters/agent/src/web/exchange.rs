@@ -152,8 +152,7 @@ async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Response> {
             Ok(None) => return Ok(bytes),
             Ok(Some(Err(error))) => return Err(Response::bad(format!("cannot read the body: {error}"))),
             Err(_) => {
-                let message =
-                    format!("timed out reading the request body: {} bytes received", bytes.len());
+                let message = format!("timed out reading the request body: {} bytes received", bytes.len());
                 return Err(Response::error(StatusCode::REQUEST_TIMEOUT, message));
             }
         }

@@ -89,7 +89,7 @@ pub(crate) trait Api: Send + Sync + 'static {
     /// Whether a request that was not refused may have a larger body than others.
     ///
     /// # Errors
-    /// Too many such requests are under way.
+    /// Too many such requests are in progress.
     fn large_body(&self, _head: &Head<'_>) -> Result<Option<LargeBody>, Response> {
         Ok(None)
     }

@@ -41,7 +41,7 @@ fn the_store_host_authorizes_and_no_secret_is_left_anywhere() {
         );
         assert_refused(
             &node.get(NO_TOKEN, "/v1/kv/app/db"),
-            "no token was shown, and anonymous lacks key:read",
+            "no token provided, and the anonymous token lacks key:read",
         );
         assert_refused(&node.call(NO_TOKEN, "PUT", "/v1/session/create", ""), "session:write");
         assert_refused(&node.get("unknown", "/v1/kv/app/db"), "ACL not found");
@@ -113,7 +113,7 @@ fn an_agent_that_enforces_rules_asks_no_store_that_does_not() {
     assert_eq!(beta.reload(&rules).status, 200);
     for config in [&trial, &rules] {
         let answer = beta.get(OPERATOR, "/v1/kv/app/a");
-        assert!(answer.status == 500 && answer.text().contains("\"alpha\", which has the store, does not"));
+        assert!(answer.status == 500 && answer.text().contains("the store host \"alpha\" does not"));
         assert_eq!(store.reload(config).status, 200);
     }
     until("the announcement", || beta.get("ci", "/v1/kv/app/a").status == 200);

@@ -61,7 +61,7 @@ fn the_remote_gateway_authorizes_tokens_and_serves_keys_to_them() {
         &agent.call("ci", "PUT", "/v1/kv/other?dc=dc2", "x"),
         r#"token "ci" lacks key:write on "other""#,
     );
-    assert_refused(&agent.get(NO_TOKEN, "/v1/kv/app/a?dc=dc2"), "anonymous lacks key:read");
+    assert_refused(&agent.get(NO_TOKEN, "/v1/kv/app/a?dc=dc2"), "anonymous token lacks key:read");
     let index = &agent.get("ci", "/v1/kv/app/a?dc=dc2").headers["x-consul-index"];
     std::thread::scope(|scope| {
         let waiting =
@@ -91,7 +91,7 @@ fn a_gateway_without_rules_opens_no_keys_and_shows_nothing_to_restricted_clients
     gateway.register("db", "db");
     gateway.put("/v1/kv/app/a", "one");
     let [agent, _gateway] = home(&config(&[("reader", LOOKUP), ("anonymous", WEB_ONLY)]), &wan);
-    let lacks_rules = r#"gateway "g2" of dc2 enforces no 'access' rules"#;
+    let lacks_rules = r#"gateway "g2" in dc2 does not enforce ACLs"#;
     assert!(agent.get("reader", "/v1/catalog/services?dc=dc2").text().contains("db"));
     for token in [NO_TOKEN, "unknown"] {
         assert_refused(&agent.get(token, "/v1/catalog/services?dc=dc2"), lacks_rules);

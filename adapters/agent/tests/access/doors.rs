@@ -122,7 +122,7 @@ async fn streams_show_what_the_rules_in_force_allow() {
 async fn rpc_takes_its_key_a_token_or_the_permissions_of_its_file() {
     let mut with_key = config(&[("lookup", LOOKUP), ("anonymous", LOOKUP)]);
     let node = Node::start("alpha", &with_key, &[]);
-    node.process.wait_for("`systemctl reload` are refused without a token", 1);
+    node.process.wait_for("`systemctl reload` fail without a token", 1);
     assert!(
         node.command(&["reload", "-config-file=config.json"], &[])
             .2
@@ -218,12 +218,12 @@ fn a_fault_leaves_the_rules_in_force_and_a_token_expires() {
         (
             "/access/policy/web/rules",
             json!("servise \"web\" { policy = \"write\" }"),
-            "unknown kind of rule \"servise\"",
+            "unknown rule type \"servise\"",
         ),
         ("/access/token/web/hash", json!(hash("old")), "the same secret"),
-        ("/access/token/web/hash", json!(secret("web")), "must not stand in a file"),
-        ("/access/token/web/policies", json!(["wbe"]), "no policy \"wbe\""),
-        ("/access/token/old/expires", json!("2021-01-01T00:00:00Z"), "it has expired"),
+        ("/access/token/web/hash", json!(secret("web")), "Do not put the secret itself in a file"),
+        ("/access/token/web/policies", json!(["wbe"]), "policy \"wbe\" is not defined"),
+        ("/access/token/old/expires", json!("2021-01-01T00:00:00Z"), "has expired; remove it"),
         ("/access", json!(null), "only a restart"),
     ] {
         let mut bad = good.clone();
@@ -281,7 +281,7 @@ fn commands_make_tokens_and_take_them_from_files() {
     assert_eq!(node.command(&["kv", "put", "app/a", "1"], &ci).0, 0);
     assert_eq!(node.command(&["kv", "get", "-token-file=ci.token", "app/a"], &[]).1, "1\n");
     assert!(node.command(&["kv", "get", "-token-file=absent", "app/a"], &ci).2.contains("open absent"));
-    assert!(node.command(&["kv", "export"], &ci).2.contains("may hide some of these keys"));
+    assert!(node.command(&["kv", "export"], &ci).2.contains("ACLs can hide keys from this token"));
     assert_eq!(node.command(&["kv", "export", "app/"], &ci).2, "");
     let may = |right, name| node.command(&["token", "may", right, name], &ci);
     assert_eq!(
@@ -289,7 +289,7 @@ fn commands_make_tokens_and_take_them_from_files() {
         (0, "yes: key_prefix \"app/\" { policy = \"write\" }\n".into(), "".into())
     );
     assert_eq!(may("key:read", "b"), (2, "no: no rule applies\n".into(), "".into()));
-    assert!(node.command(&["services"], &ci).2.starts_with("Warning: token \"ci\" may see no service"));
+    assert!(node.command(&["services"], &ci).2.starts_with("Warning: token \"ci\" cannot see any service"));
     assert!(node.command(&["members"], &ci).1.contains("token \"ci\" lacks node:read on any node"));
     assert!(node.command(&["token", "list"], &ci).2.contains("lacks acl:read"));
 

@@ -108,7 +108,7 @@ fn a_hidden_name_is_answered_like_an_absent_one() {
     let empty = node.get(NO_TOKEN, "/v1/catalog/services");
     assert_eq!(
         empty.headers[WARNING],
-        "no token was shown, and anonymous may see no service: that takes service:read"
+        "no token provided, and the anonymous token cannot see any service: listing requires service:read"
     );
 }
 
@@ -161,7 +161,7 @@ fn no_detour_changes_what_is_denied() {
     }
     let with_token = json!({"Token": "x", "Service": {"Service": "web"}}).to_string();
     assert_eq!(node.call(OPERATOR, "POST", "/v1/query", &with_token).status, 400);
-    assert_refused(&node.call("most", "DELETE", "/v1/kv/h?recurse", ""), "all names that begin with \"h\"");
+    assert_refused(&node.call("most", "DELETE", "/v1/kv/h?recurse", ""), "on prefix \"h\"");
     assert_refused(&node.call("most", "PUT", "/v1/txn?above=4000000000000000", "[]"), "key:write");
     let half = json!([{"KV": {"Verb": "set", "Key": "open/new"}}, {"Service": {"Verb": "set", "Node": "alpha", "Service": {"ID": "x1", "Service": "web"}}}]);
     assert_eq!(node.call("most", "PUT", "/v1/txn", &half.to_string()).json()["Errors"][0]["OpIndex"], 1);

@@ -60,7 +60,7 @@ async fn a_key_that_is_not_in_effect_yet_can_only_reload() {
     let mut invalid = with_key(&base, "new");
     invalid["access"]["token"]["lookup"]["policies"] = json!(["missing"]);
     let (status, errors) = reload(&node, &invalid);
-    assert!(status == 1 && errors.contains("no policy \"missing\""), "{errors}");
+    assert!(status == 1 && errors.contains("policy \"missing\" is not defined"), "{errors}");
     assert!(old.members().await.is_ok(), "a failed reload changes nothing");
     assert!(node.connect("wrong").await.is_err());
     let new = node.connect("new").await.unwrap();

@@ -52,7 +52,10 @@ async fn reads_are_answered_as_the_other_gateway_answers_them() {
     assert_eq!(pool, [r#""g1.dc1" "dc1""#, r#""g2.dc2" "dc2""#]);
     assert_eq!(get(one.http(), "/v1/agent/members?wan=1").await.text(), "null");
     let refusal = put(one.http(), "/v1/agent/join/127.0.0.1:1?wan=1", "").await.text();
-    assert!(refusal.contains(r#"this agent is no gateway: ask one of "g1""#), "{refusal}");
+    assert!(
+        refusal.contains(r#"this agent is not a gateway; send the request to one of these: "g1""#),
+        "{refusal}"
+    );
 }
 
 #[tokio::test]
@@ -110,14 +113,15 @@ async fn nothing_that_changes_something_crosses() {
     ] {
         let answer = send(one.http(), method, &format!("{path}?dc=dc2"), &[], body).await;
         let expected = format!(
-            "{method} \"{path}\" is not passed to other datacenters, and nothing was done: send it to an agent of dc2, \
+            "{method} \"{path}\" cannot be forwarded to another datacenter, so nothing was done: send it to \
+             an agent in dc2, \
              such as the one on 127.0.0.1"
         );
         assert_eq!((answer.status, answer.text()), (400, expected));
     }
     let in_body =
         put(one.http(), "/v1/catalog/register", &node.replace('{', r#"{"Datacenter": "dc2", "#)).await;
-    assert!(in_body.status == 400 && in_body.text().contains("an agent of dc2"), "{in_body:?}");
+    assert!(in_body.status == 400 && in_body.text().contains("an agent in dc2"), "{in_body:?}");
     for cluster in [&one, &two] {
         assert_eq!(get(cluster.http(), "/v1/catalog/nodes").await.json().as_array().unwrap().len(), 2);
     }
@@ -127,7 +131,7 @@ async fn nothing_that_changes_something_crosses() {
     assert_eq!((unknown.status, unknown.text().as_str()), (500, "No path to datacenter"));
     assert_eq!(
         unknown.headers["x-tidings-warning"],
-        r#"datacenter "dc9" is unknown; these are known: dc1, dc2"#
+        r#"unknown datacenter "dc9"; known datacenters: dc1, dc2"#
     );
 }
 

@@ -106,9 +106,9 @@ async fn queries_outlast_a_lost_store_and_follow_a_restore() {
     // A second store takes nothing.
     let twin = agent(&spec("t", "dc1", &["-store", &second])).await;
     twin.control().join(vec![seed.to_string()], false).await.unwrap();
-    until(http(&twin), "/v1/kv/k", |it| it.text().contains("several agents")).await;
+    until(http(&twin), "/v1/kv/k", |it| it.text().contains("multiple agents")).await;
     let refused = send(http(&twin), "POST", "/v1/query", &[], &named("r").to_string()).await;
-    assert!(refused.text().contains("several agents have a store"), "{refused:?}");
+    assert!(refused.text().contains("multiple agents host a store"), "{refused:?}");
 
     let lost = agents.pop().unwrap();
     lost.control().leave().await.unwrap();

@@ -19,14 +19,17 @@ async fn finding(cluster: &Datacenter, trouble: &str, member: &str) -> String {
 fn settings_that_cannot_work_are_refused() {
     let (named, gossip_key) = ("-datacenter=dc1", WAN_KEY.replace("wan-", ""));
     for (flags, expected) in [
-        (&["-wan-join=10.0.0.1"][..], "'wan_join' is for gateways: set -wan-bind"),
-        (&[WAN_KEY], "'wan_encrypt' is for gateways"),
-        (&["-wan-bind=0.0.0.0", named], "any host that reaches 0.0.0.0:8302 could read"),
-        (&["-wan-bind=127.0.0.1", named, "-wan-encrypt=c2hvcnQ="], "it has 5 bytes, not 16, 24 or 32"),
+        (&["-wan-join=10.0.0.1"][..], "'wan_join' applies only to gateways: set -wan-bind"),
+        (&[WAN_KEY], "'wan_encrypt' applies only to gateways"),
+        (&["-wan-bind=0.0.0.0", named], "any host that can reach 0.0.0.0:8302 could read"),
+        (
+            &["-wan-bind=127.0.0.1", named, "-wan-encrypt=c2hvcnQ="],
+            "it is 5 bytes long, but must be 16, 24 or 32",
+        ),
         (&["-wan-bind=127.0.0.1", named, "-wan-encrypt=my secret!"], "Invalid key in 'wan_encrypt'"),
         (&["-wan-bind=127.0.0.1", named, WAN_KEY, &gossip_key], "the same key as 'encrypt_key'"),
         (&["-wan-bind=127.0.0.1:x", named], "Invalid address in 'wan_bind'"),
-        (&["-wan-bind=127.0.0.1"], "a gateway needs the name of its datacenter"),
+        (&["-wan-bind=127.0.0.1"], "A gateway requires an explicit datacenter name"),
     ] {
         let settings = Flags::parse(flags).unwrap().read().unwrap();
         let error = resolve(&settings, &mut |_| {}).unwrap_err().to_string();

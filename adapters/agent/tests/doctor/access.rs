@@ -28,8 +28,8 @@ fn the_agent_on_which_a_token_was_removed_is_named() {
     agents[1].signal("HUP");
     for host in [a, b] {
         host.first_finding(
-            "b (access): Agents have 2 different sets of access rules: a, c (enforced); b (enforced). Requests for keys \
-             and sessions are authorized by the store host, a.",
+            "b (access): Agents have 2 different sets of access rules: a, c (enforced); b (enforced). KV and session \
+             requests are authorized by the store host, a.",
         );
     }
     write("b", &tokens);

@@ -33,5 +33,5 @@ fn a_full_etcd_and_an_unreachable_one_are_listed_first() {
     assert!(finding.contains("--auto-compaction-retention"), "{finding}");
 
     drop(etcd);
-    host.first_finding("a (store-unreachable): It cannot reach etcd");
+    host.first_finding("a (store-unreachable): The agent cannot reach etcd");
 }

@@ -22,7 +22,7 @@ fn an_agent_is_not_ready_until_it_has_reached_a_seed_and_has_its_catalog() {
     let _agent = host.start(dir.path(), "b", &[&seeds[0], &seeds[1], &seeds[2], "-retry-interval=1s"]);
     let finding = host.first_finding(&format!("Failed to join {}", seed.gossip));
     assert!(finding.starts_with("b (join): This agent has not joined a cluster. retry_join: "), "{finding}");
-    for text in [&format!("Failed to join {consul}"), "refused", "8301 are Consul's"] {
+    for text in [&format!("Failed to join {consul}"), "refused", "8301 belong to Consul"] {
         assert!(finding.contains(text), "{finding}");
     }
     assert_joining(host);
@@ -101,7 +101,7 @@ fn an_agent_waits_for_the_members_of_its_snapshot_until_they_are_removed() {
     let config = json!({"timings": {"probe": {"interval": "200ms", "timeout": "100ms"}}});
     std::fs::write(dir.path().join("fast.json"), config.to_string()).unwrap();
     let _agent = host.start(dir.path(), "a", &["-snapshot=snapshot", "-config-file=fast.json"]);
-    host.first_finding(&format!("Members of the snapshot: Failed to join {}", gone.gossip));
+    host.first_finding(&format!("Rejoin from snapshot: Failed to join {}", gone.gossip));
     poll(|| Some(host.run(&["members"]).1).filter(|it| it.contains("failed")).ok_or_else(String::new));
     assert_joining(host);
     assert_eq!(host.run(&["force-leave", "gone"]).0, 0);

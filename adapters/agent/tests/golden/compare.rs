@@ -29,7 +29,7 @@ fn without_advice(text: &str) -> String {
     let lines = text
         .split_inclusive('\n')
         .filter(|line| !line.starts_with("Warning: ") && !line.starts_with("Hint: "));
-    lines.collect::<String>().replace(": a duration has a unit, such as 5s", "")
+    lines.collect::<String>().replace(": expected a duration such as 5s", "")
 }
 
 /// Help texts are our own; they are recorded up to `Usage: `.

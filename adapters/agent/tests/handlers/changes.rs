@@ -53,7 +53,7 @@ async fn handlers_are_added_shown_and_removed() {
     assert_eq!(removed, (0, format!("Handler removed: user:a={first}\n")));
     assert_eq!(tidings(&alpha, &["handlers", "remove", second]).await.0, 0);
     let again = tidings(&alpha, &["handlers", "remove", second]).await;
-    assert_eq!(again, (2, format!("No handler \"{second}\"\n")));
+    assert_eq!(again, (2, format!("No handler matches \"{second}\"\n")));
     for name in ["a", "b"] {
         alpha.control().user_event(name.into(), "last".into(), false).await.unwrap();
     }

@@ -55,11 +55,14 @@ async fn of_ten_thousand_events_at_once_the_newest_are_taken_in_their_order() {
     let text = file_that(&log, |text| text.ends_with("10000\n")).await;
     let expected: Vec<String> = std::iter::once(1).chain(9_981..=10_000).map(|n| n.to_string()).collect();
     assert_eq!(text.lines().collect::<Vec<_>>(), expected);
-    assert_eq!(queues.warnings()[0], format!("20 events wait for '{script}', dropping the oldest"));
+    assert_eq!(
+        queues.warnings()[0],
+        format!("Queue for handler '{script}' is full (20 events), dropping the oldest")
+    );
     while queues.warnings().len() < 2 {
         tokio::task::yield_now().await;
     }
-    assert_eq!(queues.warnings()[1], format!("9979 events were not handed to '{script}'"));
+    assert_eq!(queues.warnings()[1], format!("Handler '{script}' caught up; events dropped: 9979"));
 }
 
 #[tokio::test]
@@ -85,7 +88,7 @@ async fn what_fails_is_tried_again_before_the_next_event() {
     queues.send();
     assert_eq!(file_that(&log, |text| text.lines().count() == 3).await, "1\n1\n2\n");
     assert_eq!(queues.warnings()[0], format!("Error invoking script '{script}': exit status 1"));
-    assert_eq!(queues.warnings()[1], format!("'{script}' is tried again in 1s; attempts left: 5"));
+    assert_eq!(queues.warnings()[1], format!("Retrying '{script}' in 1s; attempts left: 5"));
 }
 
 #[tokio::test]
@@ -109,6 +112,6 @@ async fn what_stays_in_a_changed_configuration_keeps_its_events() {
     assert_eq!(of("stays"), ["stays 1", "stays 2", "stays 3", "stays 4"]);
     assert_eq!(of("goes"), ["goes 1"], "what runs goes on, what waits is dropped");
     let (_, goes) = goes.split_once('=').unwrap();
-    let dropped = format!("2 events that waited for '{goes}' are dropped: it was removed");
+    let dropped = format!("Handler '{goes}' was removed, dropping its queued events (2)");
     assert!(queues.warnings().contains(&dropped), "{:?}", queues.warnings());
 }

@@ -52,24 +52,24 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
     browser.load(&format!("http://{addr}/ui/#/services"));
     browser.wait_for("header.top button", "Sign in");
     let claims = [
-        "Nothing is wrong",
-        "is registered",
+        "No problems found",
+        "registered",
         "none received",
         "0 of 0",
         "no agent hosts",
-        "Nothing has",
+        "No recent activity",
         "Next steps",
     ];
     expect("#/overview", "The cluster's health is unknown. Sign in to see nodes.", &claims);
     browser.wait_for(".tile", "events unknown Sign in to see events.");
-    expect("#/services", "Sign in to see services.", &["is registered"]);
-    expect("#/services/billing", "Sign in to see services.", &["is registered"]);
+    expect("#/services", "Sign in to see services.", &["registered"]);
+    expect("#/services/billing", "Sign in to see services.", &["registered"]);
     expect("#/nodes", "Sign in to see nodes.", &["0 nodes"]);
-    expect("#/nodes/alpha", "Sign in to see nodes.", &["neither a member"]);
-    expect("#/events", "Sign in to see events and queries.", &["Nothing yet", "events 0"]);
-    expect("#/kv", "Sign in to see keys.", &["no keys", "0 names"]);
+    expect("#/nodes/alpha", "Sign in to see nodes.", &["not a cluster member"]);
+    expect("#/events", "Sign in to see events and queries.", &["No activity yet", "events 0"]);
+    expect("#/kv", "Sign in to see keys.", &["no keys", "0 entries"]);
     expect("#/sessions/any", "Sign in to see sessions.", &["has ended"]);
-    expect("#/locks", "Sign in to see locks.", &["no lock is held", "0 locks"]);
+    expect("#/locks", "Sign in to see locks.", &["no locks are held", "0 locks"]);
 
     // Anonymous clients get no other sign that a list is only partly visible.
     write(
@@ -79,8 +79,8 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
     put(addr, &format!("/v1/agent/reload?{token}"), &Value::Null);
     expect("#/kv", "None are visible to you. Sign in to see all keys.", &["no keys"]);
     expect("#/kv/public/", "There are no keys here.", &["Sign in"]);
-    expect("#/locks", "None are visible to you. Sign in to see all locks.", &["no lock is held"]);
-    expect("#/overview", "No problems are visible to you", &["Nothing is wrong"]);
+    expect("#/locks", "None are visible to you. Sign in to see all locks.", &["no locks are held"]);
+    expect("#/overview", "No problems are visible to you", &["No problems found"]);
 
     let sign_in = |token: &str| {
         browser.press("Sign in");
@@ -89,15 +89,15 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
     };
     expect("#/locks", "Sign in to see all locks.", &[]);
     sign_in("sessions");
-    browser.wait_for(".hidden-by-rules", "token \"sessions\" may see no key");
+    browser.wait_for(".hidden-by-rules", "token \"sessions\" cannot see any key");
     browser.wait_for(".heading", "1 session · Your token cannot see any locks.");
     browser.wait_for("tbody td", "none visible to you");
     browser.press("Sign out");
     browser.wait_for("main", "Sign in to see all locks.");
     sign_in("operator");
     browser.wait_for("tbody td", "jobsince ");
-    browser.wait_for("tbody td", "alphaTTL of 1h");
-    expect("#/overview", "Nothing is wrong", &["visible", "unknown Sign in"]);
+    browser.wait_for("tbody td", "alphaTTL: 1h");
+    expect("#/overview", "No problems found", &["visible", "unknown Sign in"]);
     browser.wait_for(".tile", "last: deploy");
     assert_eq!(browser.errors(), [Value::Null; 0]);
 }

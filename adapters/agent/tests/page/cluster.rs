@@ -52,14 +52,14 @@ fn a_cluster_is_shown_from_its_first_agent_to_a_bad_night() {
     a_failure_is_explained_also_to_a_page_opened_later(&browser, addr);
     no_page_is_wider_than_a_phone(&browser);
     drop(alpha);
-    browser.wait_for(".outage", "Not up to date: the agent does not respond");
+    browser.wait_for(".outage", "Not up to date: the agent is not responding");
     browser.wait_for("head title", "(?)");
     assert_eq!(browser.errors(), [Value::Null; 0]);
 }
 
 /// Returns the flag with which the page advises to join.
 fn an_empty_cluster_shows_the_next_steps(browser: &Browser) -> String {
-    browser.wait_for_all("h1", &["Nothing is wrong"]);
+    browser.wait_for_all("h1", &["No problems found"]);
     browser.wait_for(".steps code", "tidings register -http-addr=127.0.0.1:");
     let join = browser.texts(".steps code")[0].rsplit(' ').next().unwrap().to_owned();
     for view in ["#/kv/", "#/locks"] {
@@ -103,7 +103,7 @@ fn problems_come_first(browser: &Browser, beta: SocketAddr) {
     browser.wait_for(".command", "payments.service.consul SRV");
     browser.wait_for(".command", "/v1/health/service/payments?passing");
     browser.wait_for(".track .critical", "");
-    browser.press("Show all output");
+    browser.press("Show full output");
     browser.wait_for("pre", "the end");
 }
 
@@ -155,7 +155,7 @@ fn a_selection_survives_updates(browser: &Browser, addr: SocketAddr) {
 fn maintenance_has_its_reason_and_is_no_problem(browser: &Browser) {
     browser.go("#/services/web");
     browser.wait_for_all(INSTANCES, &["web-1"]);
-    browser.press("Maintenance");
+    browser.press("Start maintenance");
     browser.wait_for(".checks li", "maintenance Reason: new disk");
     browser.wait_for("head title", "(1) web");
     browser.go("#/overview");
@@ -171,11 +171,11 @@ fn events_have_receipts_and_queries_responses(browser: &Browser) {
     browser.write(".card:first-child .send [name=name]", "deploy");
     browser.write(".card:first-child .send [name=payload]", "v1.2");
     browser.press("Send event");
-    browser.wait_for(".outcome", "Received: alpha and beta");
+    browser.wait_for(".outcome", "Received by: alpha and beta");
     browser.write(".card:last-child .send [name=name]", "load");
     browser.write("[name=tags]", "role");
     browser.press("Send query");
-    browser.wait_for(".outcome", "write each tag as name=expression");
+    browser.wait_for(".outcome", "must have the form name=regex");
     browser.write("[name=tags]", "");
     browser.write("[name=timeout]", "5m");
     browser.press("Send query");
@@ -188,7 +188,7 @@ fn events_have_receipts_and_queries_responses(browser: &Browser) {
     }
     browser.press("all");
     browser.write("[name=q]", "new disk");
-    browser.wait_for_all(".journal li > span", &["web on alpha is in maintenance · new disk"]);
+    browser.wait_for_all(".journal li > span", &["web on alpha entered maintenance · new disk"]);
 }
 
 fn the_doctor_runs_on_request(browser: &Browser) {
@@ -196,7 +196,7 @@ fn the_doctor_runs_on_request(browser: &Browser) {
     let script = "return performance.getEntriesByType('resource').some((it) => it.name.includes('examine'))";
     assert_eq!(browser.run(script, &[]), false);
     browser.press("Run doctor");
-    browser.wait_for(".doctor", "of 2 members reported");
+    browser.wait_for(".doctor", "of 2 members responded");
 }
 
 fn hostile_names_stay_text(browser: &Browser, addr: SocketAddr) {
@@ -244,12 +244,12 @@ fn a_failure_is_explained_also_to_a_page_opened_later(browser: &Browser, addr: S
     browser.wait_for_all(FIRST_CELLS, &["beta"]);
     browser.load("about:blank");
     browser.load(&format!("http://{addr}/ui/"));
-    for part in ["failedbetafor ", "Noticed by alpha", "Unavailable there: payments"] {
+    for part in ["failedbetafor ", "Detected by alpha", "Services unavailable on this node: payments"] {
         browser.wait_for(".verdict li:first-child", part);
     }
     assert!(!browser.texts(PROBLEMS)[0].contains("at least"));
     // Its check no longer runs, and is no problem of its own.
-    browser.wait_for_all("h1", &["2 things are wrong"]);
+    browser.wait_for_all("h1", &["2 problems found"]);
     browser.wait_for_all(".line:has(.failed) .label", &["beta"]);
     browser.wait_for(".journal", "beta failed");
     browser.go("#/nodes/beta");

@@ -62,7 +62,7 @@ fn keys_and_locks_are_managed_with_the_token_behind_a_proxy() {
 fn nothing_is_shown_without_the_token(browser: &Browser) {
     browser.write("[name=token]", "wrong");
     browser.press("Continue");
-    browser.wait_for(".token", "The agent “alpha” has refused that token");
+    browser.wait_for(".token", "The agent “alpha” rejected that token");
     assert_eq!(browser.texts("main"), [""]);
     browser.write("[name=token]", "s3cr€t");
     browser.press("Continue");
@@ -102,7 +102,7 @@ fn a_key_is_never_overwritten_unseen(browser: &Browser, addr: SocketAddr) {
     browser.write("textarea", "mine");
     call(addr, "PUT", KEY, "theirs");
     browser.press("Save");
-    browser.wait_for(".conflict", "Another client has written this key. Now its value is:theirs");
+    browser.wait_for(".conflict", "Another client changed this key. Its current value is:theirs");
     browser.wait_for_all(".editor [aria-disabled]", &[]);
     assert_eq!(entry()["Value"], "dGhlaXJz");
     browser.press("Keep mine");
@@ -111,15 +111,15 @@ fn a_key_is_never_overwritten_unseen(browser: &Browser, addr: SocketAddr) {
     assert_eq!(entry()["Value"], "bWluZQ==");
 
     browser.press("Delete");
-    browser.wait_for(".heading", "1 name here");
+    browser.wait_for(".heading", "1 entry");
     assert_eq!(call(addr, "GET", KEY, "").status, 404);
 }
 
 fn sessions_show_their_locks_and_can_be_ended(browser: &Browser, addr: SocketAddr) {
     browser.go("#/sessions");
-    browser.wait_for("main", "No session is open");
+    browser.wait_for("main", "There are no active sessions");
     let created = call(addr, "PUT", "/v1/session/create", r#"{"Name":"<b>leader</b>"}"#).json();
-    browser.wait_for("tbody tr", "no lock<b>leader</b>");
+    browser.wait_for("tbody tr", "no locks<b>leader</b>");
     let session = created["ID"].as_str().unwrap();
     assert_eq!(call(addr, "PUT", &format!("/v1/kv/job?acquire={session}"), "").json(), true);
     browser.wait_for("tbody tr", "jobsince ");

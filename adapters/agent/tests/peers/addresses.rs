@@ -45,7 +45,7 @@ fn an_address_that_comes_late_and_changes_is_followed() {
     let b = spawn(&network, "b", &[JOIN]);
     b.wait_for("Waiting for this host to get a network address", 1);
     ip_addr(&network, "b", "add 10.77.0.2/24");
-    b.wait_for("found the address for other members: 10.77.0.2:7946", 1);
+    b.wait_for("auto-detected advertise address: 10.77.0.2:7946", 1);
     let c = start(&network, "c", &[JOIN, "-iface=eth0"]);
     for (host, agent, old, new) in
         [("b", &b, "10.77.0.2", "10.77.0.22"), ("c", &c, "10.77.0.3", "10.77.0.33")]

@@ -14,7 +14,7 @@ fn step(agents: &[&Agent], file: &Path, config: &Value) {
     fs::write(file, config.to_string()).unwrap();
     for agent in agents.iter().filter(|agent| agent.program == Tidings) {
         assert_eq!(agent.stdout_of(Tidings, &["reload"]), "Configuration reloaded\n");
-        agent.wait_for("Encryption of gossip: ", 1);
+        agent.wait_for("Gossip encryption: ", 1);
     }
 }
 
@@ -111,14 +111,17 @@ fn a_rotation_stops_for_who_does_not_answer_and_goes_on_afterwards() {
     let stopped = agents[0].run_command(Tidings, &["keys", "-rotate"]);
     assert_eq!(stopped.status, Some(1));
     assert!(stopped.stdout.contains("    New key installed: 2/2\n"), "{stopped:?}");
-    assert!(stopped.stdout.contains("Error rotating key: c failed, and could not come back"), "{stopped:?}");
+    assert!(
+        stopped.stdout.contains("Error rotating key: c failed, and would be unable to rejoin"),
+        "{stopped:?}"
+    );
 
     // It comes back with the old key, which all others still have.
     agents[2].restart();
     agents[2].join(&agents[1]);
     all_alive(&agents.iter().collect::<Vec<_>>());
     let done = agents[1].stdout_of(Tidings, &["keys", "-rotate"]);
-    assert!(done.starts_with("==> Going on with the rotation of the key of 3 members...\n"), "{done}");
+    assert!(done.starts_with("==> Continuing to rotate the key of 3 members...\n"), "{done}");
     assert!(done.ends_with("    Old key removed: 3/3\n==> Successfully rotated key!\n"), "{done}");
     let again = agents[2].stdout_of(Tidings, &["keys", "-rotate", "-format=json"]);
     let again: Value = serde_json::from_str(&again).unwrap();

@@ -97,7 +97,7 @@ fn the_sender_of_an_event_gets_receipts() {
     b.join(&a);
     all_alive(&[&a, &b]);
     let reported = a.run_command(Tidings, &["event", "-wait=60s", "deploy", "v1"]);
-    assert_eq!((reported.status, &*reported.stderr), (Some(0), "2 of 2 members have it\n"));
+    assert_eq!((reported.status, &*reported.stderr), (Some(0), "2 of 2 members received the event\n"));
     assert_eq!(reported.stdout, "Event 'deploy' dispatched! Coalescing enabled: true\n");
     if !serf_is_here() {
         return;

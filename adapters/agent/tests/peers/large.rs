@@ -73,7 +73,8 @@ fn large_answers_of_ours_reach_any_originator() {
                 answers.iter().map(|(from, answer)| (from.as_str(), answer.len())).collect();
             let expected = sizes == [("t1", SIZE), ("t2", SIZE)];
             // Serf drops an answer of this size, and acknowledges the query all the same.
-            let reported = program == Serf || printed.contains("acknowledged, but not answered, by s1:");
+            let reported =
+                program == Serf || printed.contains("Warning: s1 acknowledged the query but did not respond");
             if expected && reported { Ok(()) } else { Err(format!("{sizes:?} {printed}")) }
         });
     }

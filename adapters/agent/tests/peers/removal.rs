@@ -36,7 +36,8 @@ fn a_removal_holds_for_both_programs_and_the_command_reports_it() {
         // The living object, and neither program hides them.
         let outcome = all[2].run_command(Tidings, &["force-leave", "-prune", "goes"]);
         assert_eq!((outcome.status, outcome.stdout.as_str()), (Some(1), ""), "{outcome:?}");
-        let objected = "goes is alive and has objected: it stays a member; 4 of 4 members agree\n";
+        let objected =
+            "goes is alive and refuted the removal, so it remains a member; 4 of 4 members agree\n";
         assert_eq!(outcome.stderr, objected);
         all_alive(&all.each_ref());
         // Not found dead yet when it is to go.

@@ -150,7 +150,7 @@ fn a_condition_that_does_not_hold_has_a_status_of_its_own() {
     assert_eq!(store.run(&["kv", "delete", "-recurse", ""]).0, 1, "a variable that is not set");
     assert_eq!(store.stdout_of(&["kv", "get", "a"]), "2\n");
     let (exit, stdout, stderr) = store.run(&["kv", "get", "b"]);
-    assert_eq!((exit, stdout.as_str(), stderr.as_str()), (2, "", "Error: no key 'b'\n"));
+    assert_eq!((exit, stdout.as_str(), stderr.as_str()), (2, "", "Error: key 'b' not found\n"));
 
     let session = store.stdout_of(&["session", "create", "-name=mine", "-lock-delay=0s"]);
     let held = format!("-session={}", session.trim());
@@ -299,7 +299,10 @@ fn a_semaphore_has_as_many_holders_as_its_limit_consuls_among_them() {
     let output = store.command(&["lock", "-n=2", "-timeout=300ms", "job", "echo third"]).output().unwrap();
     assert_eq!((output.status.code(), output.stdout.as_slice()), (Some(3), &b""[..]), "{output:?}");
     let output = store.command(&["lock", "-n=3", "job", "echo third"]).output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("others use this lock with -n=2"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("other clients use this lock with -n=2"),
+        "{output:?}"
+    );
     ours.signal("INT");
     assert_eq!(ours.end().0, Some(130));
 
@@ -363,7 +366,7 @@ fn who_loses_the_lock_is_stopped_with_all_that_it_started() {
     store.stdout_of(&["session", "destroy", &session]);
     let (status, printed) = ours.end();
     assert_eq!(status, Some(4), "{printed}");
-    assert!(printed.contains("the lock 'job/.lock' is lost"), "{printed}");
+    assert!(printed.contains("lost the lock 'job/.lock'"), "{printed}");
     let ended = store.file("ended");
     assert!(ended.contains("parent") && ended.contains("child"), "{ended}");
 }

@@ -88,7 +88,7 @@ fn an_export_carries_the_tokens_of_other_keys_or_warns() {
     let first = lock(old, "job");
     request(old, "DELETE", "/v1/kv/job", "");
     let (export, warning) = run(old, &["kv", "export"]);
-    assert!(export == "[]\n" && warning.contains("fencing tokens may be smaller"), "{export} {warning}");
+    assert!(export == "[]\n" && warning.contains("fencing tokens may go backward"), "{export} {warning}");
     run(idle, &["kv", "import", &export]);
     assert!(lock(idle, "job") > first, "an import without keys continues from the clock");
 

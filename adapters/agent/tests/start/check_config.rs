@@ -84,7 +84,7 @@ fn what_cannot_start_is_an_error_and_what_can_is_a_warning() {
             1,
             "'http_addr' (127.0.0.1:53530) and",
         ),
-        (r#"dns_addr = "192.0.2.1""#, 1, "this host has no address 192.0.2.1"),
+        (r#"dns_addr = "192.0.2.1""#, 1, "192.0.2.1 is not an address of this host"),
         (r#"start_join = ["a,b"]"#, 1, "give each address as a separate"),
         (r#"data_dir = "conf/a.hcl""#, 1, "not a directory"),
         (r#"data_dir = "conf" store = true"#, 1, "conf/store.log: "),
@@ -108,7 +108,7 @@ fn what_cannot_start_is_an_error_and_what_can_is_a_warning() {
             "Warning: the agent cannot connect to",
         ),
         (r#"check { name = "a" tcp = "db" interval = "1s" }"#, 0, "Warning: check \"a\" can never pass"),
-        (r#"service { name = "a.b" }"#, 0, "has a dot"),
+        (r#"service { name = "a.b" }"#, 0, "contains a dot"),
     ] {
         let keyring = format!("[{OTHER_KEY:?}, {KEY:?}]");
         let files = [("a.hcl", text), (".keyring", &keyring), ("store.log", "the log of another program\n")];
@@ -126,9 +126,9 @@ tidings agent -check-config -retry-join=127.0.0.2; echo "waits: $?"
 tidings agent -check-config -bind=127.0.0.1 -datacenter=x -wan-bind=127.0.0.1 -wan-join=gateway.invalid
 "#;
     let Some(output) = host::run(script) else { return };
-    let unknown = "Warning: 'gateway.invalid' of wan_join cannot be found yet";
+    let unknown = "Warning: cannot resolve 'gateway.invalid' in wan_join yet";
     assert_has(&output, &["Cannot start: this host has no", "alone: 1", "will wait", "waits: 0", unknown]);
-    assert_has(&output, &["typo: ==> 1 problem was found"]);
+    assert_has(&output, &["typo: ==> Found 1 problem"]);
 }
 
 #[test]

@@ -70,10 +70,10 @@ fn errors_give_advice_without_quoting_a_secret() {
         (r#"retry_join = [{ provider = "aws", secret_access_key = "S3CRET" }]"#, "'retry_join[0]' expected"),
         (r#"retry_join = ["https://user:S3CRET@host"]"#, "it is a URL"),
         (r#"wan_encrypt = [["S3CRET"]]"#, "'wan_encrypt[0]' expected"),
-        (r#"rpc_auth = 1S3CRET"#, "a text stands in quotes"),
+        (r#"rpc_auth = 1S3CRET"#, "strings must be quoted"),
         (r#"statsd_addr = "udp://user:S3CRET@host:8125""#, "'statsd_addr' is ignored"),
         (r#"statsite_addr = "user:S3CRET@host""#, "must be HOST:PORT"),
-        (r#"http_hosts = ["https://user:S3CRET@host"]"#, "must be a host name"),
+        (r#"http_hosts = ["https://user:S3CRET@host"]"#, "must be a hostname"),
         (r#"dns_addr = "127.0.0.1" recursors = ["user:S3CRET@host"]"#, "without credentials"),
         (r#"event_handlers = ["htps://host/hook?token=S3CRET"]"#, "Event '...'"),
         (r#"event_handlers = ["usr=curl -d token=S3CRET host"]"#, "Event 'usr'"),
@@ -88,7 +88,7 @@ fn errors_give_advice_without_quoting_a_secret() {
         files.push((format!("{key} = \"http://user:S3CRET@host:1\""), "without credentials"));
     }
     let flags = [
-        ("-store etcd://user:S3CRET@host", "write -store=..."),
+        ("-store etcd://user:S3CRET@host", "use -store=..."),
         ("-http-token= S3CRET", "Unexpected argument"),
         ("-retry-join provider=aws secret_access_key=S3CRET", "Unexpected argument"),
         ("\u{2013}encrypt=S3CRET", "typographic dash"),

@@ -32,7 +32,9 @@ impl Address {
         let wrong = |what: &str| Error::Invalid(format!("the store URL {what}"));
         let url = url.trim();
         let Some((scheme, rest)) = url.split_once("://") else {
-            return Err(wrong("must begin with tidings://, consul://, etcd://, zookeeper:// or exhibitor://"));
+            return Err(wrong(
+                "must begin with tidings://, consul://, etcd://, zookeeper:// or exhibitor://",
+            ));
         };
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
@@ -90,7 +92,9 @@ impl Address {
             "" => "without a value (encode '&' in a value as %26)".to_owned(),
             _ => format!("{key:?}"),
         };
-        Err(Error::Invalid(format!("{scheme}:// URL has an unknown parameter {key}; supported parameters: {known}")))
+        Err(Error::Invalid(format!(
+            "{scheme}:// URL has an unknown parameter {key}; supported parameters: {known}"
+        )))
     }
 }
 

@@ -159,7 +159,10 @@ impl Channel {
         metadata: &Metadata,
     ) -> Result<A, CallError> {
         let mut answers = self.call(method, message, Requests::Single, metadata).await?;
-        answers.next().await?.ok_or_else(|| CallError::Lost("the gRPC response contained no message".to_owned()))
+        answers
+            .next()
+            .await?
+            .ok_or_else(|| CallError::Lost("the gRPC response contained no message".to_owned()))
     }
 }
 

@@ -361,15 +361,18 @@ impl Client {
         let no_answer = |words: &str| {
             let hint = match security {
                 None => "; if it requires TLS, use etcds://",
-                Some(Security { identity: None, .. }) => "; if it requires a client certificate, configure one",
+                Some(Security { identity: None, .. }) => {
+                    "; if it requires a client certificate, configure one"
+                }
                 Some(_) => "",
             };
             CallError::NotSent(format!("the server did not respond like etcd: {words}{hint}"))
         };
         let metadata = Metadata::default();
         let response = channel.unary(STATUS, &StatusRequest {}, &metadata);
-        let status: Result<StatusResponse, _> =
-            timeout_at(deadline, response).await.map_err(|_| no_answer("timed out waiting for a response"))?;
+        let status: Result<StatusResponse, _> = timeout_at(deadline, response)
+            .await
+            .map_err(|_| no_answer("timed out waiting for a response"))?;
         let version = match status {
             Ok(status) => status.version,
             Err(CallError::NotSent(words) | CallError::Lost(words)) => return Err(no_answer(&words)),
@@ -388,8 +391,7 @@ impl Client {
         // Password hashing is slow on purpose, and the member is known to answer.
         let response =
             timeout(self.inner.config.patience, channel.unary(AUTHENTICATE, &request, &metadata)).await;
-        let response =
-            response.map_err(|_| CallError::NotSent("authentication timed out".to_owned()))?;
+        let response = response.map_err(|_| CallError::NotSent("authentication timed out".to_owned()))?;
         match response {
             Ok(AuthenticateResponse { token }) => Ok(Some(token)),
             // No token is needed.
@@ -408,7 +410,9 @@ impl Client {
         words: String,
     ) -> Attempt {
         if self.inner.config.login.is_none() {
-            return Attempt::Last(EtcdError::Refused(format!("{words}: etcd requires a user name and password")));
+            return Attempt::Last(EtcdError::Refused(format!(
+                "{words}: etcd requires a user name and password"
+            )));
         }
         let mut token = link.token.lock().await;
         if *token != refused {

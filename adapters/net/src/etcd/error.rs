@@ -74,9 +74,8 @@ impl Status {
 
     /// The error for the caller.
     pub fn error(self) -> EtcdError {
-        // The last ones are gRPC's, for what is larger still, and ours for a response.
-        let texts =
-            ["too many operations", "request is too large", "message larger than max", "an answer has"];
+        // etcd's status codes do not single these out. The last text is gRPC's, for an oversized request or response.
+        let texts = ["too many operations", "request is too large", "message larger than max"];
         if texts.iter().any(|words| self.words.contains(words)) {
             return EtcdError::TooLarge(self.words);
         }

@@ -92,7 +92,9 @@ impl EtcdConfig {
             given.iter().map(|text| endpoint(text)).collect::<Result<_, _>>()?;
         let schemes = || endpoints.iter().filter_map(|(_, secure)| *secure);
         if schemes().any(|secure| secure) && schemes().any(|secure| !secure) {
-            return Err("the etcd endpoints mix http and https: use the same scheme for all of them".to_owned());
+            return Err(
+                "the etcd endpoints mix http and https: use the same scheme for all of them".to_owned()
+            );
         }
         let path = |text: &str| Some(text).filter(|text| !text.is_empty()).map(PathBuf::from);
         let identity = match (path(&settings.cert_file), path(&settings.key_file)) {
@@ -112,7 +114,9 @@ impl EtcdConfig {
             (true, true) => None,
             (false, false) => Some(Login { user, password }),
             (false, true) if user.contains(':') => {
-                return Err("the etcd user name contains a ':': set 'user' and 'password' separately".to_owned());
+                return Err(
+                    "the etcd user name contains a ':': set 'user' and 'password' separately".to_owned()
+                );
             }
             (false, true) => return Err(format!("the etcd user {user:?} needs a password")),
             (true, false) => return Err("an etcd password is set without a user name".to_owned()),
@@ -158,7 +162,9 @@ impl Address {
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let decode = |what: &str, text: &str| {
             let decoded = percent_decode_str(text).decode_utf8();
-            decoded.map(String::from).map_err(|_| format!("the {what} in the etcd address is not valid UTF-8"))
+            decoded
+                .map(String::from)
+                .map_err(|_| format!("the {what} in the etcd address is not valid UTF-8"))
         };
         Ok(Address {
             secure: scheme == "etcds://",
@@ -181,13 +187,17 @@ fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
         Some(("http", rest)) => (rest, Some(false)),
         Some(("https", rest)) => (rest, Some(true)),
         Some(_) => {
-            return Err("an etcd endpoint must be HOST:PORT, http://HOST:PORT or https://HOST:PORT".to_owned());
+            return Err(
+                "an etcd endpoint must be HOST:PORT, http://HOST:PORT or https://HOST:PORT".to_owned()
+            );
         }
         None => (text, None),
     };
     let rest = rest.trim_end_matches('/');
     if rest.contains('@') {
-        return Err("an etcd endpoint must not contain credentials: set 'user' and 'password' instead".to_owned());
+        return Err(
+            "an etcd endpoint must not contain credentials: set 'user' and 'password' instead".to_owned()
+        );
     }
     // An IPv6 address has colons of its own, and brackets around it.
     let (host, port) = match rest.rsplit_once(':') {

@@ -141,7 +141,9 @@ fn distrust(error: &CertificateError) -> Option<&'static str> {
             "CaUsedAsEndEntity" => {
                 Some("it is self-signed and not trusted; add it to the trusted CA certificates")
             }
-            "UnsupportedCertVersion" => Some("X.509 version 1 is not supported; reissue the certificate as version 3"),
+            "UnsupportedCertVersion" => {
+                Some("X.509 version 1 is not supported; reissue the certificate as version 3")
+            }
             _ => None,
         },
         _ => None,

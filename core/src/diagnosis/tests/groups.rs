@@ -52,7 +52,10 @@ fn tcp_is_said_to_pass_only_for_the_peers_that_connected() {
         });
         only_finding(&scenario).seen
     };
-    assert_eq!(without_udp(|_| StreamTrial::Answered), "This member does not respond to UDP probes. TCP works.");
+    assert_eq!(
+        without_udp(|_| StreamTrial::Answered),
+        "This member does not respond to UDP probes. TCP works."
+    );
     assert_eq!(
         without_udp(|from| if from == 3 { StreamTrial::Answered } else { StreamTrial::Silent }),
         "This member does not respond to UDP probes. From b and c: UDP fails, TCP cannot connect. From d: UDP \
@@ -97,6 +100,9 @@ fn a_member_that_sends_pings_is_not_down_although_it_refuses_connections() {
         }
     });
     scenario.assert_findings(&[("udp", "c")]);
-    assert_eq!(only_finding(&scenario).seen, "This member can send UDP packets, but does not receive any. TCP is \
-        refused.");
+    assert_eq!(
+        only_finding(&scenario).seen,
+        "This member can send UDP packets, but does not receive any. TCP is \
+        refused."
+    );
 }

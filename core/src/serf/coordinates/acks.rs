@@ -26,7 +26,7 @@ impl Serf {
         };
         if updated.is_err() {
             cx.metrics.coordinates_rejected += 1;
-            cx.refuse(from, Refusal::Other("a coordinate that makes no sense"));
+            cx.refuse(from, Refusal::Other("an invalid coordinate"));
         }
     }
 

@@ -46,7 +46,7 @@ impl Swim {
         let accepted = incarnation_limit::accepted_incarnation(held, claimed);
         if let (None, Cause::Packet(source) | Cause::Stream(source)) = (accepted, &cx.cause) {
             let source = *source;
-            cx.refuse(source, Refusal::Other("an incarnation that cannot be true"));
+            cx.refuse(source, Refusal::Other("an implausible incarnation number"));
         }
         accepted
     }

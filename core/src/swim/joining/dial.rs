@@ -173,7 +173,7 @@ impl Swim {
         let there = |member: &&Member| member.state == State::Alive && member.addr() == peer;
         if matches!(stream.purpose, Purpose::Sync) && self.members.trie().iter().any(|member| there(&member))
         {
-            reason.push_str(", though it answers datagrams: something may block TCP to that port");
+            reason.push_str(", although it responds over UDP: a firewall may be blocking TCP on that port");
         }
         self.stream_failed(cx, id, &reason);
     }

@@ -237,9 +237,10 @@ fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
         return Ok(todo);
     }
     let (host, port) = match host_port.rsplit_once(':') {
-        Some((host, port)) => {
-            (host, port.parse().map_err(|_| format!("address {address}: '{port}' is not a valid port number"))?)
-        }
+        Some((host, port)) => (
+            host,
+            port.parse().map_err(|_| format!("address {address}: '{port}' is not a valid port number"))?,
+        ),
         None => (host_port, default_port),
     };
     if host.is_empty() || host.len() > 253 || host.contains([':', '[', ']', ' ']) {

@@ -178,7 +178,7 @@ pub fn a_file_has_one_node_at_a_time_under_any_name<H: ActorHost>() {
     symlink(&path, &link).unwrap();
     for name in [&path, &link] {
         let (kind, text) = refusal::<H>(name);
-        assert!(kind == ErrorKind::ResourceBusy && text.contains("another node uses it"), "{text}");
+        assert!(kind == ErrorKind::ResourceBusy && text.contains("another node is using it"), "{text}");
     }
     stop::<H>(&first);
     let second = open::<H>(&link).unwrap();

@@ -102,7 +102,9 @@ impl Action {
             None => Ok(action),
             Some(_) if flags.rotate => {
                 let others = "-install, -use, -remove or -list";
-                Err(Failure::Line(format!("-rotate cannot be combined with {others}; use -key to specify the new key")))
+                Err(Failure::Line(format!(
+                    "-rotate cannot be combined with {others}; use -key to specify the new key"
+                )))
             }
             Some(_) => Err(Failure::Line("Only one of -install, -use, -remove, or -list allowed".to_owned())),
         }
@@ -139,7 +141,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             return Ok(status.max(u8::from(!report.error.is_empty())));
         }
         (_, Format::Json) => {
-            return Err(Failure::Line("Error: -format=json can only be used with -list or -rotate".to_owned()));
+            return Err(Failure::Line(
+                "Error: -format=json can only be used with -list or -rotate".to_owned(),
+            ));
         }
         _ => {}
     }

@@ -7,7 +7,10 @@ use crate::cli::terminal::{Context as _, Failure, Terminal};
 use crate::util::quote::Quoted;
 
 #[derive(Debug, Parser)]
-#[command(about = "Gracefully leaves the cluster and shuts down the agent.", override_usage = "tidings leave")]
+#[command(
+    about = "Gracefully leaves the cluster and shuts down the agent.",
+    override_usage = "tidings leave"
+)]
 pub(crate) struct Flags {
     #[command(flatten)]
     rpc: RpcFlags,

@@ -249,7 +249,10 @@ impl std::fmt::Display for RotationError {
                 write!(f, "\n{GOES_ON}")
             }
             RotationError::Silent(names) if names.is_empty() => {
-                write!(f, "some members did not respond in time, although all of them are reachable. {GOES_ON}")
+                write!(
+                    f,
+                    "some members did not respond in time, although all of them are reachable. {GOES_ON}"
+                )
             }
             RotationError::Silent(names) => write!(
                 f,
@@ -264,7 +267,10 @@ impl std::fmt::Display for RotationError {
                 list(names)
             ),
             RotationError::Churn => {
-                write!(f, "members with other keys keep joining and leaving, so the rotation cannot finish. {GOES_ON}")
+                write!(
+                    f,
+                    "members with other keys keep joining and leaving, so the rotation cannot finish. {GOES_ON}"
+                )
             }
         }
     }
@@ -368,7 +374,9 @@ async fn rotate(
         report.steps.push(name);
         let unverified = usage.members.saturating_sub(usage.used.values().sum());
         let note = match (&step, unverified) {
-            (Step::Use, 1..) => format!(" ({unverified} confirmed the change, but cannot report which key is primary)"),
+            (Step::Use, 1..) => {
+                format!(" ({unverified} confirmed the change, but cannot report which key is primary)")
+            }
             _ => String::new(),
         };
         print(format!("    {line}: {0}/{0}{note}", usage.members))?;
@@ -495,7 +503,10 @@ mod tests {
         let silent = RotationError::Silent(names(&["db-1", "db-2"])).to_string();
         assert!(silent.starts_with("no response from db-1, db-2. Bring"), "{silent}");
         let failed = RotationError::Failed(names(&["db-3"])).to_string();
-        assert!(failed.contains("`tidings force-leave`") && failed.contains("Run this command again"), "{failed}");
+        assert!(
+            failed.contains("`tidings force-leave`") && failed.contains("Run this command again"),
+            "{failed}"
+        );
         let messages = [("db-4".to_owned(), "Keyring is empty (encryption not enabled)".to_owned())];
         let refused = RotationError::Refused(messages.into()).to_string();
         assert!(refused.starts_with("gossip encryption is not enabled on db-4"), "{refused}");

@@ -6,11 +6,13 @@ const NO_RAFT: &str = "remove it; Tidings does not use Raft";
 const NO_MESH: &str = "remove it; Tidings has no service mesh";
 const NO_SERVER_TLS: &str =
     "remove it; traffic between agents is encrypted with `encrypt_key` instead of TLS";
-const NO_LOG_FILE: &str = "remove it; the agent logs plain text to stdout, and to syslog if `enable_syslog` is set";
+const NO_LOG_FILE: &str =
+    "remove it; the agent logs plain text to stdout, and to syslog if `enable_syslog` is set";
 const NO_SEGMENTS: &str = "remove it; Tidings has no network segments or admin partitions";
 const NO_NODE_ID: &str = "remove it; the node ID is generated automatically and stored in `data_dir`";
 const NOT_NEEDED: &str = "remove it; Tidings has no equivalent setting";
-const SERVED: &str = "use `http_addr` and `dns_addr`, each as HOST:PORT; HTTP and DNS are disabled unless you set them";
+const SERVED: &str =
+    "use `http_addr` and `dns_addr`, each as HOST:PORT; HTTP and DNS are disabled unless you set them";
 
 /// Keys, separated by spaces, and the advice for them. A trailing `*` matches any suffix; the first match counts.
 const KEYS: &[(&str, &str)] = &[
@@ -25,7 +27,10 @@ const KEYS: &[(&str, &str)] = &[
     ("gossip_lan", "use `profile`, or `timings` to override individual values"),
     ("ui_config", "use `ui`"),
     ("acl acl_* enable_acl_replication", "define policies and tokens in an `access` block"),
-    ("tls", "use `http_cert_file`, `http_key_file` and `http_client_ca_file` for HTTP, and `encrypt_key` for gossip"),
+    (
+        "tls",
+        "use `http_cert_file`, `http_key_file` and `http_client_ca_file` for HTTP, and `encrypt_key` for gossip",
+    ),
     ("cert_file", "use `http_cert_file`"),
     ("key_file", "use `http_key_file`"),
     (
@@ -33,7 +38,10 @@ const KEYS: &[(&str, &str)] = &[
         "use `http_client_ca_file` for client certificates",
     ),
     ("verify_* auto_encrypt server_name", NO_SERVER_TLS),
-    ("telemetry", "use `statsd_addr` or `statsite_addr`; Prometheus can scrape /metrics without any extra setting"),
+    (
+        "telemetry",
+        "use `statsd_addr` or `statsite_addr`; Prometheus can scrape /metrics without any extra setting",
+    ),
     ("watches", "use `event_handlers`, or the `tidings watch` command"),
     ("serf_wan", "use `wan_bind`"),
     ("advertise_addr_wan*", "use `wan_advertise`"),

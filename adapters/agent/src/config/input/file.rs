@@ -75,7 +75,9 @@ pub(crate) fn settings_of(value: &Value) -> Result<Settings, SettingsError> {
     for (name, value) in &entries {
         let key = name.to_ascii_lowercase();
         if let Some(other) = seen.insert(key.clone(), name) {
-            errors.push(format!("'{other}' and '{name}' are the same key (keys are case-insensitive); remove one"));
+            errors.push(format!(
+                "'{other}' and '{name}' are the same key (keys are case-insensitive); remove one"
+            ));
         }
         match settings.slot(&key) {
             None => unknown.push(name.clone()),
@@ -324,10 +326,7 @@ mod tests {
                 "trailing characters at line 1 column 19: a file must contain a single JSON object with all \
                  its settings",
             ),
-            (
-                r#"{"encrypt_key": "k", "encrypt_key": ""}"#,
-                "the key 'encrypt_key' stands there twice at line 1 column 34",
-            ),
+            (r#"{"encrypt_key": "k", "encrypt_key": ""}"#, "duplicate key 'encrypt_key' at line 1 column 34"),
             (
                 r#"{"encrypt_key": "k", "Encrypt_Key": ""}"#,
                 "1 error(s) decoding:\n\n* 'Encrypt_Key' and 'encrypt_key' are the same key (keys are \

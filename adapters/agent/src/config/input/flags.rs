@@ -17,7 +17,11 @@ use crate::util::{duration, go, text};
 /// Name, value placeholder and help of the flags that are not settings. All others are in `settings.rs`.
 const FILE_FLAGS: [(&str, &str, &str); 3] = [
     ("check-config", "", "Validate the configuration and exit"),
-    ("config-dir", "dir", "Load the *.json and *.hcl files in this directory, in alphabetical order; repeatable"),
+    (
+        "config-dir",
+        "dir",
+        "Load the *.json and *.hcl files in this directory, in alphabetical order; repeatable",
+    ),
     ("config-file", "file", "JSON or HCL configuration file; later files override earlier ones; repeatable"),
 ];
 

@@ -113,9 +113,7 @@ impl<'a> Parser<'a> {
                 }
                 return match map.insert(name.clone(), value) {
                     None => Ok(()),
-                    Some(_) => {
-                        self.wrong(format!("duplicate key '{key}' in the entry that ends"))
-                    }
+                    Some(_) => self.wrong(format!("duplicate key '{key}' in the entry that ends")),
                 };
             }
             if self.peek() == Some('{') {
@@ -269,7 +267,8 @@ impl<'a> Parser<'a> {
                 self.at += digits;
                 Ok(c)
             }
-            None => self.wrong(format!("expected a valid {digits}-digit hexadecimal character code after '\\{c}'")),
+            None => self
+                .wrong(format!("expected a valid {digits}-digit hexadecimal character code after '\\{c}'")),
         }
     }
 

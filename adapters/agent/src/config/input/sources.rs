@@ -108,8 +108,10 @@ fn empty_protections(row: &Setting, empty: &[&Assignment], merged: &mut Settings
     }
     let warning = |it: &&Assignment| {
         let (key, file) = (it.key, it.file.display());
-        format!("Warning: '{key}' is empty in '{file}', so it provides no protection; set a value or \
-                 remove the setting")
+        format!(
+            "Warning: '{key}' is empty in '{file}', so it provides no protection; set a value or \
+                 remove the setting"
+        )
     };
     empty.iter().map(warning).collect()
 }

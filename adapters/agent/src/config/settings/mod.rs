@@ -31,7 +31,8 @@ macro_rules! table {
 }
 
 const SOA_MAX: usize = i32::MAX as usize;
-const CONSUL_ONLY: &str = "Accepted for Consul compatibility but ignored, because every agent has the full catalog";
+const CONSUL_ONLY: &str =
+    "Accepted for Consul compatibility but ignored, because every agent has the full catalog";
 
 /// All settings, under the headings of the reference page.
 pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {

@@ -131,7 +131,7 @@ pub(crate) async fn change(
         return Ok(());
     }
     Err(Response::refused(
-        "the change was not applied because other agents are updating prepared queries concurrently: try again"
+        "the change was not applied because other agents are updating prepared queries concurrently: try again",
     ))
 }
 
@@ -155,7 +155,9 @@ fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Respons
     }
     if is_written && bytes > BYTES_MAX {
         let message = format!(
-            "prepared queries would exceed the total size limit of {} MiB: delete some first", BYTES_MAX >> 20);
+            "prepared queries would exceed the total size limit of {} MiB: delete some first",
+            BYTES_MAX >> 20
+        );
         return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
     Ok(operations)
@@ -183,9 +185,10 @@ pub(crate) async fn load(api: &ConsulApi) -> Result<String, Response> {
     if version == NO_VERSION && !copy.is_empty() {
         // The store is a new one. Names that clients look up must not be lost with its predecessor.
         let count = copy.len();
-        api.control
-            .log()
-            .warn("store", format_args!("The store is new: uploading this agent's cached prepared queries ({count})"));
+        api.control.log().warn(
+            "store",
+            format_args!("The store is new: uploading this agent's cached prepared queries ({count})"),
+        );
         let take_back = |own: &mut QuerySet, _| {
             copy.iter().for_each(|(id, query)| _ = own.entry(id.clone()).or_insert_with(|| query.clone()));
             Ok(())
@@ -258,8 +261,7 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
         for (id, query) in batch.iter().filter(|(id, _)| !shared.contains_key(*id)) {
             let (name, why) = (&query.name, "the store is full or already has a query with that name");
             let advice = "Delete it on this agent to use the store's version";
-            let line =
-                format_args!("Prepared query {name:?} ({id}) was not replicated: {why}. {advice}");
+            let line = format_args!("Prepared query {name:?} ({id}) was not replicated: {why}. {advice}");
             api.control.log().warn("store", line);
         }
         let own = api.lookups.queries.own();

@@ -37,7 +37,9 @@ pub(crate) async fn keys(_: &ConsulApi, request: &Request) -> Response {
 pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let path = request.path.strip_prefix(KEYS).unwrap_or_default();
     if !is_escaped_well(path) {
-        return Err(Response::bad("invalid URL escape in the path: '%' must be followed by two hexadecimal digits"));
+        return Err(Response::bad(
+            "invalid URL escape in the path: '%' must be followed by two hexadecimal digits",
+        ));
     }
     if let Some(clean) = hidden(&request.path).and_then(|path| cleaned(&path)) {
         return Ok(moved(request, clean));

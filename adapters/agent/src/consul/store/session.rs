@@ -190,7 +190,9 @@ fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
     };
     if !session.node.is_empty() || session.all_checks().any(|check| check != SERF_HEALTH) {
         return wrong(
-            "a session with a Lease cannot have a Node or checks, because it expires by time alone".to_owned());
+            "a session with a Lease cannot have a Node or checks, because it expires by time alone"
+                .to_owned(),
+        );
     }
     // The store expires a session after twice its TTL.
     let (ttl, ttl_text, lock_delay) = (time / 2, text, Duration::ZERO);

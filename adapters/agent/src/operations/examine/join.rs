@@ -26,8 +26,7 @@ pub(crate) fn finding(control: &Control) -> Option<Finding> {
             " Ports 8300 and 8301 belong to Consul. Join the gossip port of a Tidings or Serf agent instead.";
     }
     if attempts.iter().any(|(method, _)| *method == JoinMethod::Snapshot) {
-        advice +=
-            " If the members listed in the snapshot are permanently gone, remove them with `tidings force-leave`.";
+        advice += " If the members listed in the snapshot are permanently gone, remove them with `tidings force-leave`.";
     }
     Some(Finding::new("join", vec![node.config().name.clone()], seen, advice))
 }

@@ -76,7 +76,8 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
             ("store-duplicate", hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
         }
         StoreState::Replaced(replaced) => {
-            let seen = format!("This host's store is not the one that the cluster has been using. {ALL_FAIL}");
+            let seen =
+                format!("This host's store is not the one that the cluster has been using. {ALL_FAIL}");
             ("store-replaced", vec![replaced.host], seen)
         }
         StoreState::Here { .. } => (

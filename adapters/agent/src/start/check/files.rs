@@ -60,7 +60,10 @@ fn check_snapshot(config: &AgentConfig, found: &mut Findings) {
                 found.add(&DataError::NoSnapshot(path.clone()), None);
             } else if restored.ignored > 0 {
                 let ignored = restored.ignored;
-                found.add(&format!("{}: the file is damaged (invalid lines: {ignored})", path.display()), None);
+                found.add(
+                    &format!("{}: the file is damaged (invalid lines: {ignored})", path.display()),
+                    None,
+                );
             }
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {}

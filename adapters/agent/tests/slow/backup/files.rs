@@ -134,20 +134,20 @@ fn a_file_that_is_no_complete_backup_changes_nothing() {
     };
     let path = dir.path().join("bad.snap");
     for (file, status, expected) in [
-        (Vec::new(), 400, "this is no backup"),
+        (Vec::new(), 400, "not a backup"),
         (b"[]".to_vec(), 400, "tidings kv import"),
-        ([&good[..], b"\n"].concat(), 400, "more data follows"),
+        ([&good[..], b"\n"].concat(), 400, "unexpected data after the end"),
         (altered(0), 400, "checksum of meta.json"),
         (altered(1), 400, "checksum of state.bin"),
         (pack(&files[..2]), 400, "SHA256SUMS is missing"),
         (pack(&[&files[..], &files[..1]].concat()), 400, "unexpected file"),
-        (gzip(header("state.bin", 1 << 30).as_bytes()), 413, "at most 536870912"),
+        (gzip(header("state.bin", 1 << 30).as_bytes()), 413, "exceeds the limit of 536870912"),
         (with("Tidings", Value::Null), 400, "consul kv export"),
-        (with("Tidings", json!({"Format": 2})), 400, "format 2"),
-        (with("Index", json!(1)), 400, "does not describe"),
-        (sealed(&meta, &state[..state.len() - 1]), 400, "cannot be read from byte"),
-        (with_key(b"", 1), 400, "an entry that no backup has"),
-        (with_key(b"a", 1 << 60), 400, "no store has the index"),
+        (with("Tidings", json!({"Format": 2})), 400, "format version 2"),
+        (with("Index", json!(1)), 400, "meta.json does not match state.bin"),
+        (sealed(&meta, &state[..state.len() - 1]), 400, "is corrupt at byte"),
+        (with_key(b"", 1), 400, "contains an invalid entry"),
+        (with_key(b"a", 1 << 60), 400, "is out of range"),
     ] {
         let answer = upload(http, "/v1/snapshot", &file);
         assert!(answer.status == status && answer.text().contains(expected), "{expected}: {}", answer.text());

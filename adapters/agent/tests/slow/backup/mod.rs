@@ -179,7 +179,7 @@ fn a_store_in_etcd_is_restored_unless_tokens_would_shrink() {
     put(disk, "from-disk", "1");
     report(disk, &["backup"], &file);
     let (exit, _, error) = run(http, &["restore"], &file);
-    assert!(exit == 1 && error.contains("fencing tokens would be smaller"), "{error}");
+    assert!(exit == 1 && error.contains("fencing tokens would go backward"), "{error}");
     assert_eq!(entry(http, "from-disk"), Value::Null);
     report(http, &["restore", "-force"], &file);
     let moved = entry(http, "from-disk");

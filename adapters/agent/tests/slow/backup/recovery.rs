@@ -80,7 +80,7 @@ fn an_interrupted_restore_into_etcd_is_reported_until_it_is_repeated() {
     let (agent, http) = start(dir.path(), "alpha", &[&flag]);
     let (exit, _, error) = run(http, &["restore", "-force"], &file);
     assert!(exit == 1 && error.contains("run it again"), "{error}");
-    agent.wait_for("Failed to restore a backup: the restore has stopped", 1);
+    agent.wait_for("Failed to restore a backup: the restore stopped", 1);
     drop(agent);
 
     etcd.kill();

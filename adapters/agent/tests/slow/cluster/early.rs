@@ -14,7 +14,8 @@ fn command(http: SocketAddr, words: &[&str]) -> Process {
     Process::spawn(command.args(words).env("TIDINGS_HTTP_ADDR", http.to_string()).stderr(Stdio::piped()))
 }
 
-const NO_STORE: &str = "start one agent of the cluster with -store (501 Not Implemented); trying for 30 s\n";
+const NO_STORE: &str =
+    "start one agent in the cluster with -store (501 Not Implemented); retrying for up to 30 s\n";
 const UNAVAILABLE: &str = "Warning: No cluster leader: the store host \"holder\" ";
 
 #[tokio::test]
@@ -54,7 +55,7 @@ async fn a_store_that_never_comes_is_an_error_after_half_a_minute() {
     let (status, printed) = command(agent.http, &["kv", "get", "a"]).end();
     assert_eq!(status, Some(1), "{printed}");
     assert!(
-        printed.ends_with("start one agent of the cluster with -store (501 Not Implemented)\n"),
+        printed.ends_with("start one agent in the cluster with -store (501 Not Implemented)\n"),
         "{printed}"
     );
     assert!(begun.elapsed().as_secs() >= 25, "{:?}", begun.elapsed());

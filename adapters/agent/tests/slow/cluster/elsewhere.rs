@@ -99,7 +99,7 @@ async fn of_two_stores_none_answers_until_one_is_removed() {
     let mut second = Agent::start(dir.path(), "second", &["-store"], &[&first]);
     let both = |answer: Response| {
         answer.status == 500
-            && answer.text().contains("several agents have a store: \"first\" and \"second\"")
+            && answer.text().contains("multiple agents host a store: \"first\" and \"second\"")
     };
     for http in [first.http, second.http, other.http] {
         until_async("both are named", async || both(get(http, "/v1/kv/x").await)).await;
@@ -144,7 +144,7 @@ async fn only_the_agent_itself_can_announce_its_store() {
     ] {
         let answer = put(http, path, &body.to_string()).await;
         assert!(answer.status >= 400, "{path} {body}: {}", answer.text());
-        assert!(answer.text().contains("announced by agents themselves"), "{path}: {}", answer.text());
+        assert!(answer.text().contains("reserved for agents"), "{path}: {}", answer.text());
     }
     assert_eq!(put(other.http, "/v1/kv/x", "1").await.json(), json!(true));
 }

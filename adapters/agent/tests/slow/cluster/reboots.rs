@@ -168,7 +168,7 @@ async fn a_dev_agent_keeps_its_own_store_and_a_second_store_leaves_when_stopped(
     let dev = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", &join]);
     assert_eq!(get(dev.shown("HTTP addr"), "/v1/kv/x").await.status, 404);
     let mut second = Agent::start(dir.path(), "second", &["-store"], &[&other]);
-    second.process().wait_for("several agents have a store", 1);
+    second.process().wait_for("multiple agents host a store", 1);
     second.stop("INT");
     other.process().wait_for("EventMemberLeave: second", 1);
     reads_the_key(&other).await;

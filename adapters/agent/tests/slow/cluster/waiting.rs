@@ -77,7 +77,7 @@ async fn clients_that_wait_for_many_things_leave_room_for_writes() {
     let index = write_keys(other.http, REQUESTS_MAX).await;
     let clients: Vec<_> =
         (0..REQUESTS_MAX).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
-    let refused = "Refusing requests: clients of this agent wait for changes of";
+    let refused = "Refusing requests: too many blocking queries: this agent is already forwarding";
     until_async("there are too many", async || other.process().printed().contains(refused)).await;
     let begun = Instant::now();
     for _ in 0..20 {

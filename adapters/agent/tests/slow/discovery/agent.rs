@@ -248,14 +248,14 @@ async fn what_an_agent_refuses_is_reported_without_the_token() {
 #[test]
 fn invalid_urls_of_agents_are_explained() {
     for (url, expected) in [
-        ("tidings://", "takes 1 to 16 hosts, such as tidings://127.0.0.1:8500"),
-        ("consul://s3cret@a", "give the token as ?token="),
-        ("consul://a:x", r#""a" is no host with a port"#),
-        ("consul://::1", "is no host with a port"),
+        ("tidings://", "must list 1 to 16 hosts, as in tidings://127.0.0.1:8500"),
+        ("consul://s3cret@a", "pass the token as ?token="),
+        ("consul://a:x", r#""a" is invalid: use HOST:PORT"#),
+        ("consul://::1", "is invalid: use HOST:PORT"),
         ("consul://a?tls=maybe", "tls=true or tls=false"),
-        ("consul://a?token=s3%0acret", "characters that no token has"),
-        ("consul://a?tokne=s3cret", r#"no parameter "tokne"; there are: token, dc, tls, ca"#),
-        ("consul://a/b//c", "no empty part"),
+        ("consul://a?token=s3%0acret", "token that contains invalid characters"),
+        ("consul://a?tokne=s3cret", r#"unknown parameter "tokne"; supported parameters: token, dc, tls, ca"#),
+        ("consul://a/b//c", "segments must not be empty"),
     ] {
         let error = Discovery::open(url).unwrap_err().to_string();
         assert!(error.contains(expected) && !error.contains("cret"), "{url}: {error}");

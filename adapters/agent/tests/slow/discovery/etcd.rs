@@ -147,7 +147,10 @@ async fn passwords_and_certificates_let_in_who_has_them() {
     let certificates = closed.at("", "").split_once('?').unwrap().1.to_owned();
     for (url, expected) in [
         (closed.at("me:s3cretx@", "mine"), "authentication failed, invalid user ID or password"),
-        (closed.at("me:s3cret@", "others"), r#"the user needs readwrite on keys that begin with "/others/""#),
+        (
+            closed.at("me:s3cret@", "others"),
+            r#"the user needs readwrite permission on the key prefixes "/others/""#,
+        ),
         // Without a password etcd takes the name in the certificate, and has no such user.
         (closed.at("", "mine"), "permission denied"),
     ] {
@@ -163,7 +166,7 @@ async fn passwords_and_certificates_let_in_who_has_them() {
     }
     let client = &closed.etcd.client;
     for (url, expected) in [
-        (format!("etcd://{client}"), "if it requires TLS, write etcds://"),
+        (format!("etcd://{client}"), "if it requires TLS, use etcds://"),
         (format!("etcds://{client}?ca={}", closed.certificates.ca), "if it requires a client certificate"),
         (format!("etcds://{client}"), "tls: "),
         (format!("etcds://{client}?{certificates}x"), "no such file"),
@@ -176,19 +179,19 @@ async fn passwords_and_certificates_let_in_who_has_them() {
 #[tokio::test]
 async fn errors_are_reported() {
     for (url, expected) in [
-        ("etcd:///x", "names no host: write etcd://HOST:2379"),
-        ("etcd://a?layout=consul", "there are: reception, discoverd"),
-        ("etcd://a?cert=c", "needs both cert= and key="),
-        ("etcd://a?prefix=c", r#"no parameter "prefix"; there are: layout, ca, cert, key"#),
+        ("etcd:///x", "is missing a host: use etcd://HOST:2379"),
+        ("etcd://a?layout=consul", "use reception or discoverd"),
+        ("etcd://a?cert=c", "must set both cert= and key="),
+        ("etcd://a?prefix=c", r#"unknown parameter "prefix"; supported parameters: layout, ca, cert, key"#),
         ("etcd://me@a", "needs a password"),
-        ("etcd://me:s3cret@a:x", "no port from 1 to 65535"),
+        ("etcd://me:s3cret@a:x", "a port from 1 to 65535"),
     ] {
         let error = Discovery::open(url).unwrap_err().to_string();
         assert!(error.contains(expected) && !error.contains(PASSWORD), "{error}");
     }
     let tagged = Registration::new("web", 1).tag("blue");
     let error = Discovery::open("etcd://a?layout=discoverd").unwrap().register(tagged).unwrap_err();
-    assert!(error.to_string().contains("has tags, which layout=discoverd does not store"), "{error}");
+    assert!(error.to_string().contains("has tags, which layout=discoverd cannot store"), "{error}");
     if !is_installed() {
         return;
     }

@@ -217,7 +217,7 @@ async fn calls_are_shared_by_weight(place: &impl Place) {
     let discovery = place.discovery();
     let large = discovery.register(service("weighted", LONG).id("large").weights(3, 0));
     if place.url().is_some_and(|url| url.contains("layout=curator")) {
-        return assert!(large.unwrap_err().to_string().contains("which layout=curator does not store"));
+        return assert!(large.unwrap_err().to_string().contains("which layout=curator cannot store"));
     }
     let _large = large.unwrap();
     let _small = discovery.register(service("weighted", LONG).id("small")).unwrap();

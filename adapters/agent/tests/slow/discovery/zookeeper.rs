@@ -148,10 +148,10 @@ async fn exhibitor_knows_the_servers() {
     let url = exhibitor(answer.clone()).await;
     let discovery = Discovery::open(&format!("exhibitor://{url}?prefix=apps")).unwrap();
     for (text, expected) in [
-        ("503 Service Unavailable\n", "is unavailable: it answers 503 Service Unavailable"),
-        ("404 Not Found\n", "refuses: it answers 404 Not Found"),
-        ("200 OK\n<html>", "refuses: its answer is no list of servers: "),
-        ("200 OK\n{\"servers\":[],\"port\":2181}", "is unavailable: it knows no servers of ZooKeeper now"),
+        ("503 Service Unavailable\n", "is unavailable: it returned 503 Service Unavailable"),
+        ("404 Not Found\n", "rejected the request: it returned 404 Not Found"),
+        ("200 OK\n<html>", "rejected the request: the response is not a server list: "),
+        ("200 OK\n{\"servers\":[],\"port\":2181}", "is unavailable: it currently lists no ZooKeeper servers"),
     ] {
         set_answer(text);
         let error = discovery.list("web").await.unwrap_err().to_string();
@@ -176,13 +176,13 @@ async fn exhibitor_knows_the_servers() {
 #[tokio::test]
 async fn what_makes_no_sense_is_named() {
     for (url, expected) in [
-        ("zookeeper://", "names no server: write zookeeper://HOST:2181"),
-        ("zookeeper://a:b", r#""a:b" is no address"#),
-        ("zookeeper://a/x/../y", "ZooKeeper does not take '.' and '..'"),
-        ("zookeeper://a?layout=java", r#"there is no layout "java""#),
-        ("zookeeper://a?layuot=curator", r#"no parameter "layuot"; there are: layout"#),
+        ("zookeeper://", "is missing a server: use zookeeper://HOST:2181"),
+        ("zookeeper://a:b", r#""a:b" is not a valid address"#),
+        ("zookeeper://a/x/../y", "ZooKeeper does not allow '.' or '..'"),
+        ("zookeeper://a?layout=java", r#"unknown layout "java""#),
+        ("zookeeper://a?layuot=curator", r#"unknown parameter "layuot"; supported parameters: layout"#),
         ("exhibitor://a", "exhibitor://HOST:8080/exhibitor/v1/cluster/list"),
-        ("exhibitor://me:s3cret@a/list", "takes no user and no password"),
+        ("exhibitor://me:s3cret@a/list", "do not accept a user or password"),
     ] {
         let error = Discovery::open(url).unwrap_err().to_string();
         assert!(error.contains(expected) && !error.contains("s3cret"), "{url}: {error}");
@@ -190,7 +190,7 @@ async fn what_makes_no_sense_is_named() {
     let addr = own_addr();
     let discovery = Discovery::open(&format!("zookeeper://me:s3cret@{addr}/apps")).unwrap();
     let error = discovery.register(Registration::new("web", 80).id("😀")).unwrap_err().to_string();
-    assert_eq!(error, "the ID of an instance has a '😀', which ZooKeeper does not take in names");
+    assert_eq!(error, "the instance ID contains '😀', which ZooKeeper does not allow in node names");
     let error = discovery.list("web").await.unwrap_err().to_string();
     let expected = format!("zookeeper://{addr} is unavailable: dial tcp {addr}: connect: connection refused");
     assert_eq!(error, expected);
@@ -209,19 +209,22 @@ async fn a_refusal_explains_what_to_do() {
     let own = owner.register(web("own")).unwrap();
     own.accepted().await.unwrap();
     for (user, expected) in [
-        ("", "give the URL a user who has it, zookeeper://USER:PASSWORD@HOST"),
+        ("", "add an authorized user to the URL, as in zookeeper://USER:PASSWORD@HOST"),
         ("me:0ther@", "the user in the URL has no permission for /apps/web/"),
     ] {
         let other = open(user);
         assert_eq!(other.list("web").await.unwrap().available().len(), 1, "all may read");
         let refused = other.register(web("other")).unwrap();
         let error = refused.accepted().await.unwrap_err().to_string();
-        assert!(error.contains("refuses") && error.contains(expected) && !error.contains("0ther"), "{error}");
+        assert!(
+            error.contains("rejected the request") && error.contains(expected) && !error.contains("0ther"),
+            "{error}"
+        );
     }
     // The seat of a leader would be free long before it knows.
     let error = owner.election("boss").ttl(Duration::from_secs(3600)).lead().await.unwrap_err();
     assert!(
-        matches!(error, Error::Refused { .. }) && error.to_string().contains("a TTL of 600 s"),
+        matches!(error, Error::Refused { .. }) && error.to_string().contains("a TTL of at most 600 s"),
         "{error}"
     );
 }

@@ -164,6 +164,7 @@ async fn all_keys_of_a_session_are_freed_however_large_they_are_and_whatever_bec
         .await;
     }
     let printed = log(&agent);
-    let lines: Vec<&str> = printed.lines().filter(|line| line.contains("stay locked")).collect();
+    let lines: Vec<&str> =
+        printed.lines().filter(|line| line.contains("Failed to release the locks")).collect();
     assert!(lines.len() == 1 && lines[0].contains(&first) && lines[0].contains("k/few/b"), "{printed}");
 }

@@ -34,7 +34,7 @@ async fn while_it_is_unavailable_nothing_is_there_nor_missing() {
         assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
     }
     let printed = log(&agent);
-    assert!(printed.contains("keys and sessions are unavailable"), "{printed}");
+    assert!(printed.contains("Keys and sessions are unavailable"), "{printed}");
     assert!(printed.contains("connection refused"), "{printed}");
     etcd.start();
     etcd.wait_until_ready();
@@ -105,7 +105,11 @@ async fn a_write_whose_answer_is_lost_is_not_called_done_nor_undone_nor_sent_aga
     assert_eq!(put(addr, "/v1/kv/a", "first").await.text(), "true");
     let answer = put(addr, "/v1/kv/a", "the last words").await;
     assert_eq!(answer.status, 500);
-    assert!(answer.text().starts_with("it is not known whether this was stored"), "{}", answer.text());
+    assert!(
+        answer.text().starts_with("it is not known whether the write was committed"),
+        "{}",
+        answer.text()
+    );
     // Etcd has got it, and may still be writing.
     let found = async { while get(addr, "/v1/kv/a?raw").await.text() != "the last words" {} };
     tokio::time::timeout(Duration::from_secs(60), found).await.expect("etcd has got it");
@@ -143,7 +147,7 @@ async fn users_get_what_they_may_have_and_passwords_are_never_shown() {
     for (login, prefix, expected) in [
         (format!("me:{PASSWORD}x@"), "mine", "authentication failed"),
         (format!("me:{PASSWORD}@"), "others", "permission denied"),
-        (String::new(), "mine", "it requires a user and a password"),
+        (String::new(), "mine", "etcd requires a user name and password"),
     ] {
         let agent = on("beta", &at(&login, prefix)).await;
         let answer = get(http(&agent), "/v1/kv/a").await;

@@ -160,8 +160,9 @@ impl Member {
 
     /// Probes this program's health, as an agent does, so that it turns critical if it runs but stops answering.
     async fn probe(&self, url: &str) -> Result<(), Error> {
-        let failed =
-            |reason: String| Error::unreachable(self.name(), format!("health check of {url} failed: {reason}"));
+        let failed = |reason: String| {
+            Error::unreachable(self.name(), format!("health check of {url} failed: {reason}"))
+        };
         let uri = Uri::from_str(url).map_err(|error| failed(error.to_string()))?;
         let client =
             Client::new(uri.authority().map(ToString::to_string).unwrap_or_default(), None, ANSWER_MAX);

@@ -74,7 +74,9 @@ impl AgentPool {
             return Err(wrong("URLs do not accept a user or password: pass the token as ?token=..."));
         }
         if !(1..=HOSTS_MAX).contains(&address.hosts.len()) {
-            return Err(wrong(&format!("URLs must list 1 to {HOSTS_MAX} hosts, as in {scheme}://127.0.0.1:{PORT}")));
+            return Err(wrong(&format!(
+                "URLs must list 1 to {HOSTS_MAX} hosts, as in {scheme}://127.0.0.1:{PORT}"
+            )));
         }
         let ca = address.take("ca").map(Into::into);
         let is_secure = match address.take("tls").map(|word| word.to_ascii_lowercase()).as_deref() {
@@ -245,10 +247,12 @@ impl AgentPool {
     /// Decodes the body of a successful response.
     pub(super) fn json<T: DeserializeOwned>(&self, answer: AgentResponse) -> Result<T, Error> {
         let answer = self.success(answer)?;
-        let wrong =
-            |error| Error::refused(self.name(&answer), format!(
-                "the response does not look like it came from an agent: {error}"
-            ));
+        let wrong = |error| {
+            Error::refused(
+                self.name(&answer),
+                format!("the response does not look like it came from an agent: {error}"),
+            )
+        };
         serde_json::from_slice(&answer.body).map_err(wrong)
     }
 
@@ -256,9 +260,10 @@ impl AgentPool {
     pub(super) fn failure(&self, answer: &AgentResponse) -> Error {
         let (store, status, words) = (self.name(answer), answer.status, self.words(answer));
         if let Some(name) = answer.datacenter.as_ref().filter(|_| words.contains("No path to datacenter")) {
-            return Error::refused(store, format!(
-                "{words} {name:?}: the agent does not know a datacenter with this name"
-            ));
+            return Error::refused(
+                store,
+                format!("{words} {name:?}: the agent does not know a datacenter with this name"),
+            );
         }
         match status.as_u16() {
             // An agent with a store may still be starting.
@@ -269,8 +274,11 @@ impl AgentPool {
             }
             408 | 429 | 500.. => Error::unreachable(store, format!("{words} ({status})")),
             401 | 403 => {
-                let hint =
-                    if self.token.is_some() { "a different token" } else { "a token (add ?token=... to the URL)" };
+                let hint = if self.token.is_some() {
+                    "a different token"
+                } else {
+                    "a token (add ?token=... to the URL)"
+                };
                 Error::refused(store, format!("{words} ({status}); it may require {hint}"))
             }
             _ => Error::refused(store, format!("{words} ({status})")),

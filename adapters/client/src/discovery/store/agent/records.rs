@@ -203,8 +203,6 @@ mod tests {
         let attributes = |count: usize| (0..count).map(|n| (n.to_string(), "größe".into())).collect();
         let instance = |count| Instance { attributes: attributes(count), ..Instance::new("web", "1", "", 0) };
         assert!(check(&instance(64)).is_ok());
-        assert!(
-            check(&instance(65)).unwrap_err().to_string().contains("64 attributes per instance, got 65")
-        );
+        assert!(check(&instance(65)).unwrap_err().to_string().contains("64 attributes per instance, got 65"));
     }
 }

@@ -373,7 +373,9 @@ fn path(what: &str, path: &str) -> Result<(), Error> {
     let is_refused =
         |c: &char| matches!(c, '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..);
     if let Some(c) = path.chars().find(is_refused) {
-        return Err(Error::Invalid(format!("{what} contains {c:?}, which ZooKeeper does not allow in node names")));
+        return Err(Error::Invalid(format!(
+            "{what} contains {c:?}, which ZooKeeper does not allow in node names"
+        )));
     }
     if path.split('/').any(|part| part == "." || part == "..") {
         return Err(Error::Invalid(format!(

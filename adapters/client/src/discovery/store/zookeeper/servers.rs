@@ -102,7 +102,9 @@ impl Servers {
         if size <= DATA_MAX {
             return Ok(());
         }
-        Err(Error::Invalid(format!("{what} is {size} bytes; ZooKeeper accepts at most {DATA_MAX} (jute.maxbuffer)")))
+        Err(Error::Invalid(format!(
+            "{what} is {size} bytes; ZooKeeper accepts at most {DATA_MAX} (jute.maxbuffer)"
+        )))
     }
 
     /// Why a record could not be written.
