@@ -1,6 +1,6 @@
 //! Three members with actors inside turmoil, through a partition: an example of a runtime with a transport of its own.
 //!
-//! It is a test of the crate that `production.md` builds. As a dependency of the workspace, turmoil would enable features of
+//! It is a test of the crate that `actor-tutorial.md` builds. As a dependency of the workspace, turmoil would enable features of
 //! tokio in all tests that the agent does not have.
 
 use std::cell::RefCell;

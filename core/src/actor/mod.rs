@@ -3,7 +3,7 @@
 //! An [`Actor`] is a state machine beside the [`Node`](crate::Node) of each member. It has one method for each kind of
 //! event, and acts through a [`Context`]: timers, requests to other members, commands to the node, and durable storage.
 //! `tidings-sim` runs it on many members with faults; `tidings-tokio` and `tidings-async-std` run it on a real network.
-//! The [front page](crate#a-service-on-every-member) has an example, `core/docs/actors.md` all rules and limits.
+//! The [front page](crate#a-service-on-every-member) has an example, `core/docs/actor-reference.md` all rules and limits.
 //!
 //! An actor must be deterministic: no clock, thread, environment, global variable, or map with a random hasher. It runs
 //! in the node's task, so slow work belongs to the rest of the program, which exchanges it by calls.

@@ -212,7 +212,7 @@ impl Node {
     /// An estimate of how many members this node reaches: itself, and the other alive members times the share of its probes
     /// that were answered in the last five probe intervals. 1 if there was no probe, as after a freeze.
     ///
-    /// It falls within seconds of a partition, long before the view does. It is no lease (`core/docs/actors.md#leases`).
+    /// It falls within seconds of a partition, long before the view does. It is no lease (`core/docs/actor-reference.md#leases`).
     #[must_use]
     pub fn reachable_members(&self, now: Time) -> usize {
         let others = self.swim.members.with_status(Status::Alive).saturating_sub(1);

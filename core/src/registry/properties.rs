@@ -1,4 +1,4 @@
-//! Properties: values that each member replicates to all (`core/docs/actors.md#properties`).
+//! Properties: values that each member replicates to all (`core/docs/actor-reference.md#properties`).
 //!
 //! A property is an instance on the node [`NODE`], with its key as the ID and its value as the only meta data. That node
 //! has no node record, so no catalog shows it, not even that of a release without properties.

@@ -1,4 +1,4 @@
-//! The invariants of multi-datacenter runs (`sim/docs/datacenters.md#invariants`).
+//! The invariants of multi-datacenter runs (`sim/docs/simulating-datacenters.md#invariants`).
 
 use std::time::Duration;
 

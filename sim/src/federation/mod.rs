@@ -1,5 +1,5 @@
 //! Simulates several datacenters: clusters of real nodes, the WAN pool of their gateways, and a real
-//! [`Border`](tidings_core::federation::Border) at each agent. `sim/docs/datacenters.md` is the manual.
+//! [`Border`](tidings_core::federation::Border) at each agent. `sim/docs/simulating-datacenters.md` is the manual.
 //!
 //! ```
 //! use tidings_sim::federation::{Figure, FederationScript, run};

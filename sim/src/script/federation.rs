@@ -1,4 +1,4 @@
-//! Scripts with several datacenters (`sim/docs/datacenters.md`).
+//! Scripts with several datacenters (`sim/docs/simulating-datacenters.md`).
 
 use std::time::Duration;
 

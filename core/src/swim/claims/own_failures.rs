@@ -1,4 +1,4 @@
-//! How a member learns that it was declared failed: [`Event::DeclaredFailed`] (`core/docs/actors.md#owners`).
+//! How a member learns that it was declared failed: [`Event::DeclaredFailed`] (`core/docs/actor-reference.md#owners`).
 
 use crate::context::Context;
 use crate::event::Event;
