@@ -89,8 +89,9 @@ pub(super) fn on_trace<R>(
             let running = seen.running.take();
             let known = running.as_ref().filter(|(known, number, _)| **known == **target && number == seq);
             let Some((.., since)) = known else {
-                let running = running.map(|(known, number, _)| (known, number));
-                let what = format!("probe {seq} ended, but the probe in progress was {running:?}");
+                let running = running
+                    .map_or("no probe".into(), |(known, number, _)| format!("probe {number} of {known}"));
+                let what = format!("probe {seq} ended, but {running} was in progress");
                 return cx.violation("M8 one probe", target, what);
             };
             if *result == ProbeResult::Acked {
@@ -151,8 +152,11 @@ fn started<R>(
     let before = if well || node.shows(&membership.view) { after } else { held(&membership.view) };
     let is_departed =
         |state: Option<State>| matches!(state, Some(State::Dead | State::Left | State::Forgotten));
-    if is_departed(before) && is_departed(after) {
-        return cx.violation(ONE, target, format!("the node probed a member whose state is {after:?}"));
+    if is_departed(before)
+        && is_departed(after)
+        && let Some(state) = after
+    {
+        return cx.violation(ONE, target, format!("the node probed a member whose state is {state:?}"));
     }
     let suspect = before == Some(State::Suspect) && after == Some(State::Suspect);
     seen.buddy = (suspect && host.config().suspicion.buddy).then(|| names.id(target));

@@ -163,11 +163,10 @@ impl Serf {
                 let latest = seen.latest.replace(seen.latest.unwrap_or(0).max(ltime));
                 if std::mem::take(&mut seen.sending)
                     && !is_held
-                    && latest.is_some_and(|latest| ltime <= latest)
+                    && let Some(latest) = latest.filter(|latest| ltime <= *latest)
                 {
-                    let what = format!(
-                        "the node gave its own event Lamport time {ltime} after witnessing {latest:?}"
-                    );
+                    let what =
+                        format!("the node gave its own event Lamport time {ltime} after witnessing {latest}");
                     return cx.violation("S1 Lamport", "", what);
                 }
                 let now = host.node()?.clocks()[1];

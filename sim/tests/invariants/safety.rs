@@ -79,7 +79,7 @@ fn one_probe_at_a_time_and_neither_of_oneself_nor_of_the_departed() {
     assert_eq!(history.probe_over("n1", 1), None);
     assert_finds(
         history.probe_over("n1", 1),
-        &["M8 one probe", "probe 1 ended, but the probe in progress was None"],
+        &["M8 one probe", "probe 1 ended, but no probe was in progress"],
     );
     assert_eq!(history.probe("n2", 2), None);
     assert_finds(history.probe("n3", 3), &["M8 one probe", "the probe of n2 was still in progress"]);
@@ -89,7 +89,7 @@ fn one_probe_at_a_time_and_neither_of_oneself_nor_of_the_departed() {
     cluster.crash(2).run(Duration::from_secs(25));
     assert_eq!(cluster.state(0, 2), Some(State::Dead));
     let mut history = History::of(cluster);
-    assert_finds(history.probe("n2", 1), &["M8 one probe", "whose state is Some(Dead)"]);
+    assert_finds(history.probe("n2", 1), &["M8 one probe", "whose state is Dead"]);
     assert_eq!(history.probe("n3", 2), None);
 }
 
