@@ -1,5 +1,5 @@
-# Completions of tidings for bash. Made from the program's own flags; put it, as "tidings", into
-# /usr/share/bash-completion/completions, or source it.
+# Bash completions for tidings, generated from its flag definitions. Install this file as
+# /usr/share/bash-completion/completions/tidings, or source it.
 
 # Flags of a command; those that take a value end in "=".
 _tidings_flags() {
@@ -405,7 +405,7 @@ _tidings_values() {
     esac
 }
 
-# Second words of the commands that begin with this one, if they have two.
+# Subcommands of a command such as "kv", if it has any.
 _tidings_second() {
     case $1 in
     handlers) echo 'add remove' ;;
@@ -459,7 +459,7 @@ _tidings() {
         fi
         command+=" ${COMP_WORDS[2]}"
     fi
-    # An equals sign is a word of its own here.
+    # Bash treats an equals sign as a separate word.
     if [[ $cur == '=' ]]; then
         flag=${COMP_WORDS[at]} cur=''
     elif [[ ${COMP_WORDS[at]} == '=' ]]; then
