@@ -72,7 +72,7 @@ pub(super) fn page_name(command: &Command) -> String {
 /// A command's page, built from its help.
 pub(super) fn command(command: &Command) -> String {
     let name = page_name(command);
-    let (synopsis, description) = super::synopsis_and_description(command);
+    let (synopsis, description) = synopsis_and_description(command);
 
     let mut page = head(&name, command.synopsis);
     let _ = writeln!(page, ".SH SYNOPSIS\n{}", line(&synopsis));
@@ -87,6 +87,15 @@ pub(super) fn command(command: &Command) -> String {
     }
     page.push_str(".SH SEE ALSO\n\\fBtidings\\fR(1)\n");
     page
+}
+
+/// The usage line of a command's help, and the paragraph below it.
+pub(super) fn synopsis_and_description(command: &Command) -> (String, String) {
+    let usage = (command.usage)();
+    let (synopsis, rest) = usage.split_once('\n').expect("a line of usage");
+    let description = rest.trim_start().split("\n\n").next().unwrap_or_default();
+    let lines: Vec<&str> = description.lines().map(str::trim).collect();
+    (synopsis.trim_start_matches("Usage: ").to_owned(), lines.join(" "))
 }
 
 fn head(name: &str, synopsis: &str) -> String {

@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 
 use super::super::Command;
 use super::super::help::grouped;
-use super::man::ENVIRONMENT;
-use super::synopsis_and_description;
+use super::man::{ENVIRONMENT, synopsis_and_description};
 
 const INTRODUCTION: &str = "\
 # Command reference

@@ -55,15 +55,6 @@ fn offered(command: &super::Command) -> Vec<FlagHelp> {
     (command.flags)().into_iter().filter(|flag| !flag.help.starts_with("(not supported)")).collect()
 }
 
-/// The usage line of a command's help, and the paragraph below it.
-fn synopsis_and_description(command: &super::Command) -> (String, String) {
-    let usage = (command.usage)();
-    let (synopsis, rest) = usage.split_once('\n').expect("a line of usage");
-    let description = rest.trim_start().split("\n\n").next().unwrap_or_default();
-    let lines: Vec<&str> = description.lines().map(str::trim).collect();
-    (synopsis.trim_start_matches("Usage: ").to_owned(), lines.join(" "))
-}
-
 /// Whether the words of a command are files.
 fn takes_files(command: &super::Command) -> bool {
     (command.usage)()
