@@ -69,6 +69,10 @@ impl Violation {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at {} ({}): {}", self.invariant, self.at, self.members.join(", "), self.what)
+        write!(f, "{} at {}", self.invariant, self.at)?;
+        if !self.members.is_empty() {
+            write!(f, " ({})", self.members.join(", "))?;
+        }
+        write!(f, ": {}", self.what)
     }
 }

@@ -189,5 +189,5 @@ fn no_command_lets_a_name_steer_the_terminal() {
 fn a_flag_copied_with_a_typographic_dash_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let (status, output) = start_alpha(dir.path(), &["\u{2013}dev"]).end();
-    assert!(status == Some(1) && output.contains("write -dev"), "{output}");
+    assert!(status == Some(1) && output.contains("use -dev"), "{output}");
 }

@@ -19,7 +19,7 @@ fn a_start_that_cannot_work_prints_why_in_one_line() {
         (
             vec!["-rest-addr=0.0.0.0:0".into()],
             "REST on 0.0.0.0:0 can be reached from other hosts, so anyone could register and deregister services: \
-             set -http-token, or set -http-open to accept the risk"
+             set -http-token, configure ACLs (`access`), or set -http-open to accept the risk"
                 .to_owned(),
         ),
         (

@@ -147,7 +147,8 @@ fn a_start_that_cannot_work_prints_why_in_one_line() {
         (
             vec!["-http-addr=0.0.0.0:0".into()],
             "HTTP on 0.0.0.0:0 can be reached from other hosts, so anyone could register and deregister services: \
-             set -http-token, enable TLS with -http-cert-file and -http-key-file, or set -http-open to accept the risk"
+             set -http-token, configure ACLs (`access`), enable TLS with -http-cert-file and -http-key-file, \
+             or set -http-open to accept the risk"
                 .to_owned(),
         ),
         (vec!["-data-dir=file".into()], "Failed to start the Serf agent: mkdir file: file exists".to_owned()),

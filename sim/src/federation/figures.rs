@@ -49,21 +49,21 @@ impl Figure {
     /// The title of the figure's table row, and its unit.
     const fn row(self) -> (&'static str, &'static str) {
         match self {
-            Figure::LocalQuestion => ("D1 question at home", MILLISECONDS),
-            Figure::FirstWithGatewaysDown => ("D2 gateways down: first question", MILLISECONDS),
-            Figure::LaterWithGatewaysDown => ("D2 gateways down: later question", MILLISECONDS),
+            Figure::LocalQuestion => ("D1 local query", MILLISECONDS),
+            Figure::FirstWithGatewaysDown => ("D2 gateways down: first query", MILLISECONDS),
+            Figure::LaterWithGatewaysDown => ("D2 gateways down: later query", MILLISECONDS),
             Figure::ChangeWithGatewaysDown => ("   gateways down: change", MILLISECONDS),
-            Figure::FirstQuestion => ("D3 first question", ROUND_TRIPS),
-            Figure::LaterQuestion => ("D3 later question", MILLISECONDS),
+            Figure::FirstQuestion => ("D3 first query", ROUND_TRIPS),
+            Figure::LaterQuestion => ("D3 later query", MILLISECONDS),
             Figure::Change => ("D3 change", ROUND_TRIPS),
             Figure::CloseChange => ("D3 change soon after another", ROUND_TRIPS),
-            Figure::QuestionWithLoss => ("   loss: first question", MILLISECONDS),
-            Figure::ErrorWithLoss => ("   loss: error instead", MILLISECONDS),
+            Figure::QuestionWithLoss => ("   loss: first query", MILLISECONDS),
+            Figure::ErrorWithLoss => ("   loss: error response", MILLISECONDS),
             Figure::KnownAfterStart => ("D4 known after the start", SECONDS),
-            Figure::KnownAfterCut => ("D4 known after a cut", SECONDS),
+            Figure::KnownAfterCut => ("D4 known after a partition", SECONDS),
             Figure::KnownAfterReturn => ("D4 known after a gateway's return", SECONDS),
-            Figure::OtherKey => ("D5 refused: another key", MILLISECONDS),
-            Figure::Disputed => ("D6 refused: disputed name", MILLISECONDS),
+            Figure::OtherKey => ("D5 rejected: wrong WAN key", MILLISECONDS),
+            Figure::Disputed => ("D6 rejected: disputed name", MILLISECONDS),
         }
     }
 }
@@ -103,7 +103,7 @@ impl Figures {
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:34} {:>8} {:>9} {:>9} {:>9}", "", "samples", "median", "99 %", "most")?;
+        write!(f, "{:34} {:>8} {:>9} {:>9} {:>9}", "", "samples", "median", "99 %", "max")?;
         for (figure, samples) in &self.0 {
             let mut sorted = samples.clone();
             sorted.sort_by(f64::total_cmp);

@@ -168,7 +168,7 @@ fn errors_are_reported_with_line_key_and_what_is_allowed() {
 fn impossible_requests_are_refused() {
     let good = script("partition");
     for (args, part) in [
-        (vec!["check", good.as_str(), "--seeds", "9..3"], "below"),
+        (vec!["check", good.as_str(), "--seeds", "9..3"], "less than the end"),
         (vec!["check", good.as_str(), "--jobs", "0"], "1..=1024"),
         (vec!["check", good.as_str(), "--budget", "long"], "not a duration"),
         (vec!["check", good.as_str(), "--json", "/nonexistent/dir/x.json"], "cannot write /nonexistent"),
@@ -335,7 +335,7 @@ fn scripts_of_several_datacenters_are_run_and_checked() {
     let [good, bad] = [("dc-good.toml", ""), ("dc-bad.toml", "control = 'all-dial'")]
         .map(|(name, control)| file(name, &text_of(control)).display().to_string());
     for (args, status, printed) in [
-        (&["run", &good, "--twice"][..], 0, "D3 first question"),
+        (&["run", &good, "--twice"][..], 0, "D3 first query"),
         (&["check", &good, "--seeds", "0..2"], 0, "D4 known after the start"),
         (&["check", &bad, "--seeds", "4..6"], 1, "dc-bad.toml --seed 4"),
         (&["run", &bad], 1, "violation: D5 closed border"),

@@ -18,7 +18,7 @@ fn who_suspects_counts_once_and_never_lengthens_the_suspicion() {
     for (from, confirmations, remaining, wrong) in [
         ("n3", 1, 8, None),
         ("n3", 1, 10, None),
-        ("n3", 1, 11, Some("longer")),
+        ("n3", 1, 11, Some("extended")),
         ("n3", 2, 8, Some("counted 2 confirmations, which does not match")),
         ("n1", 1, 8, Some("from n1 was counted twice")),
     ] {

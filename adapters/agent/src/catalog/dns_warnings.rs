@@ -64,7 +64,7 @@ mod tests {
             assert_eq!(of("web", address), [""; 0], "{address}");
         }
         for (name, address, expected) in [
-            ("web", "http://10.0.0.6", "address \"http://10.0.0.6\": it is a URL"),
+            ("web", "http://10.0.0.6", "address \"http://10.0.0.6\" cannot be served over DNS: it is a URL"),
             ("web", "[fd00::1]", "without brackets"),
             ("web", "h:80", "set the port in its separate field"),
             ("web", "[fd00::1]:80", "set the port in its separate field"),

@@ -327,7 +327,7 @@ fn served(
         let or_tls = if what == "HTTP" { ", enable TLS with -http-cert-file and -http-key-file" } else { "" };
         return Err(format!(
             "{what} on {addr} can be reached from other hosts, so anyone could register and deregister services: \
-             set -http-token{or_tls}, or set -http-open to accept the risk"
+             set -http-token, configure ACLs (`access`){or_tls}, or set -http-open to accept the risk"
         ));
     }
     Ok((addr, token))

@@ -158,7 +158,7 @@ mod tests {
         let mut text = String::new();
         for (heading, rows) in SECTIONS {
             text += &format!(
-                "\n### {heading}\n\n| Prometheus | type | unit | meaning | name |\n|---|---|---|---|---|\n"
+                "\n### {heading}\n\n| Prometheus name | Type | Unit | Description | Internal name |\n|---|---|---|---|---|\n"
             );
             for (name, kind, unit, meaning) in *rows {
                 let served = (*heading != PUSHED_ONLY).then(|| format!("`{}`", prometheus_name(name)));

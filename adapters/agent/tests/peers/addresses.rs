@@ -53,7 +53,7 @@ fn an_address_that_comes_late_and_changes_is_followed() {
         wait_until_alive_at(&network, &format!("{old}:7946"));
         ip_addr(&network, host, &format!("del {old}/24"));
         ip_addr(&network, host, &format!("add {new}/24"));
-        agent.wait_for(&format!("The address of this host has changed: {new}:7946"), 1);
+        agent.wait_for(&format!("The address of this host has changed: now advertising {new}:7946"), 1);
         wait_until_alive_at(&network, &format!("{new}:7946"));
         wait_until("the new address in the snapshot", || {
             let lines = fs::read_to_string(&snapshot).unwrap();

@@ -221,7 +221,7 @@ fn an_import_beyond_a_limit_writes_nothing() {
     for (key, size) in [("z", 180_000), ("z//z", 150_000)] {
         let file = json!([{"key": "a", "value": "MQ=="}, {"key": key, "value": "YWJj".repeat(size)}]);
         let (exit, _, stderr) = store.run(&["kv", "import", &file.to_string()]);
-        assert!(exit == 1 && stderr.contains("entry 2") && stderr.contains("at most 52"), "{stderr}");
+        assert!(exit == 1 && stderr.contains("entry 2") && stderr.contains("the limit is 52"), "{stderr}");
         assert!(store.entries().is_empty());
     }
 }

@@ -161,7 +161,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "HTTP status returned when a client updates an unknown check: 404, or 500 as in older Consul versions",
             default("404");
         "limits.http_max_conns_per_client" => Int(http.connections_per_client),
-            "Maximum number of concurrent HTTP connections from one client address", default("200"), range(1, 65_536);
+            "Maximum number of concurrent blocking queries from one client address; twice as many connections are allowed", default("200"), range(1, 65_536);
     }
     "Access control" {
         "access" => Access(access.blocks),
@@ -253,6 +253,6 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "store.ca_file" => Text(etcd.ca_file), "PEM file with the CA certificates used to verify etcd";
         "store.cert_file" => Text(etcd.cert_file), "PEM file with the client certificate for etcd";
         "store.key_file" => Text(etcd.key_file), "PEM file with the private key for `store.cert_file`", set_once();
-        "store.prefix" => Text(etcd.prefix), "Prefix for all keys stored [in etcd](../docs/store.md)", set_once();
+        "store.prefix" => Text(etcd.prefix), "Prefix for all keys stored [in etcd](../docs/etcd.md)", set_once();
     }
 };

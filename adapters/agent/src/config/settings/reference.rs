@@ -37,11 +37,11 @@ fn tables() -> String {
     let mut text = String::new();
     for (title, rows) in SECTIONS {
         text += &format!("\n## {title}\n\n");
-        text += "| key | flag | value | default | reload | description |\n|---|---|---|---|---|---|\n";
+        text += "| Key | Flag | Value | Default | Reloadable | Description |\n|---|---|---|---|---|---|\n";
         text.extend(rows.iter().map(row));
     }
     text += "\n## Timings\n\n[Tuning gossip](../docs/timings.md) describes each key, with the defaults of all profiles. \
-        A change needs a restart.\n\n| key | value | default (`lan`) |\n|---|---|---|\n";
+        A change needs a restart.\n\n| Key | Value | Default (`lan`) |\n|---|---|---|\n";
     let mut core = resolve(&Settings::default(), &mut |_| {}).unwrap().core;
     for key in timings::keys() {
         let timing = timings::find(key).unwrap();
