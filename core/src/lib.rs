@@ -1,23 +1,26 @@
-//! Cluster membership as a pure state machine: SWIM with Lifeguard, and the events and queries of
-//! Serf, wire-compatible with both.
+//! Cluster membership, failure detection, user events and queries as a sans-I/O state machine. The protocol is SWIM
+//! with Lifeguard, and is wire-compatible with HashiCorp Serf.
 //!
-//! A [`Node`] is one member of a cluster. It makes every decision of the protocol (probing, suspicion, gossip,
-//! push/pull, events, queries, keys) and does no I/O: no clock, socket, thread, environment or global. The caller
-//! passes in each [`Input`] with the current time, and executes each [`Output`].
+//! A [`Node`] represents one member of a cluster. It makes every protocol decision: probing, suspicion, gossip,
+//! push/pull state sync, events, queries and gossip key management. It never touches a clock, socket, thread,
+//! environment variable or global variable. Instead, a *driver* passes it each [`Input`] and acts on each [`Output`].
+//!
+//! Most programs should use an existing driver, either `tidings-tokio` or `tidings-async-std`. The [`embedding`] module
+//! helps you choose, and has complete drivers for an event loop, a fixed tick and a simulator.
 //!
 //! # Driving a node
 //!
-//! 1. Pass each input to [`Node::handle_input`], with a time that never decreases.
-//! 2. Call [`Node::poll_output`] until it returns `None`, and execute the outputs.
-//! 3. Pass [`Input::Timeout`] no later than [`Node::poll_timeout`].
+//! 1. Pass each input to [`Node::handle_input`], along with the current time. The time must never go backward.
+//! 2. Call [`Node::poll_output`] until it returns `None`, and act on each output.
+//! 3. Pass [`Input::Timeout`] no later than the deadline that [`Node::poll_timeout`] returns.
 //!
-//! Several inputs before one drain are legal, draining is always legal, and superfluous time-outs
-//! are harmless. The same configuration, seed and inputs give the same outputs, byte for byte.
+//! You can pass several inputs before draining the outputs, and you can drain the outputs at any time. Extra timeouts
+//! are harmless. Given the same configuration, random seed and inputs, a node produces the same outputs, byte for byte.
 //!
-//! # Two nodes, by hand
+//! # Example: two nodes in memory
 //!
-//! No runtime, no sockets: the loop below is the whole network. One node joins the other; both
-//! then know two members.
+//! This example needs no runtime or sockets, because its loop acts as the network. One node joins the other, after
+//! which both nodes list two members.
 //!
 //! ```
 //! use core::net::SocketAddr;
@@ -35,15 +38,15 @@
 //!     Node::new(Config::lan("b", addrs[1]), [2; 32], now)?,
 //! ];
 //!
-//! // "b" joins through "a". The reply will carry the token.
+//! // "b" joins through "a". The reply to this command will carry the same token.
 //! let command = Command::Join { addresses: vec!["10.0.0.1".into()], replay: false };
 //! nodes[1].handle_input(now, Input::Command { token: Token(7), command })?;
 //!
-//! // Streams are a pair of numbers here: the dialler's and the one we accepted it under.
+//! // Each stream has two ends, stored as (node, stream ID): the connecting end and the accepting end.
 //! let mut streams: Vec<[(usize, StreamId); 2]> = Vec::new();
 //! let mut joined = None;
 //! while now < Time::ZERO + Duration::from_secs(5) {
-//!     // Drain each node, and pass its output to the other at once.
+//!     // Drain each node's outputs, and deliver them to the other node immediately.
 //!     for me in 0..2 {
 //!         while let Some(output) = nodes[me].poll_output() {
 //!             match output {
@@ -70,11 +73,11 @@
 //!                     nodes[peer].handle_input(now, Input::Stream { id, event })?;
 //!                 }
 //!                 Output::Reply { token: Token(7), result } => joined = Some(result?),
-//!                 _ => {} // events, for an application that listens
+//!                 _ => {} // an application would handle events here
 //!             }
 //!         }
 //!     }
-//!     // Then time passes, up to the next deadline of either node.
+//!     // Advance the time to the earliest deadline of either node.
 //!     now = nodes.iter().filter_map(Node::poll_timeout).min().expect("a node always has a deadline");
 //!     for node in &mut nodes {
 //!         node.handle_input(now, Input::Timeout)?;
@@ -90,13 +93,13 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! [`embedding`] has complete programs (an event loop, a fixed tick, a simulator), and explains when to use a driver
-//! instead.
-//!
 //! # A service on every member
 //!
-//! An [`Actor`] is your own state machine beside the node, with timers, requests to other members and durable storage.
-//! The same type runs in `tidings-sim`, under partitions and power losses, and in production on `tidings-tokio`.
+//! To build a distributed service on top of membership, implement [`Actor`]. An actor is a state machine that runs
+//! alongside the node. It can set timers, send requests to other members and store data durably. You can test an actor
+//! against partitions and power failures in `tidings-sim`, then run the same code in production on `tidings-tokio`.
+//!
+//! This actor counts page hits. Each page is assigned to one member, which stores the page's count on disk.
 //!
 //! ```
 #![doc = include_str!("../examples/actors/hits.rs")]
@@ -118,12 +121,12 @@
 //!  | adapters: tokio, async-std, or your own loop  |       |
 //!  | sockets, one timer, the task that owns a node |       |
 //!  +----+-------------------------------^----------+       |
-//!       | Input: datagram, stream,      | Output: datagram, | the same
-//!       | command, time-out, ...        | stream, event ... | two ways
+//!       | Input: datagram, stream,      | Output: datagram, | Input and
+//!       | command, timeout, ...         | stream, event ... | Output
 //!  +----v-------------------------------+------------------v----+
-//!  |  Node: one queue of outputs, one deadline, one generator   |
+//!  |  Node: one output queue, one deadline, one RNG             |
 //!  |  +------------------------------------------------------+  |
-//!  |  |  registry  services, checks, their spread and index  |  |
+//!  |  |  registry  service catalog, checks, replication      |  |
 //!  |  +------------------------------------------------------+  |
 //!  |  |  serf      intents, events, queries, tags, snapshots |  |
 //!  |  +------------------------------------------------------+  |
@@ -135,36 +138,43 @@
 //!  +------------------------------------------------------------+
 //! ```
 //!
-//! A received datagram moves up, starting in `datagram.rs`: `wire` decrypts and decodes it, or it is refused and
-//! counted; `swim` merges its claims about members; `serf` deduplicates intents, events and queries; `registry` merges
-//! records. Decisions move down into the output queue: updates for other members wait in `swim` for room in a packet,
-//! and the application receives [`Event`]s.
+//! An incoming datagram moves up through the layers, starting in `datagram.rs`:
 //!
-//! Each layer imports only those below it, which `core/tests/layers.rs` enforces. The interface types ([`Command`],
-//! [`Input`], [`Output`], [`Event`], [`Trace`], [`Config`], [`View`]) import data types of all layers, such as
-//! [`Member`], but no logic. Readers get a [`View`]: immutable, copied in O(1), and shared by the nodes of one process
-//! that agree ([`Node::handle_input_with`]).
+//! 1. `wire` decrypts and decodes the datagram. Invalid datagrams are rejected and counted.
+//! 2. `swim` merges updates about members.
+//! 3. `serf` deduplicates join and leave intents, user events and queries.
+//! 4. `registry` merges service catalog records.
+//!
+//! The resulting actions move down into the output queue. Updates for other members wait in `swim` until there is room
+//! in a packet, and the application receives [`Event`]s.
+//!
+//! Each layer imports only from the layers below it, which `core/tests/layers.rs` enforces. The interface types
+//! ([`Command`], [`Input`], [`Output`], [`Event`], [`Trace`], [`Config`] and [`View`]) may import data types such as
+//! [`Member`] from any layer, but no logic.
+//!
+//! Applications read the member list through a [`View`], an immutable snapshot that is cloned in O(1) time. Nodes in
+//! the same process can share identical views to save memory; see [`Node::handle_input_with`].
 //!
 //! # Resource limits
 //!
-//! Everything that a peer can grow is bounded: members, intents, events, queries, streams and their buffers, forwarded
-//! pings, queues. Invalid input is refused and counted; see [`Refusal`] and [`Metrics`].
+//! A peer cannot make a node use unbounded memory. Members, intents, events, queries, streams, stream buffers,
+//! forwarded pings and queues all have limits. Invalid input is rejected and counted; see [`Refusal`] and [`Metrics`].
 //!
 //! # Features
 //!
-//! - `std` (default): the checksum of packets uses the processor's own instructions where there are some.
-//!   Without it (`default-features = false`) this crate needs `alloc` alone, and does the same.
-//! - `testing`: the bodies of fuzz targets, and the names of deliberate bugs and rare branches, which builds
-//!   with debug assertions have then; see [`testing`].
+//! - `std` (default): computes packet checksums with dedicated CPU instructions where available. With
+//!   `default-features = false`, the crate requires only `alloc` and otherwise behaves the same.
+//! - `testing`: exposes the fuzz targets, and the names of injectable bugs and rarely taken branches. Those bugs and
+//!   branches exist only in builds with debug assertions. See [`testing`].
 //!
 //! # Compatibility
 //!
-//! A program written against a released version keeps working with every later one: replaced items are deprecated, not
-//! removed. The structs of [`config`] may gain fields: start from a preset such as [`Config::lan`] and set what
-//! differs.
+//! A program written for one release keeps working with every later release. Superseded items are deprecated rather
+//! than removed. The structs in [`config`] may gain fields, so start from a preset such as [`Config::lan`] and change
+//! the fields that you need.
 //!
-//! Modules that are hidden from this documentation serve the other Tidings crates. What a release has documented in
-//! them keeps working; new programs should not build on them.
+//! Modules hidden from this documentation exist for the other Tidings crates, and new programs should not use them. Any
+//! item in those modules that an earlier release documented continues to work.
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

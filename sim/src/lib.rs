@@ -1,14 +1,14 @@
-//! A deterministic simulator of whole Tidings clusters.
+//! A deterministic simulator for testing Tidings clusters and the services that you build on them.
 //!
-//! The simulator drives the same [`Node`](tidings_core::Node) that the agent runs, and can run a thousand nodes in one
-//! thread, in virtual time. Its network drops, delays, duplicates and corrupts packets, and its machines crash, freeze
-//! and lose power. One RNG seed determines the run, byte for byte.
+//! The simulator runs the same [`Node`](tidings_core::Node) code as the agent, in virtual time. A single thread can run
+//! a thousand nodes. The simulated network can drop, delay, duplicate and corrupt packets, and the simulated machines
+//! can crash, freeze and lose power. One random seed determines the entire run, so you can replay any failure exactly.
 //!
 //! # Building, running and inspecting a cluster
 //!
-//! A [`Plan`] describes a cluster; [`Plan::start`] creates it. Its nodes start converged, unless they are set
-//! to start [alone](Plan::alone). Time passes only in [`run`](Cluster::run) and
-//! [`eventually`](Cluster::eventually), and costs almost nothing.
+//! Describe a cluster with a [`Plan`], and call [`Plan::start`] to create it. By default, the nodes already know each
+//! other when they start. Use [`Plan::alone`] to start them unjoined. Virtual time advances only when you call a method
+//! such as [`run`](Cluster::run) or [`eventually`](Cluster::eventually), and passes much faster than real time.
 //!
 //! ```
 //! use std::time::Duration;
@@ -27,12 +27,14 @@
 //! assert_eq!(cluster.status(0, 4), Some(Status::Alive));
 //! assert_eq!(cluster.member(0, 4).unwrap().tags().get("rack"), Some("b"));
 //! assert!((0..5).all(|host| cluster.user_events(host, "deploy").len() == 1));
-//! // Below the shorthands is the node itself, as the agent would see it.
+//! // If the helper methods are not enough, inspect the node directly.
 //! let node = cluster.host(3).node().unwrap();
 //! assert_eq!(node.view().len(), 5);
 //! ```
 //!
 //! # Fault injection and assertions
+//!
+//! Inject a fault, then use [`eventually`](Cluster::eventually) to assert that a condition becomes true in time.
 //!
 //! ```
 //! use std::time::Duration;
@@ -42,27 +44,27 @@
 //! let secs = Duration::from_secs;
 //! let mut cluster = Cluster::lan(5).seed(7).start();
 //!
-//! // One host is partitioned, and is declared failed.
+//! // Partition one host from the others, which then declare it failed.
 //! cluster.run(secs(5)).partition(&[4]);
 //! cluster.eventually(secs(60), |c| c.status(0, 4) == Some(Status::Failed));
 //!
-//! // The two sides reconnect without an operator.
+//! // Once the partition heals, the two sides reconnect automatically.
 //! cluster.heal();
 //! cluster.eventually(secs(90), |c| c.converged());
 //! cluster.assert(|c| !c.heard(0, MemberEventKind::Join, 4).is_empty());
 //!
-//! // Every fault of a script is available in tests too.
+//! // Tests can inject any fault that scripts support.
 //! cluster.trouble(secs(20), FaultKind::SlowCpu { members: Pick::Random(1), service: secs(1) / 50, queue_bytes: None });
 //! cluster.loss(0.1).run(secs(20)).heal();
 //! cluster.eventually(secs(60), |c| c.converged());
 //! ```
 //!
-//! # In your tests, with many seeds
+//! # Running a test with many seeds
 //!
-//! [`each_seed`] runs a test once per seed. A failure reports the seed, the virtual time, the members that
-//! disagree, their views, the command that reproduces it (`TIDINGS_SIM_SEED=17 cargo test NAME`), and the
-//! test as a [`Script`] that the command line can shrink and trace. [`each_seed_parallel`] uses all cores. For
-//! nightly runs, set `TIDINGS_SIM_SEEDS=0..100000 TIDINGS_SIM_BUDGET=10m`.
+//! [`each_seed`] runs a test once per seed, and [`each_seed_parallel`] does the same on all cores. A failure report
+//! shows the seed, the virtual time, and the views of the members that disagree. It also includes a command that
+//! reproduces the failure (`TIDINGS_SIM_SEED=17 cargo test NAME`), and a [`Script`] of the run that you can shrink and
+//! trace with the `tidings-sim` command. For nightly runs, set `TIDINGS_SIM_SEEDS=0..100000 TIDINGS_SIM_BUDGET=10m`.
 //!
 //! ```
 //! use std::time::Duration;
@@ -83,10 +85,10 @@
 //!
 //! # Your own service
 //!
-//! Most bugs are in what an application builds on top of membership: leaders, shards, replicas. Write
-//! your service once, as an [`Actor`](tidings_core::Actor). [`Plan::actors`] runs it on each member, with
-//! its storage on the simulated disk, and `spawn_actor` in `tidings-tokio` runs the same type in
-//! production. Here is a page hit counter and its test:
+//! Most bugs are in the logic that applications build on top of membership, such as leader election, sharding and
+//! replication. To test that logic, write your service as an [`Actor`](tidings_core::Actor). [`Plan::actors`] runs the
+//! actor on every member, with its storage on a simulated disk. In production, `spawn_actor` from `tidings-tokio` runs
+//! the same code. Here is a page hit counter and its test:
 //!
 //! ```
 //! use std::{collections::BTreeMap, time::Duration};
@@ -143,7 +145,7 @@
 //!         let mut cluster = plan.actors(|_| Hits { size: 5, ..Hits::default() }).start();
 //!         let mut confirmed = 0;
 //!         for n in 1..=30 {
-//!             // At any time one of the five members has no power.
+//!             // At any given time, one of the five members is without power.
 //!             let (members, comes_back) = (Pick::Random(1), RestartMode::WithState);
 //!             cluster.trouble(secs(10), FaultKind::PowerLoss { members, comes_back });
 //!             let call = cluster.call(n as usize % 5, "/index".into());
@@ -158,18 +160,19 @@
 //! # no_confirmed_hit_is_lost();
 //! ```
 //!
-//! If you remove the `size` check, the test fails. [`Script::start_with`] and [`run::run_with`] run actors under a
-//! script's random faults, and [`shrink::shrink_with`] minimizes a failing script. `examples/lease.rs` demonstrates
-//! this with a lease that one member holds.
+//! If you remove the `size` check, the test fails. To run actors under a script's random faults, use
+//! [`Script::start_with`] or [`run::run_with`]. To minimize a failing script, use [`shrink::shrink_with`].
+//! `examples/lease.rs` demonstrates this workflow by testing an exclusive lease.
 //!
-//! A [`Rider`] is a state machine that runs only in the simulator and has its own datagrams and streams.
-//! `examples/rider.rs` uses one to show, in a few minutes of virtual time, why electing the first live
-//! member is unsafe.
+//! If your service needs to send its own datagrams or open its own streams, implement [`Rider`] instead. A rider is a
+//! state machine that runs only in the simulator. `examples/rider.rs` uses a rider to show, in a few minutes of virtual
+//! time, why it is unsafe to elect the first alive member as the leader.
 //!
-//! # Invariants: the protocol's and your own
+//! # Checking invariants
 //!
-//! [`Checks`] verifies the protocol's invariants at every event. Your own invariants can inspect the cluster after each
-//! input to a node ([`Cluster::invariant`]), or observe each packet and decision ([`Watch`]).
+//! [`Checks`] verifies the protocol's invariants at every event. To add your own invariant, use [`Cluster::invariant`],
+//! which inspects the cluster after each input to a node. To observe every packet and protocol decision, implement
+//! [`Watch`].
 //!
 //! ```
 //! use std::time::Duration;
@@ -180,17 +183,19 @@
 //! cluster.watch_from_now(Checks::new());
 //! cluster.invariant("most members are alive", |c| {
 //!     let failed = (1..8).filter(|of| c.status(0, *of) == Some(Status::Failed)).count();
-//!     (failed > 4).then(|| format!("n0 holds {failed} failed"))
+//!     (failed > 4).then(|| format!("n0 considers {failed} members failed"))
 //! });
 //! cluster.partition(&[1, 2]).run(Duration::from_secs(60)).heal();
 //!
-//! // Cut off from all others, n0 breaks the second.
+//! // Isolating n0 from all other members violates the custom invariant.
 //! cluster.partition(&[0]);
 //! let wrong = cluster.try_run(Duration::from_secs(60)).unwrap_err();
 //! assert_eq!(wrong.invariant, "most members are alive");
 //! ```
 //!
 //! # Workloads
+//!
+//! A workload generates activity on a schedule. This workload sends one user event per second for ten seconds.
 //!
 //! ```
 //! use std::time::Duration;
@@ -206,9 +211,9 @@
 //!
 //! # Scripts
 //!
-//! A script describes a run as text. It can be written by hand, generated from a seed ([`Script::expand`]) or recorded
-//! from a test ([`Cluster::script`]). Each fault has its own RNG stream, so removing one fault does not change the
-//! random choices of the others.
+//! A script describes a run as text. You can write a script by hand, generate one from a seed ([`Script::expand`]) or
+//! record one from a test ([`Cluster::script`]). Each fault has its own stream of random numbers, so removing one fault
+//! does not change the random choices of the others.
 //!
 //! ```
 //! use tidings_core::Time;
@@ -224,19 +229,21 @@
 //! let outcome = run::run(&script, 11);
 //! assert_eq!(outcome.violation, None);
 //!
-//! // What the seed drew, as a script of its own.
+//! // Expand the random faults for seed 11 into an explicit script, which produces the same run.
 //! let recorded = Script::parse(&script.expand(11).to_text())?;
 //! assert_eq!(recorded.fault.len(), 3);
 //! assert_eq!(run::run(&recorded, 11).digest, outcome.digest);
 //!
-//! // The cluster at a given time, for inspection.
+//! // Stop the run at a given time to inspect the cluster.
 //! let (cluster, violation) = run::stop_at(&script, 11, Time::from_nanos(12_500_000_000));
 //! assert_eq!((cluster.hosts().len(), violation), (6, None));
-//! assert!(shrink(&script, 11, 10).is_none(), "nothing fails that could be made smaller");
+//! assert!(shrink(&script, 11, 10).is_none(), "a passing run has nothing to shrink");
 //! # Ok::<(), String>(())
 //! ```
 //!
 //! # Forking a run
+//!
+//! [`Cluster::fork`] copies a running cluster, so that you can try different faults from the same starting point.
 //!
 //! ```
 //! use std::time::Duration;
@@ -250,15 +257,15 @@
 //! assert_ne!(calm.digest(), other.digest());
 //! ```
 //!
-//! # The parts
+//! # Main types
 //!
-//! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, [`World`] is the event loop below it.
+//! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, and [`World`] is the underlying event loop.
 //! * [`Fault`] and [`Work`] are the faults and workloads that a script schedules.
-//! * [`Watch`] observes every event, [`report::Recorder`] charts a run, and [`statistics`] aggregates many.
-//! * [`federation`] runs several datacenters.
-//! * [`Queue`] orders pending events, [`SeededRng`] makes all random choices.
+//! * [`Watch`] observes every event, [`report::Recorder`] charts a run, and [`statistics`] aggregates many runs.
+//! * [`federation`] simulates multiple datacenters.
+//! * [`Queue`] orders pending events, and [`SeededRng`] makes all random choices.
 //!
-//! Modules that are hidden from this documentation serve the command line. New programs should not use them.
+//! Modules hidden from this documentation exist for the `tidings-sim` command. New programs should not use them.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 

@@ -1,9 +1,11 @@
-//! The Tidings agent and its command line: membership, events, queries and service discovery, through the interfaces of
-//! HashiCorp Serf and Consul.
+//! The Tidings agent and command-line tool. The agent provides cluster membership, user events, queries and service
+//! discovery through the same interfaces as HashiCorp Serf and Consul.
 //!
-//! This crate is mainly a program (`tidings agent -dev`, then `tidings members`). To be a member without an agent, use
-//! [`tidings-tokio`](tidings_tokio); to call a running agent, use [`tidings-client`](tidings_client). As a library it
-//! embeds an agent in a program or a test:
+//! Most users run this crate as a program: try `tidings agent -dev`, then `tidings members`. To join a cluster from
+//! Rust without an agent, use [`tidings-tokio`](tidings_tokio). To talk to a running agent, use
+//! [`tidings-client`](tidings_client).
+//!
+//! You can also use this crate as a library, to embed a complete agent in a program or a test:
 //!
 //! ```no_run
 //! use tidings::config::{Flags, resolve};
@@ -23,42 +25,43 @@
 //!
 //! # Modules
 //!
-//! The API is [`start`], [`config`], [`control`] and [`log`]. The other modules are internals, hidden from the
-//! documentation. The program calls `cli::run_process`. Each module uses those below it:
+//! The public API consists of [`start`], [`config`], [`control`] and [`log`]. The other modules are internal and are
+//! hidden from this documentation. The binary's entry point is `cli::run_process`. The table lists modules roughly from
+//! the highest layer to the lowest. `core/tests/layers.rs` defines and enforces the exact layering.
 //!
-//! | module | purpose |
+//! | Module | Purpose |
 //! |---|---|
-//! | `cli` | the command line, one file per command, grouped by feature |
-//! | `start` | `tidings agent`, from its flags to a running agent; `-check-config` |
-//! | `daemon` | the running agent: builds, reloads and closes the parts below; signals, event dispatch, telemetry |
-//! | `rpc`, `consul`, `blued`, `joining`, `dns` | Serf's RPC, Consul's HTTP API, Blued's REST API; background joins; DNS |
-//! | `ui` | the web UI's static files |
-//! | `lookup` | services, nodes and prepared queries, for both HTTP and DNS |
-//! | `operations` | commands that RPC and HTTP share, including leave and reload |
-//! | `event_hub`, `handlers`, `checks` | event streams, event handlers, health probes |
-//! | `control` | commands to the node, with their log lines |
-//! | `federation` | routes to remote datacenters, and the cache of their responses |
-//! | `persist` | the data directory, the snapshot and the keyring file |
-//! | `config` | turns files and flags into a validated configuration |
-//! | `store` | keys, sessions and locks, on this host or in etcd |
-//! | `access` | ACL rules, tokens and authorization |
-//! | `catalog` | the live catalog of services and checks; decoding of registrations |
-//! | `web`, `tls`, `filter`, `log` | generic HTTP, certificates, filter expressions, logging |
-//! | `util` | small utilities: files, sockets, text, durations |
+//! | `cli` | The command line, with one file per command, grouped by feature |
+//! | `start` | Startup of `tidings agent`, and `-check-config` |
+//! | `daemon` | Starts, reloads and stops the components below; handles signals, event dispatch and telemetry |
+//! | `rpc`, `consul`, `blued`, `joining`, `dns` | Serf RPC, the Consul HTTP API, the Blued REST API, background joins, DNS |
+//! | `ui` | Static files for the web UI |
+//! | `lookup` | Service, node and prepared query lookups, shared by HTTP and DNS |
+//! | `operations` | Commands shared by RPC and HTTP, including leave and reload |
+//! | `event_hub`, `handlers`, `checks` | Event streams, event handlers, health checks |
+//! | `control` | Sends commands to the node and logs them |
+//! | `federation` | Routes to remote datacenters, and the cache of their responses |
+//! | `persist` | The data directory, the snapshot and the keyring file |
+//! | `config` | Turns files and flags into a validated configuration |
+//! | `store` | KV keys, sessions and locks, stored on this host or in etcd |
+//! | `access` | ACL policies, tokens and authorization |
+//! | `catalog` | The live catalog of services and checks, and decoding of registrations |
+//! | `web`, `tls`, `filter`, `log` | Generic HTTP code, certificates, filter expressions, logging |
+//! | `util` | Helpers for files, sockets, text and durations |
 //!
-//! # Where to look
+//! # Finding your way around the source
 //!
-//! | task | file |
+//! | Task | Where to start |
 //! |---|---|
-//! | follow a health check | the core schedules it; `checks/mod.rs` runs the probe, with one file per kind |
-//! | follow a user event or a query to its handler | `daemon/event_dispatch.rs`, then `handlers/` |
-//! | add a setting | a row in `config/settings/mod.rs` |
-//! | add an HTTP endpoint | a row in `consul/routes.rs`, and its handler |
-//! | add a command for both RPC and HTTP | a row in `operations/mod.rs` |
-//! | add a metric | its value in `consul/agent/metrics.rs` or `counters/mod.rs`, and a row in `counters/table.rs` |
-//! | add a command to the command line | a row in `cli/mod.rs` |
-//! | add a store backend | a variant of `StoreBackend` in `store/mod.rs`, selected in `daemon/parts.rs` |
-//! | add a server | a `Bound` with `build` and `serve` as in `dns/server.rs`, called in `daemon/parts.rs` |
+//! | Trace a health check | The core schedules checks, and `checks/mod.rs` runs them; each check type has its own file |
+//! | Trace a user event or query to its handler | Read `daemon/event_dispatch.rs`, then `handlers/` |
+//! | Add a setting | Add a row to `config/settings/mod.rs` |
+//! | Add an HTTP endpoint | Add a row to `consul/routes.rs`, and write its handler |
+//! | Add a command to both RPC and HTTP | Add a row to `operations/mod.rs` |
+//! | Add a metric | Compute it in `consul/agent/metrics.rs` or `counters/mod.rs`, and add a row to `counters/table.rs` |
+//! | Add a CLI command | Add a row to `cli/mod.rs` |
+//! | Add a store backend | Add a `StoreBackend` variant in `store/mod.rs`, and select it in `daemon/parts.rs` |
+//! | Add a server | Write a `Bound` type with `build` and `serve`, as in `dns/server.rs`, and call it from `daemon/parts.rs` |
 #![forbid(unsafe_code)]
 
 mod access;

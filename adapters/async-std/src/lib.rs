@@ -1,8 +1,8 @@
-//! Tidings on async-std, on smol, and on any executor beside async-io's reactor.
+//! Runs a Tidings cluster member on async-std, smol or any other executor, using the `async-io` reactor.
 //!
-//! [`spawn`] starts a node on async-std's threads, exactly as its namesake of `tidings-tokio` does
-//! on tokio's: the same [`Handle`], the same [`Events`], the same bounds. [`node`] gives the future
-//! that is the node instead, for an executor of one's own:
+//! [`spawn`] starts a node on async-std's thread pool. It works like `spawn` in `tidings-tokio`, with the same
+//! [`Handle`] and [`Events`] types and the same resource limits. To use another executor, call [`node`], which returns
+//! a future that runs the node:
 //!
 //! ```
 //! use tidings_async_std::{Options, node};
@@ -26,15 +26,18 @@
 //! # }
 //! ```
 //!
-//! [`spawn_actor`] and [`actor`] do the same with an [`Actor`] in the node's task.
+//! To run an [`Actor`] in the node's task, use [`spawn_actor`] or [`actor`] instead.
 //!
 //! # Features
-//! - `async-std` (default): [`spawn`] on async-std's threads. Without it there is [`node`] alone.
-//! - `tracing`: a span around each node's task; events and socket errors as `tracing` events.
 //!
-//! # What it costs
-//! One task for a node, in which its streams run too: it needs no executor but the one that polls it. Names are looked up,
-//! and an actor's storage is written, by threads of the crate `blocking`.
+//! - `async-std` (default): enables [`spawn`] and the other functions that use async-std's thread pool. [`node`] works
+//!   without this feature.
+//! - `tracing`: wraps each node's task in a span, and reports cluster events and socket errors as `tracing` events.
+//!
+//! # Resource usage
+//!
+//! A node and all of its streams run in a single task, so the node needs only the executor that polls it. DNS lookups
+//! and writes to an actor's storage run on the thread pool of the `blocking` crate.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 // The documentation links to items of all features.

@@ -1,8 +1,12 @@
-//! A client for the RPC of a Tidings or Serf agent, over TCP or a Unix socket.
+//! Client libraries for service discovery, and for the RPC protocol of Tidings and Serf agents.
 //!
-//! * [`protocol`]: the messages, encoded and decoded in both directions. It does no I/O, and the
-//!   agent's server uses it as well.
-//! * [`Client`]: an asynchronous client on tokio, one method per command.
+//! * The `discovery` module registers and watches services, balances load and elects leaders. It works with Tidings,
+//!   Consul, etcd and ZooKeeper, and requires the `discovery` feature, which is on by default.
+//! * [`Client`] is an async RPC client for tokio, with one method per command. It connects over TCP or a Unix socket.
+//! * [`protocol`] encodes and decodes RPC requests and responses without doing any I/O. The agent's RPC server uses the
+//!   same module.
+//!
+//! This example lists the cluster's members and sends a user event over RPC:
 //!
 //! ```no_run
 //! use tidings_client::{Client, protocol::Event};

@@ -1,15 +1,16 @@
-//! Connections to servers, as the agent and the client library make them.
+//! Networking code shared by the Tidings agent and client library.
 //!
-//! It is made for those two crates. Other programs will find a general HTTP or etcd client more useful.
+//! This crate is intended only for those two crates. Other programs should use a general-purpose HTTP or etcd client.
 //!
-//! | module | purpose |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`dial`] | a host that has several addresses, of which some may be silent |
-//! | [`tls`] | verification, and certificates from files |
-//! | [`http`] | one server and its HTTP/1.1 |
-//! | [`grpc`] | the frames of gRPC |
-//! | [`etcd`] | an etcd of several members |
-//! | [`errors`], [`text`] | OS errors, and text as editors save it |
+//! | [`dial`] | Connects to a host that has several addresses, some of which may not respond |
+//! | [`tls`] | Verifies servers and loads certificates from files |
+//! | [`http`] | HTTP/1.1 client for a single server |
+//! | [`grpc`] | gRPC message framing |
+//! | [`etcd`] | etcd client that fails over between etcd members |
+//! | [`errors`] | Formats operating system errors |
+//! | [`text`] | Decodes text as saved by editors and other tools |
 #![forbid(unsafe_code)]
 
 pub mod dial;

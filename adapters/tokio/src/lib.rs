@@ -1,9 +1,11 @@
-//! Tidings on tokio: drives the pure core with sockets and timers.
+//! Runs a Tidings cluster member inside your program, on tokio.
 //!
-//! [`spawn`] starts a node in a task of its own and gives back a [`Handle`]: commands go in, the
-//! members are read as an immutable [view](Handle::view) that costs the node nothing, events come
-//! by [subscription](Handle::subscribe). All decisions are the core's; this crate moves bytes,
-//! keeps one timer, and bounds what sockets, queues and slow readers may hold.
+//! [`spawn`] starts a node in its own task and returns a [`Handle`]. Use the handle to send commands, to
+//! [subscribe](Handle::subscribe) to events, and to read the member list. The member list is an immutable
+//! [view](Handle::view), so reading it does not slow the node down.
+//!
+//! `tidings-core` makes all protocol decisions. This crate provides the sockets and the timer, and limits the memory
+//! that sockets, queues and slow subscribers can use.
 //!
 //! ```
 //! use tidings_core::{Config, Status};
@@ -25,8 +27,10 @@
 //! ```
 //!
 //! # Actors
-//! An [`Actor`](tidings_core::Actor) is a state machine of your own that runs in the node's task, with timers, requests to other
-//! members and durable storage. `tidings-sim` runs the same type under faults.
+//!
+//! An [`Actor`](tidings_core::Actor) is a state machine that you write and that runs in the node's task. It can set
+//! timers, send requests to other members and store data durably. You can test the same actor against injected faults
+//! in `tidings-sim`. This program runs a distributed page hit counter:
 //!
 //! ```no_run
 #![doc = include_str!("../docs/hits.rs")]
@@ -38,25 +42,30 @@
 //!     let mut options = tidings_tokio::Options::default();
 //!     options.actor_storage = Some("hits.log".into());
 //!     let member = tidings_tokio::spawn_actor(config, options, Hits { size: 3, ..Hits::default() })?;
-//!     member.join(vec!["10.0.0.1".into()], false).await?; // any member
+//!     member.join(vec!["10.0.0.1".into()], false).await?; // the address of any existing member
 //!     println!("{:?}", member.call("/index".into()).await?);
 //!     Ok(())
 //! }
 //! ```
 //!
 //! # Features
-//! - `rt` (default): [`spawn`] on tokio's own runtime. Without it there are [`node`] and [`actor()`], for any
-//!   [`runtime`]; of tokio only the channels are then built.
-//! - `tracing`: a span around each node's task; events and socket errors as `tracing` events.
 //!
-//! # What it costs
-//! One task for a node, one more for each open stream. A wake-up takes up to 64 datagrams, none of
-//! which allocates here; the timer is touched only when the deadline moves, and nothing ticks on its
-//! own. Any runtime with time and I/O will do, a current-thread one too.
+//! - `rt` (default): enables [`spawn`], which uses tokio's runtime. Without this feature, only tokio's channels are
+//!   built, and you use [`node`] or [`actor()`] with your own [`runtime`].
+//! - `tracing`: wraps each node's task in a span, and reports cluster events and socket errors as `tracing` events.
 //!
-//! # In tests
-//! A node uses tokio's clock. If that is paused (`start_paused`), put the nodes on a network in [`memory`]: a paused clock does
-//! not wait for real sockets, so their packets would arrive too late. For faults and many seeds there is `tidings-sim`.
+//! # Resource usage
+//!
+//! A node uses one task, plus one task for each open stream. Each time the node wakes up, it reads up to 64 datagrams,
+//! and this crate does not allocate memory for them. There is no periodic tick: the node has a single timer, which is
+//! reset only when the deadline changes. Any tokio runtime with time and I/O enabled works, including a current-thread
+//! runtime.
+//!
+//! # Testing
+//!
+//! A node uses tokio's clock. If your test pauses the clock (`start_paused`), connect the nodes through the in-memory
+//! network in [`memory`]. A paused clock does not wait for real sockets, so their packets would arrive too late. To
+//! inject faults and try many random seeds, use `tidings-sim`.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 // The documentation links to items of all features.
