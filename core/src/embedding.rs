@@ -1,20 +1,23 @@
-//! How to put a node into a program: which driver, or a loop of your own.
+//! How to run a node in your program, either with an existing driver or with your own event loop.
 //!
-//! | your program | take | why |
+//! A *driver* connects a node to sockets and timers. Use an existing driver if there is one for your runtime. Write
+//! your own loop if your program needs to control how it waits for I/O and timers.
+//!
+//! | Your program | What to use | What you get |
 //! | --- | --- | --- |
-//! | runs on tokio | crate `tidings-tokio` | `spawn` gives a handle, `spawn_with_events` the events as well |
-//! | runs on async-std, smol or another executor | crate `tidings-async-std` | the same handle; a plain future if you like |
-//! | has threads, or a loop around `poll` | [`own_loop`] | no executor, one thread, 150 lines that you own |
-//! | has a tick and no operating system | [`fixed_tick`] | `no_std` with `alloc`; no timer, fixed queues |
-//! | is a simulator, or a test of what is built on membership | [`own_simulator`] | the node is one of your actors, in your time |
-//! | has no simulator yet | crate `tidings-sim` | faults, invariants, shrinking and replay are there |
-//! | is not in Rust | the agent, `tidings` | RPC, HTTP and DNS on the same host |
+//! | Runs on tokio | The `tidings-tokio` crate | A handle from `spawn`, or a handle and events from `spawn_with_events` |
+//! | Runs on async-std, smol or another executor | The `tidings-async-std` crate | The same handle, and optionally a plain future to run |
+//! | Uses threads or its own `poll` loop | The [`own_loop`] example | A short, single-threaded loop that needs no executor |
+//! | Runs on a fixed tick, without an operating system | The [`fixed_tick`] example | `no_std` with `alloc`, no timers, and fixed-size queues |
+//! | Is a simulator, or a test with its own clock | The [`own_simulator`] example | A node that runs in your simulated time |
+//! | Needs a simulator to test code that depends on membership | The `tidings-sim` crate | Fault injection, invariants, shrinking and replay |
+//! | Is not written in Rust | The `tidings` agent | RPC, HTTP and DNS interfaces on the same host |
 //!
-//! Use a driver if it fits your runtime; write a loop if your program must control the waiting. The rules are the same:
-//! pass an input, drain all outputs, and return no later than the deadline.
+//! Every driver repeats the same three steps: pass an input to the node, handle all of the node's outputs, and call the
+//! node again no later than its deadline.
 //!
-//! Each page below ends with the full source of an example of this crate. They are compiled with the tests, run
-//! with them or by themselves, and start with `cargo run -p tidings-core --example NAME`.
+//! Each module below explains one of this crate's examples and ends with its full source. To run an example, use
+//! `cargo run -p tidings-core --example NAME`. The examples are compiled along with the crate's tests.
 
 /// A complete member of a cluster on one thread, with `mio`: the example `mio`.
 ///

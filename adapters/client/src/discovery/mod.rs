@@ -1,14 +1,18 @@
-//! Service discovery over any store: registration, watches, load balancing and leader election.
+//! Service registration, watches, load balancing and leader election, with a choice of backends.
 //!
-//! A program registers a service once, and stays registered while it runs. Clients watch the instances, balance their
-//! requests over them, and elect leaders. A URL selects the store:
+//! A server registers its service once, and the library keeps the service registered for as long as the program runs.
+//! Clients watch the service's instances and balance their requests across them. Programs can also elect a leader.
 //!
-//! | URL | store |
+//! The backend that holds the registrations is called a *store*. You select it by passing a URL to [`Discovery::open`]:
+//!
+//! | URL | Store |
 //! |---|---|
-//! | `tidings://127.0.0.1:8500`, `consul://...?token=...&dc=...` | an agent of Tidings or Consul |
+//! | `tidings://127.0.0.1:8500`, `consul://...?token=...&dc=...` | A Tidings or Consul agent |
 //! | `etcd://a:2379,b:2379/PREFIX` | etcd |
-//! | `zookeeper://a:2181,b:2181/PREFIX` | ZooKeeper (feature `zookeeper`) |
-//! | `exhibitor://host:8080/exhibitor/v1/cluster/list` | the ZooKeeper behind Exhibitor (feature `zookeeper`) |
+//! | `zookeeper://a:2181,b:2181/PREFIX` | ZooKeeper (requires the `zookeeper` feature) |
+//! | `exhibitor://host:8080/exhibitor/v1/cluster/list` | ZooKeeper managed by Exhibitor (requires the `zookeeper` feature) |
+//!
+//! # Example
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -18,16 +22,16 @@
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let discovery = Discovery::open("tidings://127.0.0.1:8500")?;
 //!
-//! // The server:
+//! // In the server: register an instance of `web`.
 //! let web = discovery.register(Registration::new("web", 8080).attribute("version", "2"))?;
 //!
-//! // The client:
+//! // In the client: watch `web`, and pick an instance to call.
 //! let mut others = discovery.watch("web");
 //! others.wait_for_instances(1, Duration::from_secs(10)).await?;
 //! let picker = others.picker();
 //! if let Some((instance, report)) = picker.pick() {
 //!     println!("calling {}", instance.addr());
-//!     report.succeeded(); // or `failed`: others are picked for a while
+//!     report.succeeded(); // or `failed()`, to avoid this instance for a while
 //! }
 //! web.leave().await?;
 //! # Ok(())
@@ -36,16 +40,29 @@
 //!
 //! # Failures
 //!
-//! | event | a [`ServiceHandle`] service | a [`Watch`] | a [`Leadership`] |
-//! |---|---|---|---|
-//! | the store does not answer | is [doubtful](RegistrationStatus), and registered again once it does | is [stale](Event::Stale), and keeps its view | goes on until [`valid_until`](Leadership::valid_until) |
-//! | the store has lost its data | is registered again within 5 s | reports the differences | is lost |
-//! | another program registers with the same ID | reports that it is [replaced](Error::Replaced), and follows when that one ends | reports the change | |
-//! | the store refuses | reports that in [`accepted`](ServiceHandle::accepted), and is retried every 30 s | ends with the error | `lead` returns the error |
-//! | the process is paused | is registered again at once | reports the differences | is lost if that took too long |
+//! Registrations ([`ServiceHandle`]), watches ([`Watch`]) and leaders ([`Leadership`]) handle failures as follows.
 //!
-//! `tidings_core::discovery` decides on renewals and retries for all stores; a store only reads and writes. To add one,
-//! implement [`store::Store`].
+//! **The store does not respond.** A registration's status becomes [`Doubtful`](RegistrationStatus), and the service is
+//! registered again when the store recovers. A watch reports [`Stale`](Event::Stale) and keeps its last list of
+//! instances. A leader continues to lead until [`valid_until`](Leadership::valid_until).
+//!
+//! **The store loses its data.** Registrations are restored within 5 s, and watches report any changes. A leader loses
+//! its leadership.
+//!
+//! **The store rejects a request.** For a registration, [`accepted`](ServiceHandle::accepted) returns the reason, and
+//! the library retries every 30 s. A watch ends with the error. In an election, [`lead`](Election::lead) returns the
+//! error.
+//!
+//! **Another program registers the same ID.** The older registration reports [`Replaced`](Error::Replaced), and is
+//! restored when the newer registration ends. Watches report the change.
+//!
+//! **Your process is paused.** When the process resumes, its registrations are restored immediately and its watches
+//! report what changed. A leader loses its leadership if the pause was too long.
+//!
+//! # Custom stores
+//!
+//! To add a backend, implement [`store::Store`]. A store only has to read and write records, because
+//! `tidings_core::discovery` schedules the renewals and retries for every store.
 
 mod address;
 mod clock;
