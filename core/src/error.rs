@@ -80,13 +80,13 @@ pub enum Refusal {
         error: Malformed,
     },
     /// The label differs from the configured one.
-    #[error("the label does not match the configured one")]
+    #[error("its label does not match this node's cluster_name")]
     Label,
     /// The checksum does not match.
     #[error("the checksum does not match")]
     Checksum,
     /// It could not be decrypted with any key.
-    #[error("no installed key decrypts it")]
+    #[error("no installed gossip key can decrypt it")]
     Decrypt,
     /// It is plain although encryption is required.
     #[error("it is not encrypted, but encryption is configured")]
@@ -112,7 +112,7 @@ pub enum Refusal {
     },
     /// It belongs to another datacenter.
     #[error(
-        "member {node} is in datacenter {theirs}, but this agent is in {ours}, so the two clusters will not merge. Check \
+        "member {node} is in datacenter {theirs}, not in {ours}, so the two clusters will not merge. Check \
          the join addresses"
     )]
     Datacenter {

@@ -1,4 +1,4 @@
-//! The rights of apps (`adapters/agent/docs/access.md#rights`).
+//! The rights of apps (`adapters/agent/docs/access-reference.md#permissions`).
 
 use tidings_client::protocol::Router;
 

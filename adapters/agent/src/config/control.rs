@@ -1,4 +1,4 @@
-//! Settings for access control and gossip encryption (`adapters/agent/docs/control.md`).
+//! Settings for access control and gossip encryption (`adapters/agent/docs/encryption.md`).
 
 use tidings_core::Encryption;
 

@@ -1,4 +1,4 @@
-//! Validated configuration of the DNS server (`adapters/agent/docs/dns.md#settings`).
+//! Validated configuration of the DNS server (`adapters/agent/docs/configuration.md#dns`).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Rules and limits of the HTTP server (`adapters/agent/docs/http.md#settings`).
+//! Rules and limits of the HTTP server (`adapters/agent/docs/configuration.md#http`).
 
 use super::error::ConfigError;
 use super::settings::row;

@@ -221,7 +221,7 @@ async fn another_signal(signals: &mut Signals) {
     while signals.next().await == AgentSignal::Metrics {}
 }
 
-/// Takes over how gossip is encrypted (`adapters/agent/docs/control.md#enabling-encryption-in-a-running-cluster`).
+/// Takes over how gossip is encrypted (`adapters/agent/docs/encryption.md#enable-encryption-in-a-running-cluster`).
 async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfig, log: &Log) {
     let node = agent.control().node();
     let was_encrypted = node.stats().await.is_ok_and(|stats| stats.encrypted);

@@ -1,4 +1,4 @@
-//! Parses untrusted bytes into a DNS query (`adapters/agent/docs/dns.md#messages`).
+//! Parses untrusted bytes into a DNS query (`adapters/agent/docs/dns.md#protocol-details`).
 
 use super::decode::{Content, Decoder, HEAD};
 use super::name::Name;

@@ -1,4 +1,4 @@
-//! Truncates an answer to its size limit (`adapters/agent/docs/dns.md#size`): which records are dropped first, and when
+//! Truncates an answer to its size limit (`adapters/agent/docs/dns.md#response-size`): which records are dropped first, and when
 //! `TC` is set.
 
 use super::encode::{Part, Style, encode, mark_truncated};

@@ -1,5 +1,5 @@
 //! `handlers`, `add-handler`, `remove-handler`: lists and changes event handlers
-//! (`adapters/agent/docs/handlers.md#changing-handlers-at-run-time`).
+//! (`adapters/agent/docs/handler-reference.md#runtime-changes`).
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

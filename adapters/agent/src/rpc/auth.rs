@@ -1,4 +1,4 @@
-//! Authentication of RPC connections, and replacing `rpc_auth` (`adapters/agent/docs/access.md#replacing-a-secret`).
+//! Authentication of RPC connections, and replacing `rpc_auth` (`adapters/agent/docs/access.md#replace-the-rpc-key`).
 //!
 //! `tidings reload -config-dir` presents the key from the configuration files. When that key has just been edited, the
 //! agent does not know it yet. So the agent looks up an unknown key in its files, and lets a client that has it reload.

@@ -1,4 +1,4 @@
-//! The rules of `http_config` (`adapters/agent/docs/http.md#settings`): response headers, blocked endpoints, and
+//! The rules of `http_config` (`adapters/agent/docs/configuration.md#http`): response headers, blocked endpoints, and
 //! networks that may write.
 
 use std::collections::BTreeMap;

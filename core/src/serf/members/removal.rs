@@ -1,4 +1,4 @@
-//! Removal of a member, verified at all members (`core/docs/serf.md#removing`).
+//! Removal of a member, verified at all members (`core/docs/serf.md#removing-a-member`).
 //!
 //! Gossip of an intent may miss some members. So this node then queries the member's status everywhere with Serf's
 //! conflict query, which Serf agents answer too. Members that disagree get the intent directly and are queried again,

@@ -1,4 +1,4 @@
-//! Keys that fast failure detection adds to suspect and alive messages (`core/docs/detection.md#on-the-wire`). Serf and
+//! Keys that fast failure detection adds to suspect and alive messages (`core/docs/detection.md#wire-format`). Serf and
 //! older versions skip them, as they do all unknown keys.
 
 use alloc::vec::Vec;

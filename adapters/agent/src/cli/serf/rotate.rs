@@ -1,4 +1,4 @@
-//! `keys -rotate`: replaces all keys of the cluster with a new one (`adapters/agent/docs/control.md#key-rotation`).
+//! `keys -rotate`: replaces all keys of the cluster with a new one (`adapters/agent/docs/encryption.md#rotate-the-gossip-key`).
 //!
 //! The next step depends only on the members' keyrings, so any client on any host can resume an interrupted rotation.
 

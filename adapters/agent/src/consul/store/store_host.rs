@@ -1,5 +1,5 @@
 //! Asks the store host what its ACLs say about a token
-//! (`adapters/agent/docs/access.md#rules-that-differ-between-agents`).
+//! (`adapters/agent/docs/access-reference.md#comparing-acls-between-agents`).
 //!
 //! The store host authorizes requests for keys and sessions, whichever agent the client calls. With `?store-host`,
 //! `token/self` and `authorize` take the same route as those requests, so they show the decision that counts.

@@ -1,4 +1,4 @@
-//! Tracks which agent hosts the cluster's store (`adapters/agent/docs/store.md#when-the-store-host-is-down`).
+//! Tracks which agent hosts the cluster's store (`adapters/agent/docs/store-outages.md`).
 //!
 //! A store exists from the moment an agent uses it until `leave` or `force-leave` removes it. In between, requests that
 //! cannot reach it fail with a retryable error, and no other store is accepted in its place.
