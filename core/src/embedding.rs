@@ -19,56 +19,58 @@
 //! Each module below explains one of this crate's examples and ends with its full source. To run an example, use
 //! `cargo run -p tidings-core --example NAME`. The examples are compiled along with the crate's tests.
 
-/// A complete member of a cluster on one thread, with `mio`: the example `mio`.
+/// A complete cluster member on a single thread, using `mio` (the `mio` example).
 ///
-/// The loop polls its sockets until [`Node::poll_timeout`](crate::Node::poll_timeout), passes on what it received, and
-/// executes the outputs. Its duties:
+/// The loop polls its sockets until the deadline from [`Node::poll_timeout`](crate::Node::poll_timeout), passes what
+/// it received to the node, and acts on the node's outputs. Follow these rules in your own loop:
 ///
-/// - The datagram socket is bound to the address that is advertised, as answers go to where a datagram
-///   came from.
-/// - A full socket drops datagrams. The protocol tolerates that; a queue would only delay them.
-/// - Streams are ordered and reliable: buffer what a socket does not accept at once, and flush it before `Close`. The
-///   node limits their number and lifetime; the loop must drop a peer that does not read the rest.
-/// - Names are looked up on the same thread; with slow name servers, give that to a thread of its own.
+/// - Bind the UDP socket to the advertised address, because peers reply to a datagram's source address.
+/// - Drop datagrams when the socket's buffer is full. The protocol tolerates loss, and a queue would only delay them.
+/// - Keep streams ordered and reliable. Buffer any data that a socket does not accept immediately, and flush it before
+///   you act on `Close`. The node limits the number and lifetime of streams, but your loop must disconnect a peer that
+///   never reads the remaining data.
+/// - The example resolves hostnames on the loop's thread. If your DNS servers are slow, use a separate thread.
 ///
-/// The drivers' conformance tests also run against this loop.
+/// The conformance tests for drivers also run against this loop.
 ///
 /// ```ignore
 #[doc = include_str!("../examples/mio.rs")]
 /// ```
 pub mod own_loop {}
 
-/// A loop with a fixed tick, as firmware has one: the example `tick`.
+/// A loop with a fixed tick, as is common in firmware (the `tick` example).
 ///
-/// There is no timer: each tick checks whether the node's deadline has passed. The node is late by one
-/// tick at most, so let a tick be short against the probe's time-out (500 ms in
-/// [`Config::lan`](crate::Config::lan), 200 ms in [`Config::local`](crate::Config::local)).
+/// The loop has no timer. Instead, each tick checks whether the node's deadline has passed, so the node runs at most
+/// one tick late. Choose a tick that is much shorter than the probe timeout, which is 500 ms in
+/// [`Config::lan`](crate::Config::lan) and 200 ms in [`Config::local`](crate::Config::local).
 ///
-/// - All queues have a fixed capacity, and report what they drop. A tick handles a bounded number of inputs, so a flood
-///   delays nothing else.
-/// - Two devices on one link need few streams; a connection without a free slot fails, and is retried later.
-/// - The node itself needs an allocator. What it may hold is set in [`Config`](crate::Config): start with
+/// - Every queue has a fixed capacity and reports what it drops. Each tick handles a limited number of inputs, so a
+///   flood of packets cannot delay other work.
+/// - Two devices on one link need only a few streams. If no stream slot is free, the connection fails and is retried
+///   later.
+/// - The node itself needs an allocator. To limit its memory use, start with these fields of [`Config`](crate::Config):
 ///   `members.max`, `stream.message_max`, `events.buffer` and `queries.buffer`.
-/// - The RNG seed must differ between devices and, with encryption, between starts.
+/// - Each device needs a different RNG seed. If you use encryption, the seed must also change at every start.
 ///
 /// ```ignore
 #[doc = include_str!("../examples/tick.rs")]
 /// ```
 pub mod fixed_tick {}
 
-/// A node inside a simulator of your own: the example `own_simulator`.
+/// A node inside your own simulator (the `own_simulator` example).
 ///
-/// A node reads no clock and draws from its own seeded generator, so it is an actor like all others: its
-/// deadline is an entry in your queue, its outputs are entries for others. With the same seeds the whole
-/// run is the same.
+/// A node never reads a clock, and takes its random numbers from its own seeded generator. You can therefore treat it
+/// like any other simulated process, and put its deadline and its outputs in your event queue. The same seeds always
+/// produce the same run.
 ///
-/// - Order things that happen at the same time by a number of your own, never by an address or a hash.
-/// - A wake-up that is no longer needed does no harm; nothing has to be taken out of the queue.
-/// - Streams keep their order: give all pieces of one the same delay, or make each wait for the one before.
-/// - To crash a node, drop it. Messages in flight to it are lost, and connections are refused.
-/// - With [`Config::trace`](crate::Config) a node reports the cause of each decision.
-/// - Thousands of nodes are smaller and faster when they share a [`ViewPool`](crate::ViewPool):
-///   [`Node::share_settings`](crate::Node::share_settings) once, then
+/// - Order simultaneous events by your own sequence number, never by an address or a hash.
+/// - An unnecessary wake-up is harmless, so you do not need to remove outdated deadlines from the queue.
+/// - Deliver a stream's data in order. Either give all of its chunks the same delay, or make each chunk wait for the
+///   previous one.
+/// - To crash a node, drop it. Then discard any messages in flight to it, and refuse connections to it.
+/// - Set [`Config::trace`](crate::Config) to make a node report the cause of each decision.
+/// - Thousands of nodes use less memory and run faster if they share a [`ViewPool`](crate::ViewPool). Call
+///   [`Node::share_settings`](crate::Node::share_settings) once, and then use
 ///   [`Node::handle_input_with`](crate::Node::handle_input_with) and
 ///   [`Node::poll_output_with`](crate::Node::poll_output_with).
 ///

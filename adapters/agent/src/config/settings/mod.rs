@@ -83,7 +83,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "Joining and leaving" {
         "start_join" => Texts(start_join), "Members to join at startup; the agent exits if every join fails",
             flag("join", "addr");
-        "retry_join" => Texts(retry_join), "Members to join in the background, retrying until a join succeeds",
+        "retry_join" => Texts(retry_join), "Members to join in the background; the agent keeps retrying any that it has not joined",
             flag("retry-join", "addr");
         "retry_interval" => Duration(retry_interval), "Time to wait between join attempts; at least 1s",
             flag("retry-interval", "time"), default("30s");
