@@ -64,13 +64,18 @@ async fn run(program: &Program, span: Duration) -> Result<Vec<Row>, Failure> {
         ("PUT", REGISTER.to_owned(), service("hundred", &id, n + 1))
     };
     rows.push(bench.rate("registrations among 100 instances", replace).await?);
-    let change = Change {
-        before: (REGISTER, &service("one", "one", 1)),
-        read: "/v1/health/service/one",
-        change: ("/v1/agent/check/fail/one-ttl", ""),
-    };
-    rows.push(waiters::wake(&bench, 100, "last of 100 blocking queries woken", &change).await?);
-    rows.push(waiters::wake(&bench, MANY, "last of 10,000 blocking queries woken", &change).await?);
+    // Each has its own service, because Consul keeps a check's status when it is registered again.
+    for (count, what) in
+        [(100, "last of 100 blocking queries woken"), (MANY, "last of 10,000 blocking queries woken")]
+    {
+        let name = format!("watched-by-{count}");
+        let change = Change {
+            before: (REGISTER, &service(&name, &name, 1)),
+            read: &format!("/v1/health/service/{name}"),
+            change: (&format!("/v1/agent/check/fail/{name}-ttl"), ""),
+        };
+        rows.push(waiters::wake(&bench, count, what, &change).await?);
+    }
     // A new process, so that its memory does not include what the blocking queries used.
     drop(bench);
 

@@ -73,7 +73,10 @@ pub(crate) async fn wake(
     for _ in 0..count {
         let answered = woken.recv().await.ok_or("a waiter was lost")?.map_err(broken)?;
         if answered.status != 200 || answered.index <= now.index {
-            return Err(format!("a waiter got {} at {}", answered.status, answered.index));
+            return Err(format!(
+                "a blocking query returned no change: status {}, index {}",
+                answered.status, answered.index
+            ));
         }
     }
     let measured = start.elapsed().as_secs_f64() * 1000.0;
