@@ -39,9 +39,9 @@ fn lost(analysis: &mut Analysis<'_>) {
     for (who, _) in analysis.present() {
         let Some(lost) = network(analysis, who).lost else { continue };
         let seen = format!("The agent uses the address {lost}, which is no longer assigned to its host.");
-        let advice = "Assign the address to the host again, or restart the agent with the new address (-bind, \
-                      -advertise). If you do not configure an address, the agent follows changes to the host's \
-                      address automatically.";
+        let advice = "Assign the old address to the host again, or restart the agent with the host's new address \
+                      (-bind, -advertise). If you do not configure an address, the agent switches automatically \
+                      whenever the host's address changes.";
         find(analysis, who, who, seen, advice);
     }
 }
@@ -65,8 +65,8 @@ fn loopback(analysis: &mut Analysis<'_>) {
             ip(analysis, who)
         );
         let advice = "Restart the agent with an address that other hosts can reach (-bind, -advertise). If you \
-                      configured a hostname, /etc/hosts resolves it to this loopback address, which is the default \
-                      on Debian and Ubuntu.";
+                      configured a hostname as the address, /etc/hosts resolves that name to this loopback address. \
+                      Debian and Ubuntu set up /etc/hosts this way by default.";
         find(analysis, who, analysis.originator, seen, advice);
     }
 }
@@ -84,11 +84,11 @@ fn foreign(analysis: &mut Analysis<'_>) {
         if analysis.open_reports().any(misses_acks) && analysis.partners(who).is_empty() {
             let addr = member.addr;
             let seen = format!(
-                "This member advertises {addr}, which is not assigned to its host, and receives no UDP acks \
-                         at that address."
+                "This member advertises {addr}, but that address is not assigned to its host, and UDP acks sent to it \
+                 do not arrive."
             );
             let advice = "Correct the agent's -advertise address. If the agent is behind NAT or in a container, \
-                          forward the advertised port to it for both UDP and TCP.";
+                          forward the advertised port to the agent for both UDP and TCP.";
             find(analysis, who, who, seen, advice);
         }
     }
@@ -135,8 +135,8 @@ fn families(analysis: &mut Analysis<'_>) {
         ({many})."
     );
     let advice = format!(
-        "Switch {few} to {common} (-bind, -advertise), or give every host both an IPv4 and an IPv6 address and make \
-         the agents listen on both (-bind=[::])."
+        "Switch {few} to {common} (-bind, -advertise). Alternatively, give every host both an IPv4 and an IPv6 \
+         address and make the agents listen on both (-bind=[::])."
     );
     analysis.find(ProblemKind::AddressFamily, &odd, &by, seen, advice);
     for who in odd {

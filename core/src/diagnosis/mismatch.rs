@@ -96,7 +96,7 @@ fn keys(analysis: &mut Analysis<'_>) {
         let (using, lacking) = (analysis.listed(&users), analysis.listed(&lack));
         let seen = format!("The primary gossip key of {using} is not installed on {lacking}.");
         let advice =
-            "Install the key on all members: run `tidings keys -install KEY` on a member that has it.";
+            "Install the key on all members: run `tidings keys -install KEY` on a member that already has the key.";
         let odd = if lack.len() <= users.len() { &lack } else { &users };
         analysis.note(ProblemKind::Keys, odd, &who(&have), seen, advice.to_owned(), false);
     }
@@ -113,8 +113,8 @@ fn keys(analysis: &mut Analysis<'_>) {
             analysis.listed(&common),
             analysis.listed(&odd)
         );
-        let advice = "A key rotation was left unfinished. Use `tidings keys` to install the new key, make it primary and \
-             remove the old key on all members.";
+        let advice = "A key rotation was left unfinished. To finish it, use `tidings keys` to install the new key, \
+                      make it the primary key, and then remove the old key.";
         analysis.note(ProblemKind::Keys, &odd, &common, seen, advice.to_owned(), false);
     }
 }

@@ -49,8 +49,8 @@ fn slow(analysis: &mut Analysis<'_>) {
             if report.health * 2 > report.health_max {
                 let (score, most) = (report.health, report.health_max);
                 seen.push(format!(
-                    "This member is missing many messages that it expects: its health score is {score} out of \
-                     {most} (0 is healthy)."
+                    "This member is not receiving many of the messages that it expects: its health score is {score} \
+                     out of {most} (0 is healthy)."
                 ));
             }
         }
@@ -77,8 +77,8 @@ fn full(analysis: &mut Analysis<'_>) {
     {
         let full = report.full.iter().map(|it| format!("{} ({} of {})", it.what, it.held, it.most));
         let seen = format!("Queues or tables are filling up: {}.", full.collect::<Vec<_>>().join(", "));
-        let advice = "Entries over the limit are dropped. Use `tidings monitor` to find the source of the traffic, \
-                      and check whether the member is cut off from the cluster.";
+        let advice = "Once a queue or table reaches its limit, entries are dropped. Use `tidings monitor` to find \
+                      the source of the traffic, and check whether the member is cut off from the cluster.";
         analysis.note(ProblemKind::Queue, &[who], &[who], seen, advice.into(), false);
     }
 }

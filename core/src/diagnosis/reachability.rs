@@ -87,7 +87,7 @@ fn unreached(analysis: &mut Analysis<'_>) {
         } else {
             format!(
                 "Check that these hosts are up. If they are, a network partition separates them from {}. Run \
-                 `tidings doctor` on one of the unreachable hosts to see the other side.",
+                 `tidings doctor` on one of the unreachable hosts to diagnose the other side of the partition.",
                 analysis.listed(&by)
             )
         };
@@ -112,8 +112,8 @@ fn isolated(analysis: &mut Analysis<'_>, hanging: &[usize], silent: &[usize]) ->
                 hanging.len()
             ),
             "Check that this member has the same gossip key (-encrypt, -keyring-file) and `cluster_name` as the \
-             others; their logs show why they reject it. If the settings match, check whether the other agents are \
-             hung.",
+             other members. Their logs show why they reject its traffic. If the settings match, check whether the \
+             other agents are hung.",
         )
     } else {
         (
@@ -201,18 +201,20 @@ fn link(analysis: &mut Analysis<'_>, a: usize, b: usize) {
     if let Some((from, to)) = one_way {
         let (from_name, to_name, addr) = (analysis.name(from), analysis.name(to), analysis.member(from).addr);
         let seen = format!(
-            "UDP packets from {from_name} do not reach {to_name}, but the opposite direction works.{tcp}"
+            "UDP packets from {from_name} do not reach {to_name}, but packets in the opposite direction get \
+             through.{tcp}"
         );
         let advice = format!(
-            "Check the network path between them, and make sure that the firewall on {to_name} allows traffic from \
-             {addr}."
+            "Check the network path between the two hosts, and make sure that the firewall on {to_name} allows \
+             traffic from {addr}."
         );
         return analysis.note(ProblemKind::OneWay, &[from, to], &by, seen, advice, false);
     }
     let seen =
         format!("UDP fails in both directions between {} and {}.{tcp}", analysis.name(a), analysis.name(b));
     let advice = if analysis.present().count() > 2 {
-        "Both can reach other members, so check the routes and firewalls between these two hosts.".to_owned()
+        "Each of these two members can reach other members, so check the routes and firewalls between the \
+         two hosts.".to_owned()
     } else {
         format!(
             "Allow {protocols} between the two hosts. Check firewalls, security groups and published container ports."
@@ -249,9 +251,9 @@ fn streams(analysis: &mut Analysis<'_>) {
 /// Full datagrams that are lost where small ones pass.
 fn full_datagrams(analysis: &mut Analysis<'_>) {
     let failed = |peer: &Peer| (peer.small > 1).then_some(peer.full == 0);
-    let advice = "A link on the path, such as a tunnel, VPN or overlay network, has a smaller MTU and drops large \
-                  packets. Lower the MTU of the hosts' interfaces to match, and allow ICMP so that path MTU \
-                  discovery works.";
+    let advice = "A link on the path, such as a tunnel, VPN or overlay network, has a smaller MTU than the hosts and \
+                  drops large packets. Lower the MTU of the hosts' interfaces to match that link, and allow ICMP so \
+                  that path MTU discovery works.";
     note_directions(analysis, ProblemKind::Mtu, failed, |direction| {
         let path = match direction {
             Direction::To(_) => "to this member".to_owned(),
@@ -356,7 +358,7 @@ fn past(analysis: &mut Analysis<'_>) {
     let is_well = |peer: &Peer| peer.tries > 0 && peer.small == peer.tries;
     let weigh = |peer: &Peer| if is_well(peer) { (missed(peer), 8) } else { (0, 0) };
     let (faulty, links) = find_faulty(analysis.pairs(weigh), |failed, _| failed < 3);
-    let advice = "If this happens again, run `tidings doctor` during the outage for more detail.";
+    let advice = "If this happens again, run `tidings doctor` while the probes are failing, to get more detail.";
     for who in faulty {
         let by = analysis.reporters_of(who, |peer| missed(peer) > 0);
         let seen =

@@ -59,9 +59,11 @@ fn outvoted_reporters(analysis: &mut Analysis<'_>) -> BTreeSet<(usize, Mismatch)
                 continue;
             }
             let seen = format!(
-                "This member rejects traffic from {count} other agents and is not gossiping with any member: {reason}."
+                "This member is not gossiping with any other member. It rejects traffic from {count} other agents, \
+                 because {reason}."
             );
-            analysis.find(kind, &[who], &[who], seen, format!("If it belongs to their cluster, {advice}."));
+            let advice = format!("If this member should be in the same cluster as those agents, {advice}.");
+            analysis.find(kind, &[who], &[who], seen, advice);
             analysis.discredit(who);
             outvoted.insert((who, why));
         }
@@ -74,27 +76,27 @@ fn describe_outvoted(why: Mismatch) -> Option<(ProblemKind, &'static str, &'stat
     Some(match why {
         Mismatch::Key => (
             ProblemKind::Keys,
-            "the other agents use a different gossip key, or no encryption",
+            "they use a different gossip key or do not use encryption",
             "restart it with their gossip key (-encrypt, -keyring-file); if they have no key, enable encryption on \
-             them",
+             those agents",
         ),
         Mismatch::Encrypted => (
             ProblemKind::Keys,
-            "it has no gossip key, and their traffic appears to be encrypted",
+            "it has no gossip key and their traffic appears to be encrypted",
             "restart it with their gossip key (-encrypt, -keyring-file)",
         ),
         Mismatch::Label => {
-            (ProblemKind::Refused, "its cluster name differs from theirs", "give it the same `cluster_name`")
+            (ProblemKind::Refused, "its cluster name differs from theirs", "give it the same `cluster_name` as theirs")
         }
         Mismatch::Version => (
             ProblemKind::Refused,
             "its protocol version is incompatible with theirs",
-            "restart it with the same -protocol",
+            "restart it with the same -protocol as theirs",
         ),
         Mismatch::Datacenter => (
             ProblemKind::Refused,
             "its datacenter name differs from theirs",
-            "restart it with the same -datacenter",
+            "restart it with the same -datacenter as theirs",
         ),
         Mismatch::Network => (
             ProblemKind::Refused,
@@ -176,8 +178,8 @@ fn describe_mismatch(
             ProblemKind::Keys,
             format!("{who} sends encrypted gossip, but no gossip key is configured on {by}."),
             format!(
-                "If {who} belongs to this cluster, configure its gossip key on every member that has none \
-                 (-encrypt). Otherwise, remove this cluster's addresses from its join addresses."
+                "If {who} belongs to this cluster, configure the same gossip key (-encrypt) on every member that has \
+                 no key. Otherwise, remove this cluster's addresses from the join addresses of {who}."
             ),
         ),
         Mismatch::Name => (
@@ -189,8 +191,8 @@ fn describe_mismatch(
             ProblemKind::Refused,
             format!("{who} has a different cluster name than {by}."),
             format!(
-                "If {who} belongs to this cluster, give it the same `cluster_name`. Otherwise, remove this \
-                 cluster's addresses from its join addresses."
+                "If {who} belongs to this cluster, give it the same `cluster_name` as the other members. Otherwise, \
+                 remove this cluster's addresses from the join addresses of {who}."
             ),
         ),
         Mismatch::Version => (
@@ -212,7 +214,7 @@ fn describe_mismatch(
         Mismatch::Network => (
             ProblemKind::Refused,
             format!("{who} is outside the networks allowed by {by}."),
-            "If it belongs to this cluster, give it an address in an allowed network. Otherwise, stop it from \
+            "If that agent belongs to this cluster, give it an address in an allowed network. Otherwise, stop it from \
              trying to join."
                 .to_owned(),
         ),
@@ -220,8 +222,8 @@ fn describe_mismatch(
             ProblemKind::Refused,
             format!("{by} received corrupted or non-gossip traffic from {who}."),
             format!(
-                "Check what is running at {endpoint}. If it is an agent, either it uses a gossip key that this \
-                 cluster does not have, or the network is corrupting its packets."
+                "Check what is running at {endpoint}. If an agent is running there, either it uses a gossip key that \
+                 this cluster does not have, or the network is corrupting its packets."
             ),
         ),
         // That follows from the members' addresses.

@@ -18,8 +18,8 @@ const NAMES_MAX: usize = 8;
 #[derive(Debug, Parser)]
 #[command(
     about = "Diagnoses cluster problems and identifies the members that cause them. All members probe each\n  \
-             other over UDP and TCP and report what they have seen recently. Exits with status 1 if it finds\n  \
-             an ongoing problem.",
+             other over UDP and TCP and report the problems that they have seen recently. The command exits\n  \
+             with status 1 if it finds an ongoing problem.",
     override_usage = "tidings doctor [options]"
 )]
 pub(crate) struct Flags {
@@ -72,7 +72,7 @@ fn text(answer: &DoctorReport) -> String {
     for (who, why) in [
         (&answer.silent, "reachable, but did not respond in time"),
         (&answer.mute, "reachable, but sent no report (Serf agents never send one)"),
-        (&answer.untried, "not probed in this run"),
+        (&answer.untried, "not probed by any other member during this diagnosis"),
     ] {
         if !who.is_empty() {
             let _ = write!(text, "\nIncomplete results for {}: {why}.", listed(who));

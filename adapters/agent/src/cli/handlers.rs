@@ -37,9 +37,9 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
 #[derive(Debug, Parser)]
 #[command(
     about = "Adds an event handler to the running agent. The handler can be a script, a webhook URL or a Unix\n  \
-             socket (unix:PATH), and lasts until the agent exits. Pass it as a single argument, in the same\n  \
-             format as the agent's -event-handler flag. To add a script or a socket, the agent must be\n  \
-             running with -enable-script-checks.",
+             socket (unix:PATH). It stays in place until the agent exits. Pass the handler as a single\n  \
+             argument, in the same format as the agent's -event-handler flag. To add a script or a socket, the\n  \
+             agent must be running with -enable-script-checks.",
     override_usage = "tidings handlers add [options] [EVENT,...=]SCRIPT"
 )]
 pub(crate) struct AddFlags {
@@ -52,7 +52,7 @@ pub(crate) struct AddFlags {
     /// Number of times to retry after a failure, with exponential backoff (1s, 2s, 4s, ...)
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     retry: usize,
-    /// Maximum number of queued events; when the queue is full, the oldest are dropped
+    /// Maximum number of queued events; when the queue is full, the oldest events are dropped
     #[arg(long, value_name = "NUMBER", default_value = "4096")]
     queue: usize,
     #[command(flatten)]
@@ -81,10 +81,10 @@ pub(crate) async fn add(flags: AddFlags, terminal: &mut Terminal<'_>) -> Result<
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Removes event handlers. Pass the script as a single argument, as shown by `tidings handlers`.\n  \
-             Prefix it with EVENT,...= to remove it for those events only. An invocation that is already\n  \
-             running is not interrupted. Handlers defined in the configuration come back on the next reload.\n  \
-             Exits with status 2 if no handler matches.",
+    about = "Removes event handlers. Pass the script as a single argument, as shown by `tidings handlers`. To\n  \
+             remove the handler only for certain events, prefix the script with EVENT,...=, as in\n  \
+             member-join=SCRIPT. An invocation that is already running is not interrupted. Handlers defined in\n  \
+             the configuration come back on the next reload. Exits with status 2 if no handler matches.",
     override_usage = "tidings handlers remove [options] [EVENT,...=]SCRIPT"
 )]
 pub(crate) struct RemoveFlags {

@@ -99,7 +99,7 @@ const COMMANDS: &[Command] = &[
     client!(Own, datacenters, "datacenters", "Lists datacenters with their status and gateways"),
     client!(Own, deregister, "deregister", "Removes service instances from the agent"),
     client!(Own, doctor, "doctor", "Diagnoses cluster problems and their causes"),
-    client!(Verbatim, elect, "elect", "Elects a leader and runs a command only on that host"),
+    client!(Verbatim, elect, "elect", "Runs a command only on the host that is elected leader"),
     client!(Serf, event, "event", "Send a custom event through the cluster"),
     client!(Own, check::FailFlags, check::fail, "fail", "Marks TTL checks as critical"),
     client!(Serf, force_leave, "force-leave", "Forces a member of the cluster to enter the \"left\" state"),
@@ -164,7 +164,7 @@ const COMMANDS: &[Command] = &[
         token::CreateFlags,
         token::create,
         "token create",
-        "Generates an ACL token for the configuration"
+        "Generates an ACL token to add to the configuration"
     ),
     client!(Own, token::ListFlags, token::list, "token list", "Lists the agent's ACL tokens"),
     client!(
@@ -185,13 +185,13 @@ const COMMANDS: &[Command] = &[
         flags: Vec::new,
         run: version::run,
     },
-    client!(Own, check::WarnFlags, check::warn, "warn", "Marks TTL checks as warning"),
+    client!(Own, check::WarnFlags, check::warn, "warn", "Sets the status of TTL checks to warning"),
     client!(
         watch::flag_style,
         watch::Flags,
         watch::run,
         "watch",
-        "Watches a service and prints changes or runs a command"
+        "Prints each change to a service, or runs a command on each change"
     ),
 ];
 
@@ -325,7 +325,8 @@ fn run_client<F: Parser>(
 
 fn warn_of_late_flags(command: clap::Command, words: &[OsString], terminal: &mut Terminal<'_>) {
     for flag in flags::late(command, words) {
-        terminal.warn(format_args!("{flag} is treated as an argument, not a flag: flags must come first"));
+        terminal.warn(format_args!("{flag} is treated as an argument, not a flag: flags must come first, before \
+                                    all other arguments"));
     }
 }
 

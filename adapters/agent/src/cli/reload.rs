@@ -8,8 +8,8 @@ use crate::config;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Reloads the agent's configuration, as SIGHUP does, and waits until it is applied. If the\n  \
-             configuration is invalid, nothing changes.",
+    about = "Reloads the agent's configuration, as SIGHUP does, and waits until the new configuration is\n  \
+             applied. If the configuration is invalid, nothing changes.",
     override_usage = "tidings reload [options]"
 )]
 pub(crate) struct Flags {

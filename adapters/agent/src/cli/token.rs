@@ -28,13 +28,14 @@ const NO: u8 = 2;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Generates an ACL token and prints a block to add to your agents' configuration. The block holds\n  \
-             only a hash of the secret; the secret itself is printed once, on stderr. This command does not\n  \
-             contact an agent, so the token only works after you add the block and reload the agents.",
+    about = "Generates an ACL token and prints a block to add to your agents' configuration. The block\n  \
+             contains a hash of the token's secret, but not the secret. The secret is printed only once, on\n  \
+             stderr. This command does not contact an agent, so the token does not work until you add the\n  \
+             block and reload the agents.",
     override_usage = "tidings token create [options] NAME"
 )]
 pub(crate) struct CreateFlags {
-    /// Policy to attach to the token (global-management allows everything); repeatable
+    /// Policy to attach to the token (the built-in global-management policy allows everything); repeatable
     #[arg(long, value_name = "NAME")]
     policy: Vec<String>,
     /// Allow the token to register this service and discover all services; repeatable
@@ -68,7 +69,7 @@ pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> R
         ));
     }
     if flags.service.iter().chain(&flags.node).any(String::is_empty) {
-        return Err(Failure::because("Invalid name", "-service and -node must not be empty"));
+        return Err(Failure::because("Invalid name", "the values of -service and -node must not be empty"));
     }
     let lifetime = flags.ttl.as_deref().map(lifetime).transpose().context("Invalid -ttl")?;
     let secret = if flags.stdin {
@@ -196,12 +197,12 @@ impl Question {
         match self.decision(&other) {
             Some(remote) if remote == local => {}
             Some(remote) => terminal.warn(format_args!(
-                "the store host {host:?} decides differently: {}. Its ACLs are the ones that apply to KV keys and \
-                 sessions; run `tidings doctor` to list the agents whose ACLs differ",
+                "the store host {host:?} gives a different answer than this agent: {}. The store host's ACLs are the \
+                 ones that apply to KV keys and sessions; run `tidings doctor` to list the agents whose ACLs differ",
                 EscapedText(&remote.describe())
             )),
             None => terminal.warn(format_args!(
-                "cannot check this with the store host {host:?}, whose ACLs apply to KV keys and sessions: {}",
+                "cannot verify this result with the store host {host:?}, whose ACLs apply to KV keys and sessions: {}",
                 EscapedText(String::from_utf8_lossy(&other.body).trim_end())
             )),
         }
@@ -240,8 +241,8 @@ impl Decision {
                     if rules.is_empty() { "none".to_owned() } else { rules.trim_end().replace('\n', ", ") };
                 format!("it accepts this token as {name:?} (expires: {expiry}; rules: {rules})")
             }
-            Decision::Allowed => "it allows this".to_owned(),
-            Decision::Denied => "it denies this".to_owned(),
+            Decision::Allowed => "it allows this access".to_owned(),
+            Decision::Denied => "it denies this access".to_owned(),
         }
     }
 }
@@ -253,7 +254,7 @@ fn expiry(token: &TokenInfo) -> String {
 #[derive(Debug, Parser)]
 #[command(
     about = "Checks whether the current token has a permission, such as key:write, and shows the rule that\n  \
-             applies. Exits with status 0 if it has the permission, or 2 if it does not.",
+             applies. Exits with status 0 if the token has the permission, or 2 if it does not.",
     override_usage = "tidings token may [options] KIND:LEVEL [NAME]"
 )]
 pub(crate) struct MayFlags {
@@ -301,7 +302,8 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the agent's ACL tokens with their policies and expiration times. Requires acl:read.",
+    about = "Lists the agent's ACL tokens with their policies and expiration times. Requires the acl:read\n  \
+             permission.",
     override_usage = "tidings token list [options]"
 )]
 pub(crate) struct ListFlags {

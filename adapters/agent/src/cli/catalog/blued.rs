@@ -30,8 +30,8 @@ impl ListFlags {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the apps that are registered with the agent through its Blued-compatible REST API, and the\n  \
-             services that each app provides and consumes.",
+    about = "Lists the apps that are registered with the agent through its Blued-compatible REST API. For each\n  \
+             app, shows the services that it provides and the services that it consumes.",
     override_usage = "tidings apps [options]"
 )]
 pub(crate) struct AppsFlags {
@@ -62,8 +62,8 @@ pub(crate) async fn apps(flags: AppsFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the agent's router table: each service, its active addresses, and the node that each\n  \
-             address belongs to.",
+    about = "Lists the active addresses of each service, and the node that each address belongs to. Blued\n  \
+             calls this list the router table.",
     override_usage = "tidings routers [options]"
 )]
 pub(crate) struct RoutersFlags {

@@ -11,7 +11,7 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Args)]
 struct Report {
-    /// Output to record for the check
+    /// Text to store as the check's output
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     note: String,
     #[command(flatten)]
@@ -22,7 +22,8 @@ struct Report {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Marks TTL checks as passing and resets their TTL. Each ID is a check ID or a service ID.",
+    about = "Marks TTL checks as passing and resets their TTL. Each ID is a check ID or a service ID. A\n  \
+             service ID selects all TTL checks of that service.",
     override_usage = "tidings pass [options] ID..."
 )]
 pub(crate) struct PassFlags {
@@ -36,7 +37,8 @@ pub(crate) async fn pass(flags: PassFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Marks TTL checks as warning and resets their TTL. Each ID is a check ID or a service ID.",
+    about = "Sets the status of TTL checks to warning and resets their TTL. Each ID is a check ID or a service\n  \
+             ID. A service ID selects all TTL checks of that service.",
     override_usage = "tidings warn [options] ID..."
 )]
 pub(crate) struct WarnFlags {
@@ -50,7 +52,8 @@ pub(crate) async fn warn(flags: WarnFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Marks TTL checks as critical. Each ID is a check ID or a service ID.",
+    about = "Marks TTL checks as critical. Each ID is a check ID or a service ID. A service ID selects all TTL\n  \
+             checks of that service.",
     override_usage = "tidings fail [options] ID..."
 )]
 pub(crate) struct FailFlags {
@@ -96,7 +99,8 @@ fn of<'a>(known: &'a BTreeMap<String, Check>, id: &str) -> Result<Vec<&'a str>, 
     let reported: Vec<&str> =
         of_service.filter(|(_, check)| check.kind == "ttl").map(|(id, _)| id.as_str()).collect();
     if reported.is_empty() {
-        let why = "it has no TTL check (-ttl), and other checks are updated only by the agent";
+        let why = "it has no TTL check, and only TTL checks can be updated with this command; to add one, register \
+                   the service with -ttl";
         return Err(Failure::Line(format!("Error: service '{}': {why}", EscapedText(id))));
     }
     Ok(reported)

@@ -11,9 +11,11 @@ use crate::operations::datacenters::{Datacenter, DatacenterList};
 #[derive(Debug, Parser)]
 #[command(
     about = "Lists the known datacenters: the local one first, then the others by round-trip time. Each row\n  \
-             shows the name, the state (local, up, down or disputed), the estimated round-trip time (200 ms\n  \
-             until measured), and the live gateways that this agent uses. A test request is sent to each\n  \
-             datacenter, so the command takes a few seconds if one is down.",
+             shows the name, the state (local, up, down or disputed), the estimated round-trip time (shown as\n  \
+             200 ms until it has been measured), and the live gateways that this agent uses. The state is\n  \
+             disputed if several clusters use the same datacenter name and none of them has a majority of the\n  \
+             gateways. The command sends a test request to each datacenter, so it takes a few seconds if a\n  \
+             datacenter is down.",
     override_usage = "tidings datacenters [options]"
 )]
 pub(crate) struct Flags {

@@ -13,9 +13,9 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Deregisters service instances (with their checks) or individual checks from the agent, by ID. If\n  \
-             any ID is unknown, nothing is removed. A program that is shutting down can pass -port or -meta to\n  \
-             avoid removing a newer instance that has registered with the same ID.",
+    about = "Removes service instances or individual checks from the agent, by ID. Removing an instance also\n  \
+             removes its checks. If any ID is unknown, nothing is removed. A program that is shutting down can\n  \
+             pass -port or -meta to avoid removing a newer instance that has registered with the same ID.",
     override_usage = "tidings deregister [options] ID..."
 )]
 pub(crate) struct Flags {

@@ -14,9 +14,9 @@ const VARIABLES: [&str; 2] = ["TIDINGS_DISCOVERY", "DISCOVERD"];
 /// The store for services and elections.
 #[derive(Debug, Args)]
 pub(crate) struct StoreFlag {
-    /// URL of the store, such as etcd://127.0.0.1:2379; if the URL contains a password, set $TIDINGS_DISCOVERY instead
-    /// [default:
-    /// $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent's HTTP API]
+    /// URL of the discovery backend (a Tidings agent, Consul, etcd or ZooKeeper), such as etcd://127.0.0.1:2379. If the
+    /// URL contains a password, set $TIDINGS_DISCOVERY instead, to keep the password out of the process list
+    /// [default: $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent's HTTP API]
     #[arg(long, value_name = "URL")]
     store: Option<String>,
 }
@@ -78,7 +78,7 @@ pub(crate) async fn with_advice(error: &Error) -> String {
         if let Error::Unreachable { store, .. } = error { store.strip_prefix("tidings://") } else { None };
     let advice = match agent {
         Some(addr) if is_port_closed(addr).await => {
-            " (start an agent at that address with -http-addr or -dev, or select another store with -store)"
+            " (start an agent at that address with -http-addr or -dev, or select another discovery backend with -store)"
         }
         _ => "",
     };

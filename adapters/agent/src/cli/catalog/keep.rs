@@ -104,7 +104,8 @@ async fn report_status(
         match lost.take().as_deref() {
             None => {}
             Some(Error::Replaced) => terminal.warn(format_args!(
-                "another process registered '{name}' with the same ID; will register again when that process exits"
+                "another process registered '{name}' with the same ID; this instance will be registered again when \
+                 that process exits"
             )),
             Some(error) => {
                 let error = error.to_string();
@@ -256,8 +257,8 @@ mod tests {
             tokio::join!(keep(&store, 81, &new_script), new).0
         };
         let (old, new) = tokio::join!(keep(&store, 80, &old_script), trouble);
-        let output = "Warning: another process registered 'web' with the same ID; will register again when that \
-                      process exits\n";
+        let output = "Warning: another process registered 'web' with the same ID; this instance will be registered \
+                      again when that process exits\n";
         assert!(matches!(old.0, Ok(0)) && old.1 == output, "{old:?}");
         assert!(matches!(new.0, Ok(0)) && new.1.is_empty(), "{new:?}");
     }

@@ -24,13 +24,14 @@ use crate::util::{duration, text};
 #[command(
     about = "Registers service instances with the agent, from flags or from a JSON or HCL file. The file\n  \
              contains either one service definition or an object with a \"service\" or \"services\" key.\n  \
-             `tidings register -keep -name=NAME [options] COMMAND...` runs a command and keeps it registered,\n  \
-             in any supported store, until it exits or receives a termination signal. Signals are forwarded to\n  \
-             the command, and its exit status is returned.",
+             `tidings register -keep -name=NAME [options] COMMAND...` runs a command and registers it as a\n  \
+             service instance, with the agent or with the discovery backend given by -store. The instance\n  \
+             stays registered until the command exits or tidings receives a termination signal. tidings\n  \
+             forwards signals to the command, and exits with the command's exit status.",
     override_usage = "tidings register [options] [FILE]"
 )]
 pub(crate) struct Flags {
-    /// Run the given command and keep it registered until it exits
+    /// Run the given command, and keep the instance registered until the command exits
     #[arg(long, switch = false)]
     keep: bool,
     #[command(flatten)]
@@ -41,8 +42,8 @@ pub(crate) struct Flags {
     /// ID of the instance; defaults to the service name, or to a random ID with -keep
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     id: String,
-    /// Address of the instance; defaults to the node's address or, in a store other than an agent, to $EXTERNAL_IP,
-    /// $HOST or this host's address
+    /// Address of the instance; defaults to the node's address. If the discovery backend is not an agent, the default
+    /// is $EXTERNAL_IP, $HOST or this host's address
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     address: String,
     /// Port of the instance
@@ -54,8 +55,8 @@ pub(crate) struct Flags {
     /// Metadata of the instance; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
-    /// Add a TTL check that turns critical unless it is updated within this time; with -keep, how long the instance
-    /// stays registered without a heartbeat (15s by default)
+    /// Add a TTL check that turns critical unless it is updated within this time. With -keep, this flag instead sets
+    /// how long the instance stays registered without a heartbeat (15s by default)
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     ttl: String,
     /// Add an HTTP check that requests this URL
@@ -99,7 +100,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     if flags.store.is_given() {
         return Err(Failure::Usage(Some(
-            "-store requires -keep and a command, because the store removes instances that send no heartbeats.",
+            "-store requires -keep and a command, because the discovery backend removes an instance that sends no \
+             heartbeats.",
         )));
     }
     let client = flags.web.client(terminal)?;
@@ -191,7 +193,8 @@ fn stanzas(file: &str) -> Result<Vec<(String, Value)>, Failure> {
         return Ok(vec![("service".to_owned(), object.into())]);
     }
     if let Some(other) = object.keys().next() {
-        let why = format!("unexpected key '{other}' next to 'service' or 'services'; remove it");
+        let why = format!("unexpected key '{other}'; remove it, because a file with a 'service' or 'services' key \
+                           cannot have other top-level keys");
         return Err(failed(&why));
     }
     let mut found = Vec::new();

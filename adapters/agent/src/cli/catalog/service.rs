@@ -24,7 +24,8 @@ const FIRST_ANSWER: Duration = Duration::from_secs(2);
 #[derive(Debug, Parser)]
 #[command(
     about = "Shows the instances of a service: node, ID, address, health and tags. This command always queries\n  \
-             an agent. To read from the store in $TIDINGS_DISCOVERY or $DISCOVERD, use `tidings watch`.",
+             an agent, even if $TIDINGS_DISCOVERY or $DISCOVERD selects another discovery backend. To query\n  \
+             that backend, use `tidings watch`.",
     override_usage = "tidings service [options] NAME"
 )]
 pub(crate) struct Flags {
@@ -34,8 +35,8 @@ pub(crate) struct Flags {
     /// Show only instances with this tag; repeatable
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
-    /// How long to wait for the agent to respond with an instance that is not critical, such as 10s; exits with status
-    /// 2 if none appears
+    /// Wait up to this long (for example, 10s) for an instance that is not critical, and exit with status 2 if none
+    /// appears
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     wait: Option<Duration>,
     #[command(flatten)]

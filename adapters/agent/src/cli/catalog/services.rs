@@ -10,8 +10,8 @@ use crate::cli::terminal::{Failure, Terminal, no_words};
 #[derive(Debug, Parser)]
 #[command(
     about = "Lists the services that are registered anywhere in the cluster, with their tags. This command\n  \
-             always queries an agent. To read from the store in $TIDINGS_DISCOVERY or $DISCOVERD, use\n  \
-             `tidings watch`.",
+             always queries an agent, even if $TIDINGS_DISCOVERY or $DISCOVERD selects another discovery\n  \
+             backend. To query that backend, use `tidings watch`.",
     override_usage = "tidings services [options]"
 )]
 pub(crate) struct Flags {

@@ -16,9 +16,10 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Copies the router table from the first of the given nodes that is reachable over RPC. The copy\n  \
-             replaces this agent's entries for agents that have no service registry, such as Blued agents.\n  \
-             Agents that have a registry synchronize automatically.",
+    about = "Copies the router table (the addresses of all services) from another agent to this agent. The\n  \
+             source is the first of the given nodes that is reachable over RPC. The copy replaces only the\n  \
+             addresses that were registered with agents that do not replicate the catalog, such as Blued\n  \
+             agents. All other agents synchronize their addresses automatically.",
     override_usage = "tidings sync [options] node ..."
 )]
 pub(crate) struct Flags {
@@ -75,7 +76,8 @@ fn reachable(text: &str, member_ip: Option<IpAddr>) -> Result<String, String> {
     if addr.ip().is_loopback() && !member_ip.is_loopback() {
         // Here it would be another agent, most likely the very one to be updated.
         return Err(format!(
-            "{addr} is a loopback address; restart that agent with an -rpc-addr that this host can reach"
+            "its RPC address, {addr}, is a loopback address; restart that agent with an -rpc-addr that this host can \
+             reach"
         ));
     }
     Ok(text.to_owned())

@@ -37,10 +37,11 @@ const GRACE: Duration = Duration::from_secs(5);
 #[derive(Debug, Parser)]
 #[command(
     about = "Prints the instances of a service, then prints each change until interrupted (+ added, - removed,\n  \
-             ~ changed). With -format=json, each line lists all instances. If the agent or store is\n  \
-             unavailable, the watch keeps retrying.\n  \
-             If COMMAND is given, it is run instead: once at startup and again after each change, with all\n  \
-             instances as JSON on standard input. Runs never overlap.",
+             ~ changed). With -format=json, each line lists all instances. If the agent or discovery backend\n  \
+             is unavailable, the watch keeps retrying.\n  \
+             If you give a COMMAND, the watch runs it instead of printing changes: once at startup, and again\n  \
+             after each change. COMMAND receives all instances as JSON on standard input. Only one invocation\n  \
+             of COMMAND runs at a time.",
     override_usage = "tidings watch [options] [service] NAME [COMMAND...]"
 )]
 pub(crate) struct Flags {

@@ -55,7 +55,7 @@ pub(crate) struct HttpFlags {
     #[arg(long, value_name = "TOKEN")]
     token: Option<String>,
 
-    /// File containing the ACL token; unlike -token, this keeps the token out of the process list
+    /// File containing the ACL token; unlike -token, this flag does not expose the token in the process list
     /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -234,7 +234,7 @@ impl Reply {
     pub(crate) fn error_text(&self) -> String {
         // A longer message has its own advice.
         let advice = if self.finds_no_leader() && self.body.trim_ascii_end() == b"No cluster leader" {
-            "; the KV store is unavailable until the agent that hosts it, or its etcd backend, is running again"
+            "; the KV store is unavailable until the agent or etcd cluster that hosts it is running again"
         } else {
             ""
         };
@@ -391,13 +391,14 @@ impl HttpClient {
         let warning =
             reply.headers.get("x-tidings-warning").map(|text| String::from_utf8_lossy(text.as_bytes()));
         let warning = warning
-            .or(is_partial.then_some("results may be incomplete: ACLs can hide keys from this token".into()));
+            .or(is_partial.then_some("results may be incomplete: ACLs can hide keys that this token is not \
+                                      allowed to read".into()));
         // It is printed at once, since the command may go on for ever.
         if let Some(warning) = warning.filter(|_| reads) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
         }
         if let Some(age) = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
-            self.warn_of_cache(&format!("last confirmed {age}s ago"));
+            self.warn_of_cache(&format!("last confirmed to be current {age}s ago"));
         }
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =

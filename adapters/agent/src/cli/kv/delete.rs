@@ -11,18 +11,18 @@ use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Deletes a key. Deleting a key that does not exist is not an error. With -cas, a key that has\n  \
-             changed since -modify-index is not deleted, and the exit status is 2.",
+    about = "Deletes a key. Deleting a key that does not exist is not an error. With -cas, the key is deleted\n  \
+             only if its ModifyIndex matches -modify-index. If it does not match, the exit status is 2.",
     override_usage = "tidings kv delete [options] KEY or PREFIX"
 )]
 pub(crate) struct Flags {
-    /// Delete all keys with the prefix; `/` deletes every key
+    /// Delete all keys that start with PREFIX; the prefix `/` deletes every key in the store
     #[arg(long, switch = false)]
     recurse: bool,
-    /// Delete only if the key has not changed since -modify-index
+    /// Check-and-set: delete only if the key's ModifyIndex matches -modify-index
     #[arg(long, switch = false)]
     cas: bool,
-    /// ModifyIndex that -cas expects
+    /// With -cas, the ModifyIndex that the key must have
     #[arg(long, value_name = "INDEX")]
     modify_index: Option<u64>,
     #[command(flatten)]
@@ -39,7 +39,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     match (flags.cas, flags.modify_index) {
         (true, _) if flags.recurse => return wrong("-cas cannot be combined with -recurse."),
         (true, None | Some(0)) => {
-            return wrong("-cas requires a nonzero -modify-index. Find it with `tidings kv get -detailed`.");
+            return wrong("-cas requires a nonzero -modify-index. To see the key's ModifyIndex, run `tidings kv get \
+                          -detailed KEY`.");
         }
         (false, Some(_)) => return wrong("-modify-index requires -cas."),
         _ => {}
@@ -60,7 +61,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let key = EscapedText(key);
     if !is_deleted {
         return Err(Failure::Nothing(format!(
-            "Error: did not delete {key}: the key does not match -modify-index"
+            "Error: did not delete {key}: the key's ModifyIndex does not match -modify-index"
         )));
     }
     let what = if flags.recurse { "keys with prefix" } else { "key" };

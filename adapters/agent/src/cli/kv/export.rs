@@ -52,13 +52,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     terminal.line(if is_empty { "[]" } else { "\n]" })?;
     if is_empty && prefix.is_empty() {
         terminal.warn(
-            "the store is empty, so the export does not record its index and fencing tokens may go backward after an \
-             import; if you have used locks or elections, write any key and export again",
+            "the store is empty, so the export does not record the store's index. As a result, fencing tokens may go \
+             backward after an import. If you have used locks or elections, write any key and export again",
         );
     }
     if is_lossy {
         terminal.warn(
-            "some keys are not valid UTF-8; only `tidings kv import` can restore them, using the key_base64 field",
+            "some keys are not valid UTF-8; only `tidings kv import` can restore them, because other tools ignore \
+             the key_base64 field that holds their exact names",
         );
     }
     if page.index != first_index {

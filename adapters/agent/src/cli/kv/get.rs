@@ -16,15 +16,16 @@ use crate::util::quote::EscapedText;
 #[derive(Debug, Parser)]
 #[command(
     about = "Prints the value of a key, followed by a newline. With -format=json, prints entries as the HTTP\n  \
-             API returns them, with base64-encoded values. One leading slash is stripped from KEY, so use //a\n  \
-             for the key /a.",
+             API returns them, with base64-encoded values. One leading slash is stripped from KEY, so to read\n  \
+             a key named /a, pass //a.",
     override_usage = "tidings kv get [options] [KEY or PREFIX]"
 )]
 pub(crate) struct Flags {
     /// Print all keys that start with the prefix, with their values
     #[arg(long, switch = false)]
     recurse: bool,
-    /// List the keys that start with the prefix, without values; each key is truncated after the next separator
+    /// List the keys that start with the prefix, without values; each key is cut off after the first separator that
+    /// follows the prefix
     #[arg(long, switch = false)]
     keys: bool,
     /// Separator for -keys; set it to an empty string to list full keys

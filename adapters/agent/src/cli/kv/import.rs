@@ -24,9 +24,10 @@ const OPERATION: usize = 160;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Imports keys from the output of `tidings kv export`, `consul kv export` or the HTTP API. Pass a\n  \
-             file name, - for standard input, or the JSON itself. Keys that are not in the input are left\n  \
-             unchanged. If the input is invalid, nothing is written. If an import fails partway, run it again.",
+    about = "Imports keys from the output of `tidings kv export`, `consul kv export` or the HTTP API. FILE can\n  \
+             be a file name, a dash (-) to read standard input, or the JSON text itself. Existing keys that\n  \
+             are not in the input are left unchanged. If the input is invalid, nothing is written. If an\n  \
+             import fails partway, run it again.",
     override_usage = "tidings kv import [options] FILE"
 )]
 pub(crate) struct Flags {
@@ -75,8 +76,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let floor = if all == 0 { first_index() } else { index };
     if floor > 0 && store.wait(terminal, store.raise(floor)).await? < index {
         terminal.warn(format_args!(
-            "could not advance this store to the export's index {index}, so fencing tokens may go backward; reset the \
-             last seen token in any system that rejects older tokens"
+            "could not raise this store's index to the export's index ({index}), so fencing tokens may go backward; \
+             if any of your systems check fencing tokens, reset the highest token that they have recorded"
         ));
     }
     let written = Cell::new(0);
@@ -143,8 +144,8 @@ fn check(key: &[u8], value: &str) -> Result<(), String> {
     match set(key, value, 0).to_string().len() {
         ..=BODY_MAX => Ok(()),
         size => Err(format!(
-            "has a key that cannot be sent in a URL, and is too large for a transaction ({size} bytes; the \
-             limit is {BODY_MAX})"
+            "must be written in a transaction because its key cannot be sent in a URL, but the entry is too large for \
+             a transaction ({size} bytes; the limit is {BODY_MAX})"
         )),
     }
 }

@@ -11,8 +11,8 @@ use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the keys in a folder, or the keys that start with a prefix. Subfolders are listed by name\n  \
-             only, unless -recurse is set.",
+    about = "Lists the keys in a folder, or the keys that start with a prefix. Subfolders are listed without\n  \
+             their contents, unless -recurse is set.",
     override_usage = "tidings kv list [options] [PREFIX]"
 )]
 pub(crate) struct Flags {

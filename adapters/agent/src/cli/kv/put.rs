@@ -21,16 +21,17 @@ const INPUT_MAX: u64 = 32 << 20;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Writes a value to a key. VALUE is the value itself, @FILE to read a file, or - to read standard\n  \
-             input. Flags must come before the key. If -cas, -acquire or -release fails, nothing is written\n  \
-             and the exit status is 2. One leading slash is stripped from KEY, so use //a for the key /a.",
+    about = "Writes a value to a key. VALUE can be literal text, @FILE to read the value from a file, or a\n  \
+             dash (-) to read it from standard input. Flags must come before the key. If -cas, -acquire or\n  \
+             -release fails, nothing is written and the exit status is 2. One leading slash is stripped from\n  \
+             KEY, so to write a key named /a, pass //a.",
     override_usage = "tidings kv put [options] KEY [VALUE]"
 )]
 pub(crate) struct Flags {
     /// Check-and-set: write only if the key's ModifyIndex matches -modify-index
     #[arg(long, switch = false)]
     cas: bool,
-    /// ModifyIndex that -cas expects; if 0 or omitted, the key must not exist yet
+    /// With -cas, the ModifyIndex that the key must have; if 0 or omitted, the key must not exist yet
     #[arg(long, value_name = "INDEX")]
     modify_index: Option<u64>,
     /// An opaque number to store with the value
@@ -39,13 +40,13 @@ pub(crate) struct Flags {
     /// Decode the value from base64 before writing it
     #[arg(long, switch = false)]
     base64: bool,
-    /// Session for -acquire and -release
+    /// ID of the session to use with -acquire or -release
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     session: String,
-    /// Lock the key for the session
+    /// Acquire a lock on the key, using the session given by -session
     #[arg(long, switch = false)]
     acquire: bool,
-    /// Unlock the key, which the session must hold
+    /// Release the lock on the key; the session given by -session must hold the lock
     #[arg(long, switch = false)]
     release: bool,
     #[command(flatten)]
@@ -105,7 +106,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let (done, refused) = match condition {
         Condition::Always => ("Data written to", "the store rejected the write"),
         Condition::Index(0) => ("Data written to", "the key already exists"),
-        Condition::Index(_) => ("Data written to", "the key does not match -modify-index"),
+        Condition::Index(_) => ("Data written to", "the key's ModifyIndex does not match -modify-index"),
         Condition::Acquire(_) => {
             ("Lock acquired on", "another session holds the lock, or a lock-delay is in effect")
         }

@@ -28,25 +28,26 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Campaigns in the election NAME, runs the command once elected, and resigns when the command\n  \
-             exits. If leadership is lost, the command's process group receives SIGTERM and is killed before\n  \
-             another candidate can take over, and the campaign starts again. Signals are forwarded to the\n  \
-             command. Flags must come before NAME. With -observe, prints the leader instead of running a\n  \
-             command.\n  \
+    about = "Joins the leader election NAME as a candidate, runs the command after being elected, and resigns\n  \
+             when the command exits. If leadership is lost, the command's process group receives SIGTERM. If\n  \
+             it does not exit, it is killed before another candidate can take over. tidings then becomes a\n  \
+             candidate again. Signals are forwarded to the command. Flags must come before NAME. With\n  \
+             -observe, prints the leader instead of running a command.\n  \
              The command receives a fencing token in $TIDINGS_ELECTION_TOKEN. The token increases with each\n  \
              new leader, so a storage system can reject writes from a former leader.\n  \
-             Exit status: the command's exit status, 1 on error, 4 if leadership was lost and -once is set, or\n  \
-             128+N if terminated by signal N.",
+             The exit status is normally that of the command. It is 1 on error, 4 if leadership was lost and\n  \
+             -once is set, or 128+N if terminated by signal N.",
     override_usage = "tidings elect [options] NAME COMMAND..."
 )]
 pub(crate) struct Flags {
-    /// Value that the leader publishes, such as its address; the host name by default
+    /// Value to publish while this candidate is the leader, such as its address; defaults to the hostname
     #[arg(long, value_name = "TEXT")]
     proposal: Option<String>,
-    /// How long leadership lasts without a heartbeat; the command is stopped before it expires
+    /// How long leadership lasts without a heartbeat; if heartbeats fail, the command is stopped before this time runs
+    /// out
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration::parse)]
     ttl: Duration,
-    /// Exit with status 4 if leadership is lost, instead of campaigning again
+    /// Exit with status 4 if leadership is lost, instead of becoming a candidate again
     #[arg(long, switch = false)]
     once: bool,
     /// Print the current leader and each change of leader until interrupted

@@ -42,16 +42,16 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
     about = "Acquires the lock at PREFIX, runs the command, and releases the lock when the command exits. If\n  \
              the lock is lost or tidings is interrupted, the command's process group receives SIGTERM, then\n  \
              SIGKILL after 5 s. The locks are compatible with `consul lock`. Flags must come before PREFIX.\n  \
-             Exit status: 0 if the command ran, 1 on error, 2 if the command failed and -child-exit-code is\n  \
-             set, 3 if the lock was not acquired within -timeout, 4 if the lock was lost, or 128+N if\n  \
-             interrupted by signal N.",
+             The exit status is 0 if the command ran, even if it failed. With -child-exit-code, a failed\n  \
+             command gives status 2 instead. The status is 1 on error, 3 if the lock was not acquired within\n  \
+             -timeout, 4 if the lock was lost, or 128+N if tidings was interrupted by signal N.",
     override_usage = "tidings lock [options] PREFIX COMMAND..."
 )]
 pub(crate) struct Flags {
-    /// Maximum number of concurrent holders; all holders must use the same value
+    /// Maximum number of processes that can hold the lock at once; all of them must pass the same -n
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     n: usize,
-    /// Name of the session; by default it is generated from the command
+    /// Name of the session that holds the lock; by default, the name is generated from the command
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     name: String,
     /// How long to wait for the lock, such as 30s; 0s waits forever
@@ -72,8 +72,8 @@ pub(crate) struct Flags {
     /// Print progress on stderr
     #[arg(long, switch = false)]
     verbose: bool,
-    /// (not supported) Ignored; requests to an unavailable agent are always retried for as long as the lock may still
-    /// be valid
+    /// (not supported) This flag is ignored. If the agent is unavailable, tidings always keeps retrying for as long as
+    /// the lock could still be valid
     #[arg(long, value_name = "NUMBER", default_value = "", hide_default_value = true)]
     monitor_retry: String,
     #[command(flatten)]

@@ -8,9 +8,10 @@ use super::super::help::grouped;
 use super::super::version::VERSION;
 
 /// How flags are written, on every page that has some.
-const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value after an equals sign or as \
-    the next argument. Boolean flags accept a value only after an equals sign (\\fB\\-x=false\\fR). Flag parsing \
-    stops at \\fB\\-\\-\\fR and, for some commands, at the first positional argument, so put flags first.";
+const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value after an equals sign or as the next \
+                       argument. Boolean flags accept a value only after an equals sign (\\fB\\-x=false\\fR). Flag \
+                       parsing stops at \\fB\\-\\-\\fR. Some commands also stop parsing flags at the first \
+                       positional argument, so put flags first.";
 
 pub(super) const ENVIRONMENT: [(&str, &str); 9] = [
     ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "RPC address of the agent. Overridden by -rpc-addr."),
@@ -19,14 +20,17 @@ pub(super) const ENVIRONMENT: [(&str, &str); 9] = [
     ("TIDINGS_HTTP_TOKEN, CONSUL_HTTP_TOKEN", "ACL token for the agent's HTTP API. Overridden by -token."),
     (
         "TIDINGS_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE",
-        "File containing an ACL token for HTTP and RPC. Used only if no flag or other variable provides one.",
+        "File containing an ACL token for HTTP and RPC. Used only if no flag or other variable provides a token.",
     ),
     (
         "TIDINGS_HTTP_CA_FILE, CONSUL_CACERT",
         "PEM file of CA certificates to trust for the agent's HTTP API. Overridden by -http-ca-file.",
     ),
     ("CONSUL_HTTP_SSL", "If true, connect to the HTTP API over TLS, unless its address begins with http://."),
-    ("TIDINGS_DISCOVERY", "URL of the store used by elect, register -keep and watch. Overridden by -store."),
+    (
+        "TIDINGS_DISCOVERY",
+        "URL of the discovery backend used by elect, register -keep and watch. Overridden by -store.",
+    ),
     ("SSL_CERT_FILE", "PEM file of CA certificates to trust instead of the system CAs."),
 ];
 

@@ -22,14 +22,15 @@ use crate::util::quote::EscapedText;
     override_usage = "tidings event [options] name payload"
 )]
 pub(crate) struct Flags {
-    /// Let receivers deliver only the newest of several events with this name that arrive close together
+    /// Allow coalescing: if several events with this name arrive close together, a member may deliver only the newest
+    /// one
     #[arg(long, switch = true)]
     coalesce: bool,
     /// Output format for -wait: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// Wait up to TIME (10s if omitted) for every live member to receive the event, and print how many did; exits with
-    /// status 1 if any did not
+    /// Wait up to TIME (10s if omitted) for every live member to receive the event, and print how many members received
+    /// it. Exit with status 1 if any member did not
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, value_parser = parse_wait)]
     wait: Option<Duration>,
     #[command(flatten)]

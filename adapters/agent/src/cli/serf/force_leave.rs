@@ -17,12 +17,12 @@ const FAILED: &str = "Error force leaving";
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Forces a failed member into the \"left\" state, so that other members stop trying to reconnect\n  \
-             to it. A member that is still alive refutes this and stays in the cluster. The command waits\n  \
-             until all members agree, and prints the result to stderr. It exits with status 1 if the member\n  \
-             refutes the removal, or if members still disagree after 40 seconds.\n\n  \
-             If the member was the store host and no longer serves that store, the command also removes the\n  \
-             store from the cluster, so that agents accept a new one. Removing the store succeeds even if the\n  \
+    about = "Forces a failed member into the \"left\" state, so that other members stop trying to reconnect to\n  \
+             it. A member that is still alive refutes the removal and stays in the cluster. The command waits\n  \
+             until all members agree on the member's status, and prints the result to stderr. It exits with\n  \
+             status 1 if the member refutes the removal, or if members still disagree after 40 seconds.\n  \
+             If the member used to host the cluster's KV store and no longer does, the command also removes\n  \
+             that store from the cluster, so that agents can use a new store. The store is removed even if the\n  \
              member is alive or has already been reaped.",
     override_usage = "tidings force-leave [options] name"
 )]
@@ -30,7 +30,8 @@ pub(crate) struct Flags {
     /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// Remove the member from the member list immediately, instead of after the tombstone timeout
+    /// Remove the member from the member list immediately, instead of listing it as left until tombstone_timeout has
+    /// passed
     #[arg(long, switch = false)]
     prune: bool,
     #[command(flatten)]
@@ -66,8 +67,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(answer.status())
         }
         (None, Format::Json) => {
-            let why = "-format=json is not supported because this agent does not report the result; the member was \
-                       not removed";
+            let why = "this agent does not report the result of a force-leave, so -format=json is not supported; the \
+                       member was not removed. Run the command again without -format=json";
             Err(Failure::because(FAILED, why))
         }
         (None, Format::Text) => force_leave_unverified(&client, node, flags.prune).await,

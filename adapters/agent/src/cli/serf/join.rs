@@ -19,7 +19,7 @@ pub(crate) struct Flags {
     /// Replay user events that were sent before the join
     #[arg(long, switch = false)]
     replay: bool,
-    /// Join the WAN pool, which connects datacenters; the agent must be a gateway (-wan-bind)
+    /// Join the WAN pool, which connects datacenters; the agent must be a gateway (started with -wan-bind)
     #[arg(long, switch = false)]
     wan: bool,
     #[command(flatten)]

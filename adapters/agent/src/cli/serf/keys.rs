@@ -13,9 +13,9 @@ use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists and changes the gossip encryption keys on all members. -rotate installs a new key, makes\n  \
-             it primary and removes the old keys, verifying each step. If a rotation is interrupted, run\n  \
-             -rotate again to resume it.",
+    about = "Lists and changes the gossip encryption keys on all members. With -rotate, the command installs a\n  \
+             new key, makes it the primary key and removes the old keys, verifying each step. If a rotation is\n  \
+             interrupted, run `tidings keys -rotate` again to resume it.",
     override_usage = "tidings keys [options]..."
 )]
 pub(crate) struct Flags {

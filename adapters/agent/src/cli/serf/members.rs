@@ -28,25 +28,26 @@ use crate::util::quote::EscapedText;
     override_usage = "tidings members [options]"
 )]
 pub(crate) struct Flags {
-    /// Also show each agent's version and, in text output, its protocol versions
+    /// Also show each agent's software version and protocol versions. JSON output includes the protocol versions even
+    /// without this flag
     #[arg(long, switch = false)]
     detailed: bool,
     /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// List only members whose name matches
+    /// List only members whose name matches REGEX
     #[arg(long, value_name = "REGEX", default_value = "", hide_default_value = true)]
     name: String,
     /// Deprecated: use -tag role=REGEX instead
     #[arg(long, value_name = "REGEX", default_value = "", hide_default_value = true)]
     role: String,
-    /// List only members whose status matches: alive, leaving, left, failed or none
+    /// List only members whose status matches REGEX; the statuses are alive, leaving, left, failed and none
     #[arg(long, value_name = "REGEX", default_value = "", hide_default_value = true)]
     status: String,
-    /// List only members whose tag matches; repeatable
+    /// List only members whose tag KEY has a value that matches REGEX; repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
-    /// List the WAN pool (the gateways of all datacenters); the agent must be a gateway (-wan-bind)
+    /// List the WAN pool (the gateways of all datacenters); the agent must be a gateway (started with -wan-bind)
     #[arg(long, switch = false)]
     wan: bool,
     /// Keep printing changes until interrupted; with -format=json, each line is the full member list

@@ -11,8 +11,7 @@ use crate::cli::terminal::{Context as _, Failure, Terminal};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Streams the log and all events of a running agent until interrupted, starting with recent log\n  \
-             lines.",
+    about = "Prints a running agent's recent log lines, then streams its log and all events until interrupted.",
     override_usage = "tidings monitor [options]"
 )]
 pub(crate) struct Flags {

@@ -40,10 +40,11 @@ pub(crate) struct Flags {
     /// Query only this node; repeatable
     #[arg(long, value_name = "NAME")]
     node: Vec<String>,
-    /// Also relay each response through this many other members, 0 to 255
+    /// Send each response both directly and through this many other members (0 to 255), in case the direct response is
+    /// lost
     #[arg(long, value_name = "N", value_parser = integer, default_value = "0")]
     relay_factor: i64,
-    /// Query only nodes whose tag matches (anywhere in its value); repeatable
+    /// Query only nodes whose tag KEY matches REGEX; the pattern may match any part of the tag's value; repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
     /// How long to wait for responses, such as 15s; 0 waits until every live member with a handler has responded
@@ -198,7 +199,7 @@ impl ResponsePrinter {
         if !missing.is_empty() {
             terminal.warn(format_args!(
                 "these live members did not acknowledge the query and may not have received it: {}. Queries of this \
-                 size are sent over TCP, so check that their gossip ports accept TCP connections",
+                 size are sent over TCP, so check that those members' gossip ports accept TCP connections",
                 listed(missing.iter().copied())
             ));
         }
@@ -210,7 +211,7 @@ impl ResponsePrinter {
             terminal.warn(format_args!(
                 "{} acknowledged the query but did not respond. Either no handler matches the query, or the handler \
                  failed or printed nothing. Serf agents also drop responses larger than 1024 bytes \
-                 (query_response_size_limit), as their logs show",
+                 (query_response_size_limit), and write a log message when they do",
                 listed(self.silent.iter().map(String::as_str))
             ));
         }

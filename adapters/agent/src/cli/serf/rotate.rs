@@ -224,7 +224,8 @@ enum RotationError {
 impl std::fmt::Display for RotationError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const GOES_ON: &str =
-            "Members can still communicate in the meantime. Run this command again to resume the rotation";
+            "Members can still communicate while the rotation is incomplete. Run this command again to resume the \
+             rotation";
         let list = |names: &BTreeSet<String>| {
             names.iter().map(|name| EscapedText(name).to_string()).collect::<Vec<_>>().join(", ")
         };
@@ -262,8 +263,8 @@ impl std::fmt::Display for RotationError {
             ),
             RotationError::Failed(names) => write!(
                 f,
-                "{} failed, and would be unable to rejoin with only the old key. Restart failed members, or remove \
-                 them with `tidings force-leave`. {GOES_ON}",
+                "these members are marked as failed: {}. If the rotation continued, they would have only the old key \
+                 and could not rejoin. Restart them, or remove them with `tidings force-leave`. {GOES_ON}",
                 list(names)
             ),
             RotationError::Churn => {

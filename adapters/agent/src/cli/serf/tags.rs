@@ -8,8 +8,8 @@ use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Changes the tags of a running agent and gossips the change to all members. -delete is applied\n  \
-             before -set. Other tags are left unchanged.",
+    about = "Changes the tags of a running agent and gossips the change to all members. If you pass both\n  \
+             -delete and -set, the deletions are applied first. Tags that you do not name are left unchanged.",
     override_usage = "tidings tags [options] ..."
 )]
 pub(crate) struct Flags {

@@ -22,13 +22,14 @@ use crate::util::quote::EscapedText;
 
 const NOT_SAVED: &str = "Error saving the backup";
 /// The advice after a restore whose outcome is unknown.
-const RUN_AGAIN: &str = "Run the restore again. An on-disk store is restored either completely or not at all, \
-                         but etcd may have been partially restored.";
+const RUN_AGAIN: &str = "Run the restore again. If the store is on an agent's disk, it was restored either \
+                         completely or not at all. If it is in etcd, it may have been partially restored.";
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Saves a point-in-time backup of the whole store to FILE, or to standard output if FILE is -. The\n  \
-             backup is verified before an existing file is overwritten. Sessions and locks are not included.",
+    about = "Saves a point-in-time backup of the whole KV store to FILE. If FILE is a dash (-), the backup is\n  \
+             written to standard output. If FILE already exists, it is overwritten only after the new backup\n  \
+             has been verified. Sessions and locks are not included.",
     override_usage = "tidings backup [options] FILE"
 )]
 pub(crate) struct BackupFlags {
@@ -40,21 +41,23 @@ pub(crate) struct BackupFlags {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Replaces the contents of the store with the backup in FILE, or from standard input if FILE is -.\n  \
-             Keys that are not in the backup are deleted. Existing sessions and the locks they hold are kept.\n  \
-             If the file is damaged, nothing changes.\n  \
-             With -data-dir, the backup is written to the data directory of a stopped agent instead. That\n  \
-             restore either succeeds completely or changes nothing.",
+    about = "Replaces the contents of the KV store with the backup in FILE. If FILE is a dash (-), the backup\n  \
+             is read from standard input. Keys that are not in the backup are deleted. Existing sessions and\n  \
+             the locks they hold are kept. If the file is damaged, nothing changes.\n  \
+             With -data-dir, the backup is restored into the data directory of a stopped agent, instead of\n  \
+             through a running agent. A restore into a data directory either succeeds completely or changes\n  \
+             nothing.",
     override_usage = "tidings restore [options] FILE"
 )]
 pub(crate) struct RestoreFlags {
     /// Verify the file and print a summary without restoring it; no agent is needed
     #[arg(long, switch = false)]
     check: bool,
-    /// Restore into this data directory, without an agent
+    /// Restore directly into this data directory; the agent that uses the directory must be stopped
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Restore into etcd even if its revision is lower than the backup's index; fencing tokens will go backward
+    /// Restore into etcd even if etcd's revision is lower than the backup's index, in which case fencing tokens go
+    /// backward
     #[arg(long, switch = false)]
     force: bool,
     #[command(flatten)]
@@ -149,8 +152,8 @@ pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) ->
     let RestoreReport { written, deleted, locked } = report;
     if locked > 0 {
         terminal.warn(format_args!(
-            "keys that belong to held locks were not restored ({locked} skipped); to restore them, stop the lock \
-             holders and run the restore again"
+            "keys that belong to currently held locks were not restored ({locked} skipped); to restore them, stop the \
+             lock holders and run the restore again"
         ));
     }
     summary.report = Some(report);

@@ -22,8 +22,9 @@ const LOCKS_SHOWN: usize = 3;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists sessions: ID, node, TTL, behavior on invalidation, and name. If a session holds locks, the\n  \
-             row also shows each locked key, the host that holds it, and when it was acquired.",
+    about = "Lists sessions. Each row shows the session's ID, node, TTL, behavior (release or delete) and\n  \
+             name. If a session holds locks, the row also shows each locked key, the host that holds it, and\n  \
+             when the lock was acquired.",
     override_usage = "tidings session list [options]"
 )]
 pub(crate) struct ListFlags {
@@ -121,20 +122,20 @@ pub(crate) struct CreateFlags {
     /// Human-readable name for the session
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     name: String,
-    /// Session TTL, from 10s to 24h; a session that is not renewed is invalidated within twice this time. By default
-    /// there is no TTL
+    /// Session TTL, from 10s to 24h. A session that is not renewed is invalidated between one and two TTLs after its
+    /// last renewal. By default there is no TTL
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     ttl: String,
-    /// How long the session's keys cannot be locked after it is invalidated; at most 60s
+    /// How long other sessions must wait to lock this session's keys after it is invalidated; at most 60s
     #[arg(long, value_name = "TIME", default_value = "15s")]
     lock_delay: String,
-    /// What happens to the session's keys when it is invalidated: release or delete
+    /// What happens to the keys that the session has locked when the session is invalidated: release or delete
     #[arg(long, value_name = "BEHAVIOR", default_value = "release")]
     behavior: String,
     /// Node whose failure invalidates the session; defaults to the agent's node
     #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
     node: String,
-    /// ID of a check on that node; the session is invalidated if the check turns critical; repeatable
+    /// ID of a health check on the session's node; the session is invalidated if the check turns critical; repeatable
     #[arg(long, value_name = "ID")]
     check: Vec<String>,
     #[command(flatten)]
@@ -259,8 +260,9 @@ pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Res
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Destroys sessions. The keys that they hold are released or deleted, and cannot be locked again\n  \
-             until the lock delay has passed.",
+    about = "Destroys sessions. The keys that a session has locked are released, or deleted if the session was\n  \
+             created with -behavior=delete. Those keys cannot be locked again until the session's lock delay\n  \
+             has passed.",
     override_usage = "tidings session destroy [options] ID..."
 )]
 pub(crate) struct DestroyFlags {
