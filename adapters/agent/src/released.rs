@@ -1,7 +1,7 @@
 //! Paths and types of earlier versions, for programs that use them.
 
 /// The former path of `Agent` and `Control`.
-#[deprecated(note = "its items are in `start` and `control`")]
+#[deprecated(note = "use the `start` and `control` modules instead")]
 #[doc(hidden)]
 pub mod agent {
     pub use crate::control::Control;
@@ -24,7 +24,7 @@ pub mod server {
 }
 
 /// The former path of the catalog and the HTTP server.
-#[deprecated(note = "its items are in `catalog`, `web` and `consul`")]
+#[deprecated(note = "use the `catalog`, `web` and `consul` modules instead")]
 #[doc(hidden)]
 pub mod http {
     use std::net::SocketAddr;

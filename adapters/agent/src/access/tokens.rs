@@ -83,7 +83,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
     if name.len() == 36 && name.split('-').map(str::len).eq([8, 4, 4, 4, 12]) {
         return Err(
-            "the name looks like a token secret (a UUID); choose another, because names appear in logs"
+            "the name is a UUID, so it may be a token secret; choose another name, because names appear in logs"
                 .to_owned(),
         );
     }
@@ -115,7 +115,7 @@ impl Tokens {
     /// The name is taken, or a limit is exceeded.
     pub(crate) fn add_policy(&mut self, name: &str, rules: Vec<Rule>) -> Result<(), Fault> {
         let reason = if name == GLOBAL_MANAGEMENT {
-            "this policy is built in; choose another name".to_owned()
+            "a built-in policy already has this name; choose another name".to_owned()
         } else if self.policies.contains_key(name) {
             "another policy already has this name".to_owned()
         } else if self.policies.len() > COUNT_MAX {

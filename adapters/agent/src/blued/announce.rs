@@ -77,7 +77,7 @@ impl Blued {
         // Receivers must not coalesce it: see `EVENTS`.
         let sent = self.0.control.node().user_event(name, payload, false).await;
         if let Err(error) = sent {
-            let problem = "failed to notify Blued agents of";
+            let problem = "failed to notify Blued agents about the app at";
             self.warn(format_args!("{problem} '{addr}': {error}"));
         }
     }
@@ -88,7 +88,8 @@ impl Blued {
             match notice {
                 Notice::Event(event) => self.on_event(&event).await,
                 Notice::Missed(count) => {
-                    self.warn(format_args!("{count} events dropped: services of Blued agents may be missing"))
+                    self.warn(format_args!("{count} events dropped, so this agent may not know about some services \
+                        that are registered on Blued agents"))
                 }
                 _ => {}
             }
@@ -141,7 +142,7 @@ impl Blued {
         let Announcement { node, addr, services } = announcement;
         if counts && !self.0.routers.remote.announce(node, addr, services, event.ltime) {
             self.warn(format_args!(
-                "remote app table is full: ignoring some services of '{addr}' on '{node}'"
+                "the table of apps on Blued agents is full: ignoring some services of '{addr}' on '{node}'"
             ));
         }
     }

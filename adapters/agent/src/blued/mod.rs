@@ -62,7 +62,7 @@ use crate::web::{Limits, Style, serve};
 const ADDRESS_LOCKS: usize = 64;
 
 /// The arguments of [`Blued::new`].
-#[deprecated(note = "`Blued::over` takes the configuration as a whole")]
+#[deprecated(note = "use `Blued::over`, which takes the whole configuration instead of separate fields")]
 #[doc(hidden)]
 pub struct Setup {
     /// The catalog.
@@ -130,7 +130,7 @@ impl Blued {
     }
 
     /// Like [`Blued::over`], from separate fields.
-    #[deprecated(note = "`over` takes the configuration as a whole")]
+    #[deprecated(note = "use `over`, which takes the whole configuration instead of separate fields")]
     #[doc(hidden)]
     #[must_use]
     #[expect(deprecated)]
@@ -145,7 +145,8 @@ impl Blued {
         let apps = match self.0.file.open(path) {
             Ok(apps) => apps,
             Err(error) => {
-                self.warn(format_args!("failed to restore the apps from the previous run: {error}"));
+                self.warn(format_args!("failed to restore the apps that were registered before the agent restarted: \
+                    {error}"));
                 return;
             }
         };
@@ -190,7 +191,7 @@ impl Blued {
             }
         }
         if !self.0.routers.remote.replace(&routers) {
-            self.warn(format_args!("remote app table is full: ignoring some routers"));
+            self.warn(format_args!("the table of apps on Blued agents is full: ignoring some routers"));
         }
     }
 

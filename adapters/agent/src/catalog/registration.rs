@@ -218,7 +218,8 @@ fn port(fields: &mut Fields) -> Result<i64, RegistrationError> {
         (0, _) => Ok(port),
         (1, 0) => number_of_port(&mut ports.remove(0)),
         _ => Err(message(
-            "Ports is not supported: an instance has a single Port, so register a separate service for each port",
+            "The Ports field is not supported: an instance has a single Port, so register a separate service for each \
+             port",
         )),
     }
 }

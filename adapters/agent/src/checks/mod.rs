@@ -87,7 +87,7 @@ fn is_script(spec: &CheckSpec) -> bool {
 
 async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Outcome {
     let Probe::Run { timeout, action, .. } = &spec.probe else {
-        return Outcome::critical("the check has no probe to run");
+        return Outcome::critical("the check does not specify anything for the agent to run");
     };
     let Ok(Ok(_permit)) = tokio::time::timeout(*timeout, permits.acquire()).await else {
         return Outcome::critical(format!(

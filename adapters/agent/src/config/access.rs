@@ -57,8 +57,8 @@ impl AccessConfig {
             return Ok(config);
         }
         if settings.http_open {
-            let reason = "'http_open' cannot be combined with 'access', because it gives every client full access: \
-                 remove one of them";
+            let reason = "'http_open' cannot be combined with 'access', because 'http_open' gives every client full \
+                access: remove one of the two settings";
             return Err(ConfigError::Setting { key: "http_open", reason: reason.to_owned() });
         }
         let (mut tokens, mut stanzas) = (Tokens::default(), Vec::new());
@@ -91,8 +91,9 @@ impl AccessConfig {
         let has_port = !is_off(&settings.rpc_addr) && socket_path(&settings.rpc_addr).is_none();
         if self.tokens.is_some() && has_port && settings.rpc_auth.is_empty() {
             notice(
-                "Warning: when 'access' is enforced, `tidings reload`, `tidings leave` and `systemctl reload` \
-                 fail without a token. Set 'rpc_auth', or set 'rpc_addr' to a Unix socket",
+                "Warning: when 'access' is enforced, `tidings reload`, `tidings leave` and `systemctl reload` fail \
+                 without a token. To use these commands without a token, set 'rpc_auth', or set 'rpc_addr' to a Unix \
+                 socket",
             );
         }
     }
@@ -118,9 +119,9 @@ impl AccessConfig {
     /// It would turn access control off, or brings a token that has already expired.
     pub(crate) fn check_reload(&self, in_force: Option<&Tokens>) -> Result<(), ConfigError> {
         let Some(tokens) = &self.tokens else {
-            let reason = "'access' is missing from the new configuration. To guard against a lost file, only a \
-                          restart can disable access control. To stop enforcing ACLs with a reload, set \
-                          enforce = false";
+            let reason = "'access' is missing from the new configuration. In case a file was lost by accident, only a \
+                restart can disable access control. To stop enforcing ACLs without a restart, keep the 'access' block, \
+                set enforce = false in it, and reload";
             let error = ConfigError::Setting { key: "access", reason: reason.to_owned() };
             return if in_force.is_some() { Err(error) } else { Ok(()) };
         };
@@ -259,7 +260,7 @@ fn read_policy(body: &Value) -> Result<Vec<Rule>, Fault> {
             _ if bytes > POLICY_BYTES_MAX => {
                 return Err(Fault::new(
                     &[],
-                    format!("its rules exceed the limit of {POLICY_BYTES_MAX} bytes"),
+                    format!("the policy's rules exceed the limit of {POLICY_BYTES_MAX} bytes"),
                 ));
             }
             ("rules", Value::String(text)) => all.append(&mut parse_rules(text)?),

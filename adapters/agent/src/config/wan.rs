@@ -87,7 +87,7 @@ impl GatewayConfig {
         if keys.is_empty() && !bind.ip().is_loopback() {
             let reason = format!(
                 "A gateway requires a WAN key; without one, any host that can reach {bind} could read this \
-                 datacenter's catalog. Generate a key with `tidings keygen`, and set -wan-encrypt to it on \
+                 datacenter's catalog. Generate a key with `tidings keygen`, and pass that key to -wan-encrypt on \
                  every gateway"
             );
             return Err(wrong("wan_bind", reason));

@@ -26,8 +26,8 @@ use crate::web::request::{Api, Head, LargeBody, Request};
 use crate::web::response::{Body, Response};
 
 /// Earlier versions registered services with such characters.
-const UNPRINTABLE: &str = "the path must not contain control characters; to remove a service whose ID contains one, use \
-     /v1/catalog/deregister";
+const UNPRINTABLE: &str = "the path must not contain control characters; to remove a service whose ID contains a \
+    control character, use /v1/catalog/deregister";
 /// Paths that name checks, nodes and prepared queries, whose names may have any character.
 const ANY_NAME: [&str; 7] = [
     "/v1/agent/check/",
@@ -45,7 +45,8 @@ const ACL: &str = "/v1/acl/";
 const HEARTBEATS: [&str; 3] = ["/v1/session/renew/", "/v1/agent/check/pass/", "/v1/agent/check/update/"];
 
 const CROSS_SITE: &str =
-    "Permission denied: cross-site request refused: Origin does not match Host, and no token is set";
+    "Permission denied: cross-site request refused: the Origin header does not match the Host header, and no token is \
+     set";
 
 impl ConsulApi {
     /// The error response for a request that is rejected before its body is read.

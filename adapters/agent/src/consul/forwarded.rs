@@ -48,7 +48,7 @@ impl WaitLimits {
         let (max, permits) = &self.border;
         permits.try_acquire().map_err(|_| {
             let reason = format!(
-                "this gateway has reached its limit of {max} pending requests: add a gateway, or raise its \
+                "this gateway has reached its limit of {max} pending requests: add a gateway, or raise this gateway's \
                  open file limit (LimitNOFILE)"
             );
             self.conditions.on_refusal(&reason);

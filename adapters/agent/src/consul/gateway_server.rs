@@ -52,7 +52,7 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
     let unavailable = |reason| Outcome::Unavailable { reason, age: Duration::ZERO };
     let own = &api.registry.datacenter;
     if *fetch.datacenter != **own {
-        return unavailable(format!("this gateway belongs to datacenter {own:?}"));
+        return unavailable(format!("the request reached a gateway in the wrong datacenter ({own:?})"));
     }
     let mut request = match read_request(&fetch.question, from) {
         Ok(request) => request,

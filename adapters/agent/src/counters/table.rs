@@ -1,6 +1,7 @@
 //! The table of all metrics: the source of `HELP` for Prometheus, and of `adapters/agent/docs/monitoring.md`.
 //!
-//! A new metric gets a row here. If a setting turns it on, its meaning begins with it: "With `key`: ...". Then run
+//! A new metric gets a row here. If a setting turns it on, end its meaning with a sentence that starts with
+//! "Reported only", which `tests/monitoring.rs` looks for. Then run
 //! `TIDINGS_PACKAGING=write cargo test -p tidings --lib packaging`.
 
 use Kind::{Counter, Gauge};
@@ -24,43 +25,58 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("serf.members", Gauge, "members", "Members known to this agent, including itself and members that failed or left"),
         ("serf.members.failed", Gauge, "members", "Failed members that have not yet rejoined or been removed"),
         ("serf.members.left", Gauge, "members", "Members that left and have not yet been reaped"),
-        ("serf.member.join", Counter, "changes", "Members that joined or rejoined"),
-        ("serf.member.left", Counter, "changes", "Members that left"),
-        ("serf.member.failed", Counter, "changes", "Members that were marked as failed"),
-        ("serf.member.update", Counter, "changes", "Member updates, such as tag changes"),
-        ("serf.member.flap", Counter, "changes", "Members that rejoined within a minute of failing"),
+        ("serf.member.join", Counter, "changes", "Number of times a member joined or rejoined"),
+        ("serf.member.left", Counter, "changes", "Number of times a member left"),
+        ("serf.member.failed", Counter, "changes", "Number of times a member was marked as failed"),
+        ("serf.member.update", Counter, "changes",
+            "Number of times a member was updated, for example because its tags changed"),
+        ("serf.member.flap", Counter, "changes", "Number of times a member rejoined within a minute of failing"),
     ]),
     ("Failure detection", &[
-        ("memberlist.health.score", Gauge, "points", "Local health score, where 0 is healthy. It rises (up to 7 by default) while this agent misses acks or is suspected of failing"),
+        ("memberlist.health.score", Gauge, "points",
+            "This agent's health score, where 0 is healthy. The score rises when this agent's probes get no ack or \
+             other members suspect it of failing. The maximum is 7 by default"),
         ("memberlist.probeNode", Counter, "probes", "Probes that this agent sent to other members"),
         ("memberlist.probeFailed", Counter, "probes", "Probes that received no ack"),
-        ("memberlist.refuted", Counter, "refutations", "Times this agent refuted a message that reported it as suspect or failed"),
-        ("memberlist.msg.alive", Counter, "messages", "Alive messages processed, including duplicates"),
-        ("memberlist.msg.suspect", Counter, "messages", "Suspect messages processed, including duplicates"),
-        ("memberlist.msg.dead", Counter, "messages", "Dead messages (a member failed or left) processed, including duplicates"),
+        ("memberlist.refuted", Counter, "refutations",
+            "Number of times this agent refuted a report that it was suspected or had failed"),
+        ("memberlist.msg.alive", Counter, "messages",
+            "Gossip messages processed that report a member as alive, including duplicates"),
+        ("memberlist.msg.suspect", Counter, "messages",
+            "Gossip messages processed that report a member as suspected of failing, including duplicates"),
+        ("memberlist.msg.dead", Counter, "messages",
+            "Gossip messages processed that report that a member failed or left, including duplicates"),
     ]),
     ("Services and the store", &[
         ("catalog.nodes", Gauge, "nodes", "Nodes in the catalog, including external nodes"),
         ("catalog.services", Gauge, "services", "Services in the catalog"),
         ("catalog.services.unavailable", Gauge, "services", "Services whose instances are all critical"),
-        ("catalog.instances", Gauge, "instances", "Service instances in the catalog, including the ones that agents register to advertise themselves"),
+        ("catalog.instances", Gauge, "instances",
+            "Service instances in the catalog, including the instances that Tidings agents register for their own use"),
         ("catalog.instances.critical", Gauge, "instances", "Service instances that have a critical check or are on a failed node"),
-        ("store.hosts", Gauge, "agents", "Agents that host the store on disk. The store requires exactly one. The value is 0 when the store is in etcd"),
-        ("store.hosts.failed", Gauge, "agents", "Store hosts that have failed"),
+        ("store.hosts", Gauge, "agents",
+            "Agents that host the KV store on disk. An on-disk store works only if this value is exactly 1. The value \
+             is 0 when the store is in etcd"),
+        ("store.hosts.failed", Gauge, "agents", "Agents that host the KV store and are marked as failed"),
     ]),
     ("DNS", &[
         ("dns.domain_query", Counter, "queries", "DNS queries for names in the agent's domain"),
         ("dns.ptr_query", Counter, "queries", "Reverse DNS lookups"),
         ("dns.recursor_query", Counter, "queries", "DNS queries forwarded to a recursor"),
-        ("dns.refused", Counter, "queries", "DNS queries refused because they were malformed, or were for another domain and no recursor is configured"),
+        ("dns.refused", Counter, "queries",
+            "DNS queries refused. The agent refuses malformed queries. If no recursor is configured, it also refuses \
+             queries for other domains"),
     ]),
     ("Events, queries and handlers", &[
         ("serf.events", Counter, "events", "User events received, excluding duplicates"),
-        ("serf.queries", Counter, "queries", "Queries received, excluding duplicates"),
-        ("serf.query_acks", Counter, "acks", "Acks received for this agent's queries"),
-        ("serf.query_responses", Counter, "responses", "Responses received for this agent's queries"),
-        ("serf.query_duplicate_acks", Counter, "acks", "Duplicate query acks received, which is normal when acks are relayed"),
-        ("serf.query_duplicate_responses", Counter, "responses", "Duplicate query responses received, which is normal when responses are relayed"),
+        ("serf.queries", Counter, "queries", "Serf queries received, excluding duplicates"),
+        ("serf.query_acks", Counter, "acks", "Acks received for Serf queries that this agent sent"),
+        ("serf.query_responses", Counter, "responses", "Responses received for Serf queries that this agent sent"),
+        ("serf.query_duplicate_acks", Counter, "acks",
+            "Duplicate query acks received. Duplicates are normal when acks are relayed through other members"),
+        ("serf.query_duplicate_responses", Counter, "responses",
+            "Duplicate query responses received. Duplicates are normal when responses are relayed through other \
+             members"),
         ("agent.handlers.waiting", Gauge, "events", "Events waiting in event handler queues"),
         ("agent.handlers.runs", Counter, "runs", "Completed event handler runs, including retries"),
         ("agent.handlers.failures", Counter, "runs", "Event handler runs that failed or timed out"),
@@ -69,17 +85,26 @@ const SECTIONS: &[(&str, &[Row])] = &[
     ("Gossip", &[
         ("serf.queue.Intent", Gauge, "messages", "Join and leave messages waiting to be gossiped"),
         ("serf.queue.Event", Gauge, "messages", "User events waiting to be gossiped"),
-        ("serf.queue.Query", Gauge, "messages", "Queries waiting to be gossiped"),
+        ("serf.queue.Query", Gauge, "messages", "Serf queries waiting to be gossiped"),
         ("serf.queue.dropped", Counter, "messages", "Broadcasts dropped before they were sent, usually because a queue was full"),
         ("memberlist.gossip", Counter, "packets", "Gossip packets sent"),
         ("memberlist.pushPullNode", Counter, "exchanges", "Full state syncs (push/pull) with another member"),
-        ("memberlist.rings.told", Counter, "copies", "Updates sent by ring gossip, counted once per recipient"),
-        ("memberlist.rings.news", Counter, "updates", "New (not previously seen) updates received over UDP"),
-        ("memberlist.rings.news.ms", Counter, "milliseconds", "Total age of new updates when they arrived, excluding network transit time"),
-        ("memberlist.rings.news.hops", Counter, "hops", "Total number of hops that new updates took to reach this agent"),
-        ("memberlist.rings.digests", Counter, "packets", "Digests of recent updates sent as separate packets"),
-        ("memberlist.rings.missed", Counter, "requests", "Requests that this agent sent for updates it had missed, including retries"),
-        ("memberlist.rings.given", Counter, "updates", "Updates resent at another member's request"),
+        ("memberlist.rings.told", Counter, "copies",
+            "Updates sent by ring gossip (the gossip method that Tidings members use with each other), counted once \
+             per recipient"),
+        ("memberlist.rings.news", Counter, "updates",
+            "Gossip updates received over UDP that this agent had not seen before"),
+        ("memberlist.rings.news.ms", Counter, "milliseconds",
+            "Total time that previously unseen gossip updates took to reach this agent from their origin, excluding \
+             network transit time"),
+        ("memberlist.rings.news.hops", Counter, "hops",
+            "Total number of hops that previously unseen gossip updates took to reach this agent"),
+        ("memberlist.rings.digests", Counter, "packets",
+            "Packets sent that contained only a digest (summary) of recent gossip updates"),
+        ("memberlist.rings.missed", Counter, "requests",
+            "Requests that this agent sent to ask for gossip updates that it had missed, including retries"),
+        ("memberlist.rings.given", Counter, "updates",
+            "Gossip updates that this agent sent again because another member requested them"),
     ]),
     ("Network", &[
         ("memberlist.udp.sent", Counter, "bytes", "Data sent to members over UDP"),
@@ -91,24 +116,49 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("serf.coordinate.rejected", Counter, "coordinates", "Network coordinates from other members that were rejected as invalid"),
     ]),
     ("Access control", &[
-        ("access.allowed", Counter, "requests", "With `access` configured: requests allowed by ACLs"),
-        ("access.refused", Counter, "requests", "With `access` configured: requests denied because the token lacked a permission"),
-        ("access.unknown", Counter, "requests", "With `access` configured: requests denied because the token was unknown or expired"),
-        ("access.would_refuse", Counter, "requests", "With `access` configured: requests allowed in audit mode that ACLs would otherwise have denied or filtered"),
+        ("access.allowed", Counter, "requests", "Requests allowed by ACLs. Reported only if `access` is configured"),
+        ("access.refused", Counter, "requests",
+            "Requests denied because the token lacked a required permission. Reported only if `access` is configured"),
+        ("access.unknown", Counter, "requests",
+            "Requests denied because the token was unknown or expired. Reported only if `access` is configured"),
+        ("access.would_refuse", Counter, "requests",
+            "Requests allowed in audit mode that would have been denied or filtered if ACLs were enforced. Reported \
+             only if `access` is configured"),
     ]),
     ("Other datacenters", &[
-        ("wan.gateways", Gauge, "agents", "With `wan_bind` set on any agent: live gateways in the local datacenter"),
-        ("wan.datacenters", Gauge, "datacenters", "With `wan_bind` set on any agent: known remote datacenters"),
-        ("wan.datacenters.unreachable", Gauge, "datacenters", "With `wan_bind` set on any agent: known remote datacenters that cannot be reached through any live gateway"),
-        ("wan.copies", Gauge, "responses", "With `wan_bind` set on any agent: responses from remote datacenters cached by this agent"),
-        ("wan.copies.stale", Gauge, "responses", "With `wan_bind` set on any agent: cached responses that are not being refreshed, for example during a WAN outage"),
-        ("wan.copies.bytes", Gauge, "bytes", "With `wan_bind` set on any agent: total size of cached responses and their requests"),
-        ("wan.copies.evicted", Counter, "responses", "With `wan_bind` set on any agent: cached responses evicted to make room for new ones"),
-        ("wan.reads", Counter, "requests", "With `wan_bind` set on any agent: read requests for remote datacenters received from clients and other agents"),
-        ("wan.requests", Counter, "requests", "With `wan_bind` set on any agent: requests sent to gateways, including cache refreshes"),
-        ("wan.requests.hedged", Counter, "requests", "With `wan_bind` set on any agent: hedged requests, sent to another gateway because the first was slow"),
-        ("wan.requests.failed", Counter, "requests", "With `wan_bind` set on any agent: requests to gateways that got no response"),
-        ("wan.responses.misdirected", Counter, "responses", "With `wan_bind` set on any agent: responses rejected because they came from the wrong datacenter"),
+        ("wan.gateways", Gauge, "agents",
+            "Live gateways in the local datacenter. Reported only if an agent in the cluster has `wan_bind` set"),
+        ("wan.datacenters", Gauge, "datacenters",
+            "Remote datacenters known to this agent. Reported only if an agent in the cluster has `wan_bind` set"),
+        ("wan.datacenters.unreachable", Gauge, "datacenters",
+            "Remote datacenters that are known but cannot be reached through any live gateway. Reported only if an \
+             agent in the cluster has `wan_bind` set"),
+        ("wan.copies", Gauge, "responses",
+            "Responses from remote datacenters that this agent holds in its cache. Reported only if an agent in the \
+             cluster has `wan_bind` set"),
+        ("wan.copies.stale", Gauge, "responses",
+            "Cached responses from remote datacenters that are not being refreshed, for example during a WAN outage. \
+             Reported only if an agent in the cluster has `wan_bind` set"),
+        ("wan.copies.bytes", Gauge, "bytes",
+            "Total size of the cached responses from remote datacenters, including the requests that they answer. \
+             Reported only if an agent in the cluster has `wan_bind` set"),
+        ("wan.copies.evicted", Counter, "responses",
+            "Cached responses from remote datacenters that were evicted to make room for new ones. Reported only if an \
+             agent in the cluster has `wan_bind` set"),
+        ("wan.reads", Counter, "requests",
+            "Requests that clients and other agents sent to this agent to read data from a remote datacenter. Reported \
+             only if an agent in the cluster has `wan_bind` set"),
+        ("wan.requests", Counter, "requests",
+            "Requests that this agent sent to gateways, including requests that refresh its cache. Reported only if an \
+             agent in the cluster has `wan_bind` set"),
+        ("wan.requests.hedged", Counter, "requests",
+            "Requests that were also sent to another gateway because the first gateway was slow to respond. Reported \
+             only if an agent in the cluster has `wan_bind` set"),
+        ("wan.requests.failed", Counter, "requests",
+            "Requests to gateways that got no response. Reported only if an agent in the cluster has `wan_bind` set"),
+        ("wan.responses.misdirected", Counter, "responses",
+            "Responses rejected because they came from the wrong datacenter. Reported only if an agent in the cluster \
+             has `wan_bind` set"),
     ]),
     (PUSHED_ONLY, &[
         ("runtime.num_goroutines", Gauge, "tasks", "Async tasks running in the agent"),

@@ -189,8 +189,8 @@ fn socket_hint(path: &str, error: &io::Error) -> Option<String> {
         }
         io::ErrorKind::PermissionDenied => {
             format!(
-                "This user must be able to write to the parent directory of {path}, and must own any existing \
-                 socket there"
+                "The user that runs the agent must be able to write to the parent directory of {path}, and must own \
+                 the socket if it already exists"
             )
         }
         _ => return None,
@@ -203,9 +203,9 @@ fn socket_hint(path: &str, error: &io::Error) -> Option<String> {
 pub enum ServicesError {
     /// The registry is disabled.
     #[error(
-        "cannot register the services in the configuration files because this agent was started without a \
-         registry: restart it with the services defined, or with -http-addr, -rest-addr, -dns-addr or \
-         -data-dir"
+        "cannot register the services in the configuration files because this agent was started with the catalog \
+         disabled: restart the agent. The catalog is enabled if the agent starts with services defined, or with \
+         -http-addr, -rest-addr, -dns-addr or -data-dir"
     )]
     NoRegistry,
     /// The list of definitions could not be written to the data directory.

@@ -90,9 +90,9 @@ impl Dispatcher {
                 Some(Notice::AddressLost(ip)) => self.log.error(
                     "agent",
                     format_args!(
-                        "This host no longer has the address {ip}: other members cannot reach this agent. If \
-                         -bind or -advertise is set to that address, restore the address or restart the agent \
-                         with the new one"
+                        "This host no longer has the address {ip}: other members cannot reach this agent. If -bind or \
+                         -advertise is set to that address, restore the address or restart the agent with the host's \
+                         new address"
                     ),
                 ),
                 Some(Notice::AddressRestored(ip)) => {

@@ -145,8 +145,8 @@ impl MainLoop<'_> {
 
     /// Takes the place of a leave on the store host. A leave would remove the store, but a signal usually means a reboot.
     async fn stop_store(&self, agent: &Agent) {
-        let text = "This agent hosts the store, so it remains a cluster member while it is down. To remove the store, \
-             use `tidings leave`";
+        let text = "This agent hosts the store, so it is stopping without leaving the cluster. To leave the cluster \
+            and remove the store, use `tidings leave`";
         self.log.info("agent", format_args!("{text}"));
         agent.parts.announce_store_stop(agent.control()).await;
         if agent.control().node().view().len() > 1 {
@@ -161,7 +161,7 @@ impl MainLoop<'_> {
             () = agent.handlers.idle() => {}
             () = another_signal(signals) => {}
             () = tokio::time::sleep(HANDLER_TIME) => {
-                let text = "Event handlers are still running: scripts continue after the agent exits";
+                let text = "Event handlers are still running; their scripts will keep running after the agent exits";
                 self.log.warn("agent", format_args!("{text}"));
             }
         }

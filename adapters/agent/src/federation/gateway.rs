@@ -178,7 +178,7 @@ impl Gateway {
         for name in now.iter().filter(|name| !known.contains(name)) {
             let text = "claims this datacenter's name but is not a member of this cluster";
             self.log
-                .warn("wan", format_args!("Gateway {name:?} {text}: each cluster needs its own -datacenter"));
+                .warn("wan", format_args!("Gateway {name:?} {text}: each cluster needs its own -datacenter name"));
         }
         *known = now;
     }
@@ -201,8 +201,8 @@ impl Gateway {
                 conditions.on_refusal(&format!("Refused {}: {}", refused.source.ip(), refused.reason));
             }
             Event::Conflict { existing, addr } => conditions.on_refusal(&format!(
-                "Gateway {:?} is at {}, but another gateway at {addr} claims the same name: each cluster needs \
-                 its own -datacenter",
+                "Gateway {:?} is at {}, but another gateway at {addr} claims the same name: each cluster needs its own \
+                 -datacenter name",
                 existing.name(),
                 existing.addr()
             )),

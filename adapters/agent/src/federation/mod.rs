@@ -188,7 +188,8 @@ impl Federation {
                 self.local_gateways().into_iter().filter(|it| caller.sees(Resource::Node, &*it.name));
             let names: Vec<String> = visible.map(|it| format!("{:?}", it.name)).collect();
             if names.is_empty() {
-                "this agent is not a gateway and knows of none in its cluster: start one with -wan-bind"
+                "this agent is not a gateway and does not know of any gateway in its cluster: start an agent with \
+                 -wan-bind"
                     .to_owned()
             } else {
                 format!("this agent is not a gateway; send the request to one of these: {}", names.join(", "))

@@ -101,7 +101,8 @@ impl HandlerSpec {
         match parse_object(text)? {
             (None, plan) => Ok(plan),
             (Some(_), _) => {
-                Err("specify the filter either before the '=' or in 'filter', not both".to_owned())
+                Err("the handler has two filters: specify the filter either as a FILTER= prefix or in the 'filter' \
+                    key, not both".to_owned())
             }
         }
     }
@@ -328,7 +329,8 @@ mod tests {
             (r#"{"script": "a""#, "EOF while parsing an object at line 1 column 14"),
             (
                 r#"user={"filter": "query", "script": "a"}"#,
-                "specify the filter either before the '=' or in 'filter', not both",
+                "the handler has two filters: specify the filter either as a FILTER= prefix or in the 'filter' key, \
+                 not both",
             ),
         ] {
             assert_eq!(read_as(spec).unwrap_err(), expected, "{spec}");

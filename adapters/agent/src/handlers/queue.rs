@@ -141,7 +141,7 @@ impl Queue {
         drop(state);
         if is_first {
             let text = format_args!(
-                "Queue for handler '{}' is full ({most} events), dropping the oldest",
+                "Queue for handler '{}' is full ({most} events), dropping the oldest event",
                 self.plan.action
             );
             self.context.log.warn("agent", text);

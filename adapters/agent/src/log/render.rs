@@ -53,7 +53,8 @@ impl Renderer {
             Event::DeclaredFailed { .. } => self.log.warn(
                 "memberlist",
                 format_args!(
-                    "Other members declared this agent failed: it was paused, unreachable or too slow to respond"
+                    "Other members declared this agent failed, because the agent was paused, unreachable or too slow \
+                     to respond"
                 ),
             ),
             Event::Refused(refused) => self.refused(refused),

@@ -169,7 +169,7 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
     let mut found = Vec::new();
     for member in strangers(&wan.view(), &lan.view(), own) {
         let seen = format!(
-            "The gateway at {} claims the name of this datacenter, {own}, but is no member of this cluster.",
+            "The gateway at {} claims the name of this datacenter, {own}, but is not a member of this cluster.",
             member.addr()
         );
         let advice = "Give that gateway's cluster a different -datacenter name. If the gateway belongs to this \
@@ -181,18 +181,19 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
     {
         let members = vec![name.to_string()];
         found.push(if route.is_disputed {
-            let seen = "The gateways of several clusters claim this name, so none is asked.";
+            let seen = "Gateways from several clusters claim this datacenter name, so no requests are forwarded to any \
+                of them.";
             Finding::new("datacenter-name", members, seen, "Give each cluster a unique -datacenter name.")
         } else {
-            let advice = "Check that the datacenter's gateways are running and reachable over UDP and TCP. If it \
-                          has been decommissioned, remove each of them by running `tidings force-leave -prune \
-                          NODE.DATACENTER` on a local gateway.";
-            Finding::new("datacenter", members, "No gateway of this datacenter is alive.", advice)
+            let advice = "Check that the datacenter's gateways are running and reachable over UDP and TCP. If the \
+                datacenter has been decommissioned, remove each of its gateways by running `tidings force-leave -prune \
+                NODE.DATACENTER` on a local gateway.";
+            Finding::new("datacenter", members, "This remote datacenter has no live gateway.", advice)
         });
     }
     for failure in gateway.join_failures() {
-        let advice = "Check that this is the -wan-bind address of a gateway, that firewalls allow UDP and TCP to \
-                      it, and that both gateways have the same -wan-encrypt key.";
+        let advice = "Check that this address is the -wan-bind address of a gateway, that firewalls allow UDP and TCP \
+            traffic to the address, and that both gateways have the same -wan-encrypt key.";
         let seen = format!("{failure}.");
         found.push(Finding::new("wan-join", vec![failure.address], seen, advice));
     }

@@ -90,7 +90,7 @@ impl DataDir {
             log.warn("store", text);
         }
         if let Err(error) = files::replace_now(&self.path.join(DATACENTER), datacenter.as_bytes()) {
-            log.warn("agent", format_args!("Failed to record the datacenter: {error}"));
+            log.warn("agent", format_args!("Failed to save the datacenter name in the data directory: {error}"));
         }
     }
 
@@ -208,7 +208,7 @@ impl RegistrationLog {
             // The node then replaces the log.
             Some(_) if !self.path.exists() => Err(io::Error::other("the file was removed")),
             Some(file) => file.append(bytes, true).map_err(|error| error.source),
-            None => Err(io::Error::other("the log has not been opened")),
+            None => Err(io::Error::other("the log file has not been opened")),
         };
         written.map_err(|error| {
             let fault = FileError::new("write", &self.path, error).to_string();

@@ -72,7 +72,7 @@ impl SnapshotFile {
             };
             let lost = match restored.ignored {
                 0 => "ignoring the truncated last line".to_owned(),
-                ignored => format!("ignoring invalid lines ({ignored})"),
+                ignored => format!("ignoring invalid lines ({ignored} in total)"),
             };
             log.warn("serf", format_args!("{}: {lost}; {backup}", path.display()));
             // Forces a rewrite before the next append.
@@ -82,7 +82,8 @@ impl SnapshotFile {
             log.info("serf", format_args!("Ignoring previous leave in snapshot"));
         } else if restored.left {
             let advice =
-                "use -join or -retry-join to join again, or -rejoin to keep the known members after a leave";
+                "use -join or -retry-join to join again, or use -rejoin to rejoin the members in the snapshot even \
+                 after a leave";
             log.warn(
                 "agent",
                 format_args!(

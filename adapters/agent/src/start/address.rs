@@ -97,7 +97,7 @@ async fn wait_for_address(config: &AgentConfig, console: &Console) {
             match cluster_versions(config).await {
                 IpVersions::V6_ONLY => return,
                 IpVersions::V4_ONLY if joins_later(config) => {
-                    "Waiting for this host to get an IPv4 address, which its cluster uses (pass -bind=[::] to \
+                    "Waiting for this host to get an IPv4 address, because its cluster uses IPv4 (pass -bind=[::] to \
                      use IPv6)..."
                 }
                 _ if since.elapsed() >= IPV4_GRACE => return,
@@ -165,8 +165,8 @@ pub(super) fn explain(config: &AgentConfig, addr: SocketAddr, log: &Log) {
         log.info("agent", format_args!("auto-detected advertise address: {addr} ({why})"));
     }
     if addr.ip() == DEBIAN_HOSTNAME {
-        let advice = "if /etc/hosts maps the hostname to this address, pass an IP address to -bind or \
-                      -advertise instead";
+        let advice = "if /etc/hosts maps the hostname to this address, pass an IP address instead of the hostname to \
+            -bind or -advertise";
         log.warn("agent", format_args!("advertising {addr}, which other hosts cannot reach; {advice}"));
     }
     // Switching these servers to IPv6 could expose them past a firewall that only filters IPv4.
@@ -179,7 +179,7 @@ pub(super) fn explain(config: &AgentConfig, addr: SocketAddr, log: &Log) {
         if let Some(server) = server.filter(|it| it.ip() == Ipv4Addr::UNSPECIFIED)
             && IpVersions::of_host() == IpVersions::V6_ONLY
         {
-            let advice = format!("to serve other hosts, set it to [::]:{}", server.port());
+            let advice = format!("to serve other hosts, set '{key}' to [::]:{}", server.port());
             log.warn("agent", format_args!("'{key}' is {server}, but this host has only IPv6; {advice}"));
         }
     }

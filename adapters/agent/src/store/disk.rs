@@ -34,7 +34,7 @@ pub enum LogError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The log has an unknown version or format. It is not overwritten.
-    #[error("cannot read {}: {}; rename it to start without it", path.display(), unreadable(fault))]
+    #[error("cannot read {}: {}; rename the file to start the agent without it", path.display(), unreadable(fault))]
     Unreadable {
         /// The log.
         path: PathBuf,

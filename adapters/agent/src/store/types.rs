@@ -104,6 +104,6 @@ pub(crate) enum StoreError {
     #[error("{0}")]
     Etcd(String),
     /// The write may or may not have been committed.
-    #[error("it is not known whether the write was committed; read the data back to check: {0}")]
+    #[error("it is not known whether the write was committed: {0}. Read the data back to check")]
     Unknown(String),
 }

@@ -48,7 +48,7 @@ pub(crate) fn cause(text: &str, error: &serde_json::Error) -> Option<String> {
     let cause = if error.to_string().starts_with("invalid escape") {
         r"write a backslash as \\"
     } else if starts_with(&["//", "/*", "#"]) {
-        "JSON does not allow comments; remove this one"
+        "JSON does not allow comments; remove the comment"
     } else if starts_with(&["'"]) {
         "JSON strings must use double quotes"
     } else if starts_with(&["NaN", "Infinity"]) {

@@ -18,8 +18,9 @@ pub(crate) struct Access<'a> {
     pub(crate) open: bool,
 }
 
-const LOCAL_ONLY: &str = "Permission denied: without a token or a client certificate, writes are accepted only from this host (set \
-     -http-token or -http-client-ca-file, or -http-open to accept them from any host)";
+const LOCAL_ONLY: &str = "Permission denied: without a token or a client certificate, writes are accepted only from \
+    this host. To accept writes from other hosts, set -http-token or -http-client-ca-file. To accept them without \
+    authentication, set -http-open";
 
 /// Whether a method changes nothing.
 pub(super) const fn reads(method: &Method) -> bool {
@@ -63,8 +64,8 @@ impl Access<'_> {
             || self.has_token(gate, head);
         let message = || {
             format!(
-                "Permission denied: a web page from {origin:?} cannot make changes without a token; if you \
-                 trust it, add its hostname to 'http_hosts'"
+                "Permission denied: a web page from {origin:?} cannot make changes without a token; if you trust the \
+                 page, add its hostname to 'http_hosts'"
             )
         };
         (!is_allowed).then(|| Response::error(StatusCode::FORBIDDEN, message()))

@@ -147,7 +147,7 @@ impl Admitted {
             let is_full = lock(&admission.addresses).get(&ip).is_some_and(|usage| usage.connections >= most);
             if is_full && admission.clients.evict_idle(Some(&self.slot.from), IDLE_MIN).is_none() {
                 let reason = format!(
-                    "{ip} has reached its limit of {most} active connections (limits.http_max_conns_per_client)"
+                    "{ip} has reached its limit of {most} active connections (twice limits.http_max_conns_per_client)"
                 );
                 admission.conditions.on_refusal(&reason);
                 return Err(too_many(&reason));

@@ -336,7 +336,8 @@ fn add(map: &mut Map<String, Value>, name: String, block: Value) {
 
 fn computed(key: &str) -> String {
     format!(
-        "expressions are not supported (use a literal value, and escape ${{ as $${{ in strings): found one in '{key}'"
+        "expressions are not supported (use a literal value, and escape ${{ as $${{ in strings): found an expression \
+         in '{key}'"
     )
 }
 
@@ -409,8 +410,8 @@ mod tests {
         for (text, expected) in [
             ("node_name = ", "'node_name' needs a value at line 1 column 13"),
             ("a = \"x\"\na = \"y\"", "duplicate key 'a'"),
-            ("port = var.port", "found one in 'port'"),
-            ("bind = \"${ip}\"", "found one in 'bind'"),
+            ("port = var.port", "found an expression in 'port'"),
+            ("bind = \"${ip}\"", "found an expression in 'bind'"),
             ("service {\n  name = \"web\"\n", "missing '}' at line 3"),
             ("a = [1 2]", "missing ',' in the list 'a' at line 1 column 8"),
             ("a = \"x\nb = 1", "missing closing quote for the string that starts at line 1 column 5"),

@@ -86,15 +86,15 @@ fn conflicts(row: &Setting, given: &[&Assignment], flags: &mut Settings) -> Vec<
             (given.iter().find(|it| it.value == "true"), "takes effect, because false never overrides true")
         }
         Slot::Texts(_) => (given.first(), "comes first in the combined list"),
-        _ => (given.last(), "takes effect, because it is read later"),
+        _ => (given.last(), "takes effect, because that file is read later"),
     };
     let Some(winner) = winner else { return Vec::new() };
     let (key, used) = (row.key, winner.file.display());
     let warning = |other: &&Assignment| {
         let other = other.file.display();
         format!(
-            "Warning: '{key}' has different values in '{other}' and '{used}'. The value in '{used}' {effect}; set it \
-             in only one file"
+            "Warning: '{key}' has different values in '{other}' and '{used}'. The value in '{used}' {effect}. Set \
+             '{key}' in only one file"
         )
     };
     given.iter().filter(|it| it.value != winner.value).map(warning).collect()
@@ -120,7 +120,7 @@ fn read_file(path: &Path, assignments: &mut Vec<Assignment>) -> Result<Settings,
     let text = file::read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
     let invalid = |reason, hint| ConfigError::Decode { path: path.to_owned(), reason, hint };
     let value = file::parse_as(path, &text).map_err(|reason| {
-        let hint = "The file is empty. If that is intentional, write {} in it";
+        let hint = "The file is empty. If that is intentional, put an empty object ({}) in the file";
         invalid(reason, text.trim().is_empty().then(|| hint.to_owned()))
     })?;
     let mut settings = file::settings_of(&value).map_err(|error| {
@@ -137,8 +137,8 @@ fn read_file(path: &Path, assignments: &mut Vec<Assignment>) -> Result<Settings,
     // A failed deployment leaves a file empty, but never leaves `{}`.
     if value.as_object().is_some_and(serde_json::Map::is_empty) && !text.trim_start().starts_with('{') {
         settings.file_warnings.push(format!(
-            "Warning: '{}' has no settings. If it should contain encryption keys or ACL rules, the agent will run \
-             without them. Otherwise, remove the file",
+            "Warning: '{}' has no settings. If the file was meant to contain encryption keys or ACL rules, restore \
+             them, or the agent will run without them. If the file is not needed, remove it",
             path.display()
         ));
     }

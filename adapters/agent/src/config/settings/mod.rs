@@ -37,18 +37,23 @@ const CONSUL_ONLY: &str =
 /// All settings, under the headings of the reference page.
 pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "Node" {
-        "node_name" => Text(node_name), "Name of this node, unique in the cluster; defaults to the hostname",
+        "node_name" => Text(node_name),
+            "Name of this node, which must be unique in the cluster; defaults to the hostname",
             flag("node", "name"), set_once();
         "tags" => Map(tags), "Tags to set on this node", flag("tag", "k=v"), reloadable();
-        "tags_file" => Text(tags_file), "JSON file that stores the tags across restarts; cannot be combined with -tag",
+        "tags_file" => Text(tags_file),
+            "JSON file in which the agent saves its tags so that they survive a restart; cannot be combined with -tag",
             flag("tags-file", "file");
         "role" => Text(role), "Deprecated; use -tag role=NAME instead", flag("role", "name"), reloadable();
-        "datacenter" => Text(datacenter), "Name of the datacenter", flag("datacenter", "name"), default("dc1"),
+        "datacenter" => Text(datacenter),
+            "Name of the datacenter that this agent belongs to", flag("datacenter", "name"), default("dc1"),
             set_once();
-        "cluster_name" => Text(cluster_name), "Gossip only with agents that have the same cluster name",
+        "cluster_name" => Text(cluster_name),
+            "Name of the cluster; the agent gossips only with agents that have the same cluster name",
             flag("cluster-name", "name"), set_once();
         "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir"), set_once();
-        "dev" => Bool(dev), "Development mode: listen on loopback, enable HTTP and DNS, write nothing to disk",
+        "dev" => Bool(dev),
+            "Run in development mode, which listens on loopback, enables HTTP and DNS, and writes nothing to disk",
             flag("dev", "");
     }
     "Gossip" {
@@ -56,18 +61,23 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "interface" => Text(interface), "Bind gossip to the address of this network interface", flag("iface", "name");
         "advertise" => Text(advertise), "Address to advertise to other members, if it differs from the bind address",
             flag("advertise", "addr");
-        "profile" => Text(profile), "Timing profile: lan, wan or local", flag("profile", "name"), default("lan");
+        "profile" => Text(profile),
+            "Preset of gossip intervals and timeouts for the type of network: lan, wan or \
+             local", flag("profile", "name"), default("lan");
         "protocol" => Int(protocol), "Serf protocol version, 2 to 5", flag("protocol", "n"), default("5");
-        "broadcast_timeout" => Duration(broadcast_timeout), "How long to wait for a broadcast to be sent; at least 1s",
+        "broadcast_timeout" => Duration(broadcast_timeout),
+            "How long a command such as leave waits for its message to be gossiped; must be at least 1s",
             flag("broadcast-timeout", "time"), default("5s");
         "disable_compression" => Bool(disable_compression), "Do not compress gossip", flag("disable-compression", "");
         "enable_compression" => Switch(enable_compression),
             "Compress gossip; `false` is the same as setting `disable_compression`", default("true");
-        "disable_coordinates" => Bool(disable_coordinates), "Do not compute network coordinates";
+        "disable_coordinates" => Bool(disable_coordinates),
+            "Do not compute network coordinates, which estimate the round-trip time between members";
         "disable_name_resolution" => Bool(disable_name_resolution),
-            "Do not resolve name conflicts by a vote when two members use the same name";
+            "Do not hold a vote when two members use the same name. By default, the other members vote, and the agent \
+             that loses exits";
         "validate_node_names" => Bool(validate_node_names),
-            "Require node names to be at most 128 characters and contain only letters, digits, `-` and `.`";
+            "Require node names to be at most 128 characters long and to contain only letters, digits, `-` and `.`";
     }
     "Encryption" {
         "encrypt_key" => Text(encrypt_key), "Gossip encryption key: 16, 24 or 32 bytes, base64-encoded",
@@ -76,25 +86,31 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "JSON file with the gossip keys; the agent updates it when the keys change",
             flag("keyring-file", "file"), set_once();
         "encrypt_verify_incoming" => Switch(control.encrypt_verify_incoming),
-            "Reject unencrypted gossip when a gossip key is set", default("true"), reloadable();
+            "Reject incoming unencrypted gossip when a gossip key is set", default("true"), reloadable();
         "encrypt_verify_outgoing" => Switch(control.encrypt_verify_outgoing),
             "Encrypt outgoing gossip when a gossip key is set", default("true"), reloadable();
     }
     "Joining and leaving" {
-        "start_join" => Texts(start_join), "Members to join at startup; the agent exits if every join fails",
+        "start_join" => Texts(start_join),
+            "Address of a member to join at startup; the agent exits if it cannot join any of the addresses",
             flag("join", "addr");
-        "retry_join" => Texts(retry_join), "Members to join in the background; the agent keeps retrying any that it has not joined",
+        "retry_join" => Texts(retry_join),
+            "Address of a member to join in the background; the agent keeps retrying each address that it has not yet \
+             joined",
             flag("retry-join", "addr");
-        "retry_interval" => Duration(retry_interval), "Time to wait between join attempts; at least 1s",
+        "retry_interval" => Duration(retry_interval), "Time to wait between -retry-join attempts; must be at least 1s",
             flag("retry-interval", "time"), default("30s");
         "retry_max_attempts" => Int(retry_max_attempts),
-            "Maximum number of join retries before the agent exits; unlimited by default", flag("retry-max", "n");
+            "Maximum number of -retry-join retries before the agent gives up and exits; unlimited by \
+             default", flag("retry-max", "n");
         "snapshot_path" => Text(snapshot_path),
             "File that records known members, so the agent can rejoin after a restart", flag("snapshot", "file");
         "rejoin_after_leave" => Bool(rejoin_after_leave),
-            "Rejoin the cluster from the snapshot even after a graceful leave", flag("rejoin", "");
+            "At startup, rejoin the members listed in the -snapshot file, even if the agent left the cluster \
+             gracefully", flag("rejoin", "");
         "discover" => Text(mdns.discover),
-            "Discover and join agents on the local network that use this mDNS cluster name", flag("discover", "name");
+            "Use mDNS to find and join agents on the local network that were started with the same -discover \
+             name", flag("discover", "name");
         "mdns.interface" => Text(mdns.interface), "Network interface for mDNS", flag("mdns-iface", "name");
         "mdns.disable_ipv4" => Bool(mdns.disable_ipv4), "Do not use IPv4 for mDNS", flag("mdns-disable-ipv4", "");
         "mdns.disable_ipv6" => Bool(mdns.disable_ipv6), "Do not use IPv6 for mDNS", flag("mdns-disable-ipv6", "");
@@ -109,7 +125,8 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "How long a member that has left stays in the member list before it is reaped", default("24h");
     }
     "Events and queries" {
-        "event_handlers" => Handlers(event_handlers), "Script or webhook URL to invoke on events, as [FILTER=]SCRIPT",
+        "event_handlers" => Handlers(event_handlers),
+            "Script or webhook URL to invoke when an event occurs, in the form [FILTER=]SCRIPT",
             flag("event-handler", "spec"), reloadable();
         "replay_on_join" => Bool(replay_on_join), "Replay user events that were sent before this agent joined",
             flag("replay", "");
@@ -132,23 +149,28 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "rpc_addr" => Text(rpc_addr), "Address to listen on for RPC: host:port, unix:///PATH or off",
             flag("rpc-addr", "addr"), default("127.0.0.1:7373");
         "rpc_auth" => Text(rpc_auth),
-            "Secret that RPC clients must send. A reload can change it, but removing it requires a restart", set_once();
-        "rpc_socket_mode" => Text(control.rpc_socket_mode), "Permissions of the RPC and HTTP Unix sockets, in octal",
+            "Secret that RPC clients must send. You can change the secret with a reload, but removing it requires a \
+             restart", set_once();
+        "rpc_socket_mode" => Text(control.rpc_socket_mode),
+            "File permissions of the RPC and HTTP Unix sockets, in octal",
             default("0600");
     }
     "HTTP" {
         "http_addr" => Text(http_addr), "Serve the HTTP API on this address; the port defaults to 8500",
             flag("http-addr", "addr");
-        "http_token" => Text(http_token), "Token that HTTP and REST clients must send", flag("http-token", "text"),
+        "http_token" => Text(http_token),
+            "Token that clients of the HTTP API and the Blued REST API must send", flag("http-token", "text"),
             set_once();
         "http_cert_file" => Text(http_cert_file), "Serve HTTP over TLS with the certificate in this PEM file",
             flag("http-cert-file", "file");
-        "http_key_file" => Text(http_key_file), "PEM file with the private key for TLS", flag("http-key-file", "file"),
+        "http_key_file" => Text(http_key_file),
+            "PEM file with the private key for the certificate in -http-cert-file", flag("http-key-file", "file"),
             set_once();
         "http_client_ca_file" => Text(http_client_ca_file),
-            "PEM file of trusted CAs; clients with a certificate from one of them need no token",
+            "PEM file of trusted CAs; an HTTP client with a certificate signed by one of these CAs does not need a \
+             token",
             flag("http-client-ca-file", "file");
-        "http_open" => Bool(http_open), "Allow other hosts to write over HTTP without a token (insecure)",
+        "http_open" => Bool(http_open), "Accept HTTP write requests from other hosts without a token (insecure)",
             flag("http-open", ""), set_once();
         "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");
         "ui" => Bool(ui), "Serve the web UI at /ui/ on the HTTP address", flag("ui", "");
@@ -156,18 +178,23 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "http_config.block_endpoints" => Texts(http.block_endpoints),
             "Block HTTP requests whose path starts with one of these prefixes";
         "http_config.allow_write_http_from" => Texts(http.allow_write_from),
-            "Accept HTTP writes only from these networks";
+            "Accept HTTP write requests only from these networks, given in CIDR notation";
         "http_config.unknown_check_status" => Int(http.unknown_check_status),
-            "HTTP status returned when a client updates an unknown check: 404, or 500 as in older Consul versions",
+            "HTTP status to return when a client updates a health check that does not exist. Use 404, or use 500 to \
+             match older Consul versions",
             default("404");
         "limits.http_max_conns_per_client" => Int(http.connections_per_client),
-            "Maximum number of concurrent blocking queries from one client address; twice as many connections are allowed", default("200"), range(1, 65_536);
+            "Maximum number of concurrent blocking queries per client address. The connection limit per address is \
+             twice this value", default("200"), range(1, 65_536);
     }
     "Access control" {
         "access" => Access(access.blocks),
-            "[ACL policies and tokens](../docs/access.md); even an empty block enables access control", reloadable();
+            "[ACL policies and tokens](../docs/access.md). Adding an `access` block enables access control, even if \
+             the block is empty", reloadable();
         "http_hosts" => Texts(access.hosts),
-            "Additional hostnames from which web pages may send writes without a token (DNS rebinding protection)",
+            "Additional hostnames whose web pages may send write requests without a token. To prevent DNS rebinding, \
+             the agent otherwise accepts such requests only from pages at an IP address, `localhost` or the node's \
+             name",
             reloadable();
     }
     "Services and health checks" {
@@ -177,7 +204,8 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "checks" => Definitions(definitions), "Alias for `check`", reloadable();
         "node_meta" => Map(node_meta), "Metadata to attach to this node in the catalog", flag("node-meta", "k=v");
         "enable_script_checks" => Bool(enable_script_checks),
-            "Allow all script checks, and let clients add event handlers that run scripts",
+            "Allow script checks from both configuration files and API clients, and let clients add event handlers \
+             that run scripts",
             flag("enable-script-checks", ""), set_once();
         "enable_local_script_checks" => Bool(enable_local_script_checks),
             "Allow script checks, but only those defined in configuration files",
@@ -187,7 +215,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             default("4096"), range(1, Allowed::OUTPUT_LIMIT), unit("bytes");
         "rest_addr" => Text(rest_addr),
             "Serve the Blued-compatible REST API on this address; the port defaults to 8341", flag("rest-addr", "addr");
-        "service_ttl" => Int(service_ttl), "Remove a Blued REST API app after this many seconds without a heartbeat",
+        "service_ttl" => Int(service_ttl),
+            "Remove an app that was registered through the Blued REST API if it sends no heartbeat for this many \
+             seconds",
             flag("service-ttl", "n"), default("60"), range(1, u32::MAX as usize), unit("seconds");
     }
     "DNS" {
@@ -195,13 +225,14 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "domain" => Text(domain), "DNS domain for service and node lookups", flag("domain", "name"), default("consul");
         "alt_domain" => Text(dns.alt_domain), "Additional DNS domain that serves the same records as `domain`",
             reloadable();
-        "recursors" => Texts(dns.recursors), "Upstream DNS servers for names outside the domain",
+        "recursors" => Texts(dns.recursors), "Upstream DNS server that resolves names outside the agent's domain",
             flag("recursor", "addr"), reloadable();
         "dns_config.recursor_timeout" => Duration(dns.recursor_timeout),
-            "How long to wait for each upstream DNS server", default("2s"), reloadable();
-        "dns_config.node_ttl" => Duration(dns.node_ttl), "TTL of node records", reloadable();
+            "How long to wait for a response from each upstream DNS server", default("2s"), reloadable();
+        "dns_config.node_ttl" => Duration(dns.node_ttl), "TTL of the DNS records for nodes", reloadable();
         "dns_config.service_ttl" => Map(dns.service_ttl),
-            "TTL of service records, by service name or prefix (such as `db-*`)", reloadable();
+            "TTL of the DNS records for services, as a map from a service name or prefix (such as `db-*`) to a \
+             duration", reloadable();
         "dns_config.soa.refresh" => Int(dns.soa_refresh), "`REFRESH` field of the SOA record, in seconds",
             default("3600"), range(1, SOA_MAX), reloadable();
         "dns_config.soa.retry" => Int(dns.soa_retry), "`RETRY` field of the SOA record, in seconds",
@@ -211,48 +242,59 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "dns_config.soa.min_ttl" => Int(dns.soa_min_ttl), "How long resolvers may cache negative responses, in seconds",
             range(1, SOA_MAX), reloadable();
         "dns_config.only_passing" => Bool(dns.only_passing),
-            "Exclude instances in the warning state from DNS responses, as well as critical ones", reloadable();
+            "Exclude service instances in the warning state from DNS responses. Critical instances are always \
+             excluded", reloadable();
         "dns_config.disable_compression" => Bool(dns.disable_compression), "Do not compress DNS responses",
             reloadable();
         "dns_config.enable_truncate" => Switch(dns.enable_truncate),
-            "If `true`, set the truncated (`TC`) flag whenever a response omits records; if `false`, never set it. By \
-             default it is set only when the records do not fit in the response", reloadable();
+            "If `true`, set the truncated (`TC`) flag whenever a response omits records; if `false`, never set the \
+             flag. By default, the flag is set only when records are omitted because they do not fit in the \
+             response", reloadable();
         "dns_config.udp_answer_limit" => Int(dns.udp_answer_limit),
-            "Maximum number of answer records in a UDP response that is limited to 512 bytes",
+            "Maximum number of answer records in a UDP response to a client that accepts at most 512 bytes, such as a \
+             client without EDNS",
             default("3"), range(1, 65_535), reloadable();
         "dns_config.a_record_limit" => Int(dns.a_record_limit),
-            "Maximum number of addresses in a response; unlimited by default", range(1, 65_535), reloadable();
+            "Maximum number of addresses in a DNS response; unlimited by default", range(1, 65_535), reloadable();
         "dns_config.max_udp_size" => Int(dns.max_udp_size),
-            "Maximum size of a UDP response, in bytes. By default, remote clients get at most 1232 bytes, and local \
-             clients get the size they request", range(512, 65_507), reloadable();
+            "Maximum size of a UDP response, in bytes. By default, the limit is 1232 bytes for clients on other hosts, \
+             and clients on this host can receive up to the size that they request", range(512, 65_507), reloadable();
         "dns_config.enable_additional_node_meta_txt" => Switch(dns.node_meta_txt),
-            "Include node metadata in responses as TXT records", default("true"), reloadable();
+            "Include node metadata in DNS responses as TXT records", default("true"), reloadable();
         "dns_config.allow_stale" => Ignored, CONSUL_ONLY;
         "dns_config.max_stale" => Ignored, CONSUL_ONLY;
         "dns_config.use_cache" => Ignored, CONSUL_ONLY;
         "dns_config.cache_max_age" => Ignored, CONSUL_ONLY;
     }
     "Multiple datacenters" {
-        "wan_bind" => Text(wan.bind), "Act as a WAN gateway and listen on this address; the port defaults to 8302",
+        "wan_bind" => Text(wan.bind),
+            "Make this agent a gateway to other datacenters, listening on this address; the port defaults to 8302",
             flag("wan-bind", "addr");
         "wan_advertise" => Text(wan.advertise), "Address that other datacenters use to reach this host",
             flag("wan-advertise", "addr");
-        "wan_join" => Texts(wan.join), "Gateways in other datacenters to join, retrying on failure",
+        "wan_join" => Texts(wan.join),
+            "Address of a gateway in another datacenter to join; the agent retries if the join fails",
             flag("wan-join", "addr");
-        "wan_encrypt" => Texts(wan.keys), "Base64 WAN keys shared by all gateways; the first is used to encrypt",
+        "wan_encrypt" => Texts(wan.keys),
+            "Base64-encoded key that all gateways share for WAN traffic; if you give several keys, the first is used \
+             to encrypt",
             flag("wan-encrypt", "key"), set_once();
         "translate_wan_addrs" => Bool(wan.translate_addresses),
-            "Return the `wan` tagged addresses of nodes and services in responses from remote datacenters";
+            "In responses from remote datacenters, replace the address of each node or service with its `wan` tagged \
+             address, if it has one";
     }
     "Key-value store" {
-        "store" => Choice(store), "Host the KV store, sessions and locks in -data-dir, or use etcd (etcd://HOST:2379)",
+        "store" => Choice(store),
+            "Host the store for keys, sessions and locks on this agent, in -data-dir. To use etcd instead, pass \
+             -store=etcd://HOST:2379",
             flag("store", ""), set_once();
         "store.endpoints" => Texts(etcd.endpoints), "Addresses of the etcd servers";
         "store.user" => Text(etcd.user), "Username for etcd", set_once();
         "store.password" => Text(etcd.password), "Password for etcd", set_once();
-        "store.ca_file" => Text(etcd.ca_file), "PEM file with the CA certificates used to verify etcd";
+        "store.ca_file" => Text(etcd.ca_file), "PEM file with the CA certificates used to verify the etcd servers";
         "store.cert_file" => Text(etcd.cert_file), "PEM file with the client certificate for etcd";
         "store.key_file" => Text(etcd.key_file), "PEM file with the private key for `store.cert_file`", set_once();
-        "store.prefix" => Text(etcd.prefix), "Prefix for all keys stored [in etcd](../docs/etcd.md)", set_once();
+        "store.prefix" => Text(etcd.prefix),
+            "Prefix for all keys that Tidings stores [in etcd](../docs/etcd.md)", set_once();
     }
 };

@@ -29,7 +29,7 @@ pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
 fn without_details(finding: Finding, caller: &Caller) -> Option<Finding> {
     let Finding { trouble, mut members, .. } = finding;
     members.retain(|name| caller.sees(Resource::Node, name));
-    let seen = "The details of this problem require agent:read.".to_owned();
+    let seen = "Viewing the details of this problem requires the agent:read permission.".to_owned();
     let advice = "Use a token with that permission.".to_owned();
     (!members.is_empty()).then(|| Finding { trouble, members, seen, advice, ..Finding::default() })
 }

@@ -16,8 +16,8 @@ pub(in crate::consul) fn require_new(caller: &Caller, query: &PreparedQuery) -> 
         false => caller.require(Level::Write, Resource::Query, &query.name)?,
     }
     if !query.token.is_empty() && caller.is_enforced() {
-        let message = "a prepared query cannot include a Token, because the secret would be stored: omit it, and the \
-             query runs with the caller's permissions";
+        let message = "a prepared query cannot include a Token, because the secret would be stored: omit Token, and \
+            the query will run with the caller's permissions";
         return Err(Response::bad(message));
     }
     Ok(())

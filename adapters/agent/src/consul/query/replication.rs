@@ -155,7 +155,7 @@ fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Respons
     }
     if is_written && bytes > BYTES_MAX {
         let message = format!(
-            "prepared queries would exceed the total size limit of {} MiB: delete some first",
+            "prepared queries would exceed the total size limit of {} MiB: delete some prepared queries first",
             BYTES_MAX >> 20
         );
         return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, message));
@@ -187,7 +187,8 @@ pub(crate) async fn load(api: &ConsulApi) -> Result<String, Response> {
         let count = copy.len();
         api.control.log().warn(
             "store",
-            format_args!("The store is new: uploading this agent's cached prepared queries ({count})"),
+            format_args!("The cluster has a new store, so this agent is uploading its cached prepared queries ({count} \
+                in total)"),
         );
         let take_back = |own: &mut QuerySet, _| {
             copy.iter().for_each(|(id, query)| _ = own.entry(id.clone()).or_insert_with(|| query.clone()));
@@ -260,7 +261,7 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
         api.lookups.queries.change_own(drop_taken).await.map_err(Response::refused)?;
         for (id, query) in batch.iter().filter(|(id, _)| !shared.contains_key(*id)) {
             let (name, why) = (&query.name, "the store is full or already has a query with that name");
-            let advice = "Delete it on this agent to use the store's version";
+            let advice = "To use the store's version instead, delete the query on this agent";
             let line = format_args!("Prepared query {name:?} ({id}) was not replicated: {why}. {advice}");
             api.control.log().warn("store", line);
         }

@@ -190,7 +190,7 @@ fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
     };
     if !session.node.is_empty() || session.all_checks().any(|check| check != SERF_HEALTH) {
         return wrong(
-            "a session with a Lease cannot have a Node or checks, because it expires by time alone"
+            "a session with a Lease cannot have a Node or checks, because it expires only when its lease runs out"
                 .to_owned(),
         );
     }

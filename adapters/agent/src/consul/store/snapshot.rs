@@ -69,10 +69,10 @@ async fn restore_file(
     let (index, reached) = (backup.index, store.raise(backup.index).await?);
     if reached < index && !is_forced {
         let message = format!(
-            "etcd is at revision {reached} but the backup is at index {index}, so fencing tokens would go \
-             backward; nothing was restored. Raise etcd's revision (restore an etcd snapshot with \
-             --bump-revision), or reset the highest fencing token that your storage has seen and restore with \
-             -force (over HTTP: ?force)"
+            "etcd is at revision {reached} but the backup is at index {index}, so fencing tokens would go backward; \
+             nothing was restored. Raise etcd's revision by restoring an etcd snapshot with --bump-revision. \
+             Alternatively, reset the highest fencing token recorded by the systems that your locks protect, then \
+             restore with -force (over HTTP: ?force)"
         );
         return Err(Response::error(StatusCode::CONFLICT, message));
     }
@@ -81,7 +81,8 @@ async fn restore_file(
     log.info(
         "store",
         format_args!(
-            "Restored the backup taken at index {index}: {written} written, {deleted} deleted, {locked} locked"
+            "Restored the backup taken at index {index}: {written} keys written, {deleted} deleted, {locked} skipped \
+             because they are locked"
         ),
     );
     let mut response = json!(report);

@@ -19,8 +19,8 @@ pub(crate) fn finding(control: &Control) -> Option<Finding> {
     if let Some(host) = if is_here { Some(&*control.node().config().name) } else { state.host() } {
         seen += &format!(" KV and session requests are authorized by the store host, {host}.");
     }
-    let advice = "Deploy the same `access` files to every agent, and run `tidings reload` on each. The largest \
-                  group may be the outdated one, so check each agent's tokens with `tidings token list`.";
+    let advice = "Deploy the same `access` files to every agent, and run `tidings reload` on each. The rules that most \
+        agents have may be the outdated ones, so check each agent's tokens with `tidings token list`.";
     let members = others.iter().flat_map(|group| group.hosts.iter().cloned()).collect();
     Some(Finding::new("access", members, seen, advice))
 }

@@ -77,7 +77,7 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
         }
         StoreState::Replaced(replaced) => {
             let seen =
-                format!("This host's store is not the one that the cluster has been using. {ALL_FAIL}");
+                format!("The store on this host is not the store that the cluster has been using. {ALL_FAIL}");
             ("store-replaced", vec![replaced.host], seen)
         }
         StoreState::Here { .. } => (
@@ -125,8 +125,8 @@ async fn of_etcd(control: &Control, backend: &StoreBackend) -> Option<Finding> {
         EtcdHealth::Full => (
             "store-full",
             "etcd has reached its quota (\"database space exceeded\"), and rejects writes, sessions and locks.".to_owned(),
-            "Run `etcdctl compact REVISION`, `etcdctl defrag` and `etcdctl alarm disarm`. To prevent this, start etcd with \
-             --auto-compaction-retention=1h."
+            "Run `etcdctl compact REVISION`, `etcdctl defrag` and `etcdctl alarm disarm`. To keep etcd from filling up \
+             again, start it with --auto-compaction-retention=1h."
                 .to_owned(),
         ),
         EtcdHealth::Unreachable(reason) => (

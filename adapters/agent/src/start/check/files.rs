@@ -46,7 +46,8 @@ fn check_rewritten(config: &AgentConfig, found: &mut Findings) {
     }
     if config.tags_file.is_some() && config.tags_file == config.snapshot {
         found.warn(
-            "Warning: 'tags_file' and 'snapshot_path' are the same file, and will overwrite each other",
+            "Warning: 'tags_file' and 'snapshot_path' point to the same file, so the tags and the snapshot will \
+             overwrite each other",
         );
     }
 }

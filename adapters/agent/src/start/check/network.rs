@@ -26,7 +26,8 @@ pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {
         }
         for (other, other_addr) in listeners[..index].iter().filter(|(_, other)| overlap(addr, *other)) {
             let problem =
-                format!("'{other}' ({other_addr}) and '{key}' ({addr}) use the same port; change one");
+                format!("'{other}' ({other_addr}) and '{key}' ({addr}) use the same port; change the port of one of \
+                    them");
             found.add(&problem, None);
         }
     }

@@ -101,7 +101,7 @@ pub(crate) enum ArchiveError {
     Format(u64),
     #[error("{0} in the backup is {1} bytes, which exceeds the limit of {2}")]
     TooLarge(&'static str, u64, usize),
-    #[error("the backup is damaged or incomplete; use another copy: {0}")]
+    #[error("the backup is damaged or incomplete: {0}. Use another copy of the backup")]
     Damaged(String),
 }
 

@@ -72,7 +72,7 @@ impl Etcd {
         let stopped = |done: usize, error: &dyn std::fmt::Display| {
             let all = writes.len();
             StoreError::Etcd(format!(
-                "the restore stopped after {done} of {all} changes; run it again: {error}"
+                "the restore stopped after {done} of {all} changes: {error}. Run the restore again to finish it"
             ))
         };
         let mut done = 0;
@@ -102,8 +102,8 @@ impl Etcd {
         let marker = self.read(ReadTarget::Key(RESTORING.into()), None, false).await?.entries.pop();
         Ok(marker.map(|marker| {
             format!(
-                "a restore into etcd started at {} and has not finished, so the keys may be a mix of old and new. Unless it \
-                 is still running, run `tidings restore` again",
+                "a restore into etcd started at {} and has not finished, so some keys may have been restored and \
+                 others not. Unless that restore is still running, run `tidings restore` again",
                 EscapedText(&String::from_utf8_lossy(&marker.value))
             )
         }))

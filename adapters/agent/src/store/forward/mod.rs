@@ -188,7 +188,7 @@ impl Forwarder {
         if self.0.gate.mode() == Mode::Enforced && mode_of(catalog, &holder) != Mode::Enforced {
             return Err(ForwardError::Failed(StoreError::Unprotected(format!(
                 "this agent enforces 'access', but the store host \"{holder}\" does not; deploy the same ACL \
-                 configuration to it"
+                 configuration to the store host"
             ))));
         }
         Ok((holder, id))

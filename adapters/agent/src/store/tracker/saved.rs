@@ -38,7 +38,8 @@ impl Saved {
                 log.warn(
                     "store",
                     format_args!(
-                        "Cannot read {path}, so this agent no longer knows which store it used: {error}"
+                        "Cannot read {path}, so this agent no longer knows which store it was using before the \
+                         restart: {error}"
                     ),
                 );
             }

@@ -64,8 +64,8 @@ function report({ findings, more, members: all, witnesses, silent, mute, untried
       more > 0 && `${count(more, "more finding")} not shown. `,
       `${shareOf(witnesses, all, "member")} responded.`,
       gap(silent, "timed out"),
-      gap(mute, "diagnostics not supported (as on Serf agents)"),
-      gap(untried, "not probed in this run"),
+      gap(mute, "diagnostics are not supported (for example, by Serf agents)"),
+      gap(untried, "not probed during this doctor run"),
     ),
   ];
 }

@@ -174,7 +174,7 @@ export function nodeView(name, signal) {
           card(
             "",
             "Node checks",
-            "apply to every instance on this node",
+            "these checks affect every service instance on this node",
             checks.length ? h("ul.checks", checks) : empty("No node checks are registered."),
           ),
         ),

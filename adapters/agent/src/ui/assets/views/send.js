@@ -116,7 +116,7 @@ function responses({ isRunning, isDone, acks = [], replies = [], missed }) {
       "p",
       h("b", `${state}: `),
       `${count(acks.length, "member")} acknowledged, ${count(replies.length, "response")}`,
-      missed > 0 && `, ${count(missed, "more was", "more were")} dropped`,
+      missed > 0 && `, ${count(missed, "more ack or response was", "more acks or responses were")} dropped`,
     ),
     h(
       "ul.replies",

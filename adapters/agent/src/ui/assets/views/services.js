@@ -76,7 +76,7 @@ export function servicesView(_, signal) {
           count(all.length, "service"),
           count(instances, "instance"),
           visibleOnly(cluster.hidden.service),
-          "least healthy first; instance health includes node checks",
+          "least healthy first; the health of an instance includes the checks of its node",
         ),
       ),
       h(
