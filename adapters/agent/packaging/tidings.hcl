@@ -12,12 +12,12 @@
 # The datacenter name. Use the same value on every host in the cluster, and set it in only one file.
 #datacenter = "dc1"
 
-# Prevents unencrypted clusters on the same network from merging by accident. Only agents with the same cluster name can
-# join, so Serf agents, which lack this setting, cannot.
+# A name that keeps unencrypted clusters on the same network from merging by accident. Only agents with the same cluster
+# name can join. Serf agents do not have this setting, so they cannot join a cluster that uses it.
 #cluster_name = "shop-prod"
 
-# The address to listen on for gossip (TCP and UDP). By default the agent listens on all addresses and advertises a
-# private one.
+# The address to listen on for gossip (TCP and UDP). By default the agent listens on all addresses and tells other
+# members to use one of the host's private addresses.
 #bind = "10.0.0.1:7946"
 
 # Cluster members to join. You can use the same list on every host, even if it includes the host itself.
@@ -25,6 +25,10 @@
 
 # The gossip encryption key. Generate it with `tidings keygen`, and use the same key on every host. Without it, any host
 # that can reach the gossip port can join the cluster and read and write all KV data.
+#
+# The agent does not update this setting when you rotate the key. In production, use a keyring file instead, which the
+# agent does update. Write ["KEY"] to /var/lib/tidings/keyring, make the tidings user its owner and only reader, and set
+# keyring_file = "/var/lib/tidings/keyring" in place of encrypt_key.
 #encrypt_key = "KEY"
 
 # Record the known members, so that the agent can rejoin the cluster after a restart, `systemctl stop` or a reboot.
@@ -35,8 +39,9 @@ rejoin_after_leave = true
 http_addr = "127.0.0.1:8500"
 dns_addr = "127.0.0.1:8600"
 
-# Access control. Create more tokens with `tidings token create`. To serve other hosts, such as a Prometheus server,
-# enable this block and change http_addr. Also set rpc_auth, which `systemctl reload` then uses to authenticate.
+# Access control (ACLs). This example lets clients without a token look up nodes and services. Create tokens with
+# `tidings token create`. To serve HTTP to other hosts, such as a Prometheus server, enable this block and change
+# http_addr. If you enable this block, also set rpc_auth, which `systemctl reload` uses to authenticate to the agent.
 #access {
 #  policy "lookup" {
 #    node_prefix "" { policy = "read" }
@@ -53,7 +58,7 @@ dns_addr = "127.0.0.1:8600"
 #store = true
 
 # Act as a WAN gateway, so that this datacenter can discover services in other datacenters. Enable this on three hosts
-# per datacenter, and set `datacenter` above. All gateways share one WAN key, which must differ from encrypt_key.
+# per datacenter, and set `datacenter` above. All gateways share one WAN key, which must differ from the gossip key.
 #wan_bind = "0.0.0.0:8302"
 #wan_encrypt = ["WAN KEY"]
 #wan_join = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
