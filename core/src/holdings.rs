@@ -31,6 +31,6 @@ impl ResourceUsage {
 
 impl fmt::Display for ResourceUsage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {} of at most {}", self.what, self.held, self.most)
+        write!(f, "{}: {} in use (limit: {})", self.what, self.held, self.most)
     }
 }

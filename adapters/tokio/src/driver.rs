@@ -473,6 +473,6 @@ async fn yield_now() {
 /// The node's contract holds by construction: time is monotonic, and stream IDs are unique.
 fn feed(node: &mut Node, now: Time, input: Input<'_>) {
     if let Err(misuse) = node.handle_input(now, input) {
-        panic!("the driver broke the node's contract: {misuse}");
+        panic!("internal error: the driver passed invalid input to the node: {misuse}");
     }
 }

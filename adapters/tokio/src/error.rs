@@ -36,8 +36,8 @@ pub enum SpawnError {
     NoPrivateAddress,
     /// A fixed RNG seed was given to a node that encrypts.
     #[error(
-        "a fixed seed must not be used with encryption keys: nonces come from the seed, and a nonce used twice \
-         reveals what was sent; leave `Options::seed` unset"
+        "a fixed RNG seed must not be used with gossip encryption: nonces are generated from the seed, and reusing a \
+         nonce exposes the encrypted data; leave `Options::seed` unset"
     )]
     SeedWithKeys,
     /// The configuration needs persistence, but no writer is set.

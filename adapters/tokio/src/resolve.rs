@@ -39,7 +39,7 @@ impl<R: Runtime> Resolver<R> {
     pub(crate) fn start(&self, id: ResolveId, host: String, port: u16) {
         let completions = self.completions.clone();
         let Ok(open) = self.open.clone().try_acquire_owned() else {
-            let result = Err(format!("lookup {host}: too many lookups in progress"));
+            let result = Err(format!("lookup {host}: too many DNS lookups are already in progress"));
             // Fails only if the node has stopped; likewise below.
             let _ = completions.send(Completion::Resolved { id, result });
             return;

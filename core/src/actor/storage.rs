@@ -39,7 +39,9 @@ pub enum PersistError {
         value_bytes: usize,
     },
     /// All keys and values together would exceed [`STORAGE_MAX`].
-    #[error("the actor's keys and values would exceed {STORAGE_MAX} bytes: delete some first")]
+    #[error(
+        "the actor's keys and values would exceed the storage limit of {STORAGE_MAX} bytes: delete some keys first"
+    )]
     Full,
 }
 

@@ -60,7 +60,9 @@ impl Audiences {
         if self.queries.get(&query.id).is_none_or(|audience| audience.includes(host)) {
             return None;
         }
-        let what = format!("the node delivered query {}, whose filters exclude it", query.name);
+        let what = format!(
+            "the node delivered query {} to its application, although the query's filters exclude this \
+             node", query.name);
         cx.violation("S4 query", "", what)
     }
 }

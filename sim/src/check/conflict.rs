@@ -79,7 +79,10 @@ impl Conflicts {
             }
             Event::NameLost { matching, responses } if *matching > responses / 2 => {
                 let what =
-                    format!("the node gave up its name despite winning {matching} of {responses} votes");
+                    format!(
+                        "the node gave up its name in a name conflict, although it won the vote ({matching} of \
+                         {responses} responses)"
+                    );
                 cx.violation(NAME, cx.name, what)
             }
             _ => None,
@@ -110,7 +113,9 @@ fn running<'w, R: Rider>(world: &'w World<R>, name: &'w str) -> impl Iterator<It
 fn at_most_one<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> Option<Violation> {
     let mut left = running(world, name).map(|host| world.host(host).addr());
     let (one, other) = (left.next()?, left.next()?);
-    cx.violation(NAME, name, format!("after the vote, the name is still in use at both {one} and {other}"))
+    cx.violation(NAME, name, format!(
+        "the vote on the name conflict is over, but the nodes at {one} and {other} are both still named {name}"
+    ))
 }
 
 /// M15 after the replacement deadline: every view that contains the name has the winner's address. This may not hold
@@ -120,7 +125,8 @@ fn held_there<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> O
     let is_stale = |held: &Member| held.addr() != winner;
     let elsewhere = world.hosts().iter().find(|host| host.member(name).is_some_and(is_stale))?;
     let what = format!(
-        "the node at {winner} won the name, but {} still has a different address for it",
+        "the node at {winner} won the conflict over the name {name}, but {} still maps that name to a different \
+         address",
         elsewhere.name()
     );
     cx.violation(NAME, name, what)

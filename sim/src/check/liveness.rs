@@ -289,7 +289,7 @@ impl Liveness {
             return None;
         }
         let what = format!(
-            "{member} is running and reachable, but {} has considered it suspect or dead since {made}",
+            "{member} is running and reachable, but {} has considered it suspect or failed since {made}",
             world.host(at).name()
         );
         violation(world, "L4 refutation", at, member, what)
@@ -302,7 +302,8 @@ impl Liveness {
             .find(|(at, member)| self.reachable(world, *at, member, made).is_some())?;
         let name = world.host(*at).name();
         let what = format!(
-            "{member} is running and there have been no faults since {made}, but {name} still considers it dead"
+            "{member} is running and no fault has been active since {made}, but {name} still considers that member \
+             failed"
         );
         violation(world, "L3 heal", *at, member, what)
     }

@@ -163,7 +163,8 @@ impl Membership {
             return None;
         }
         let what = format!(
-            "a message claims incarnation {incarnation}, but the highest that the member issued is {issued}"
+            "the node sent a message about {} with incarnation {incarnation}, but that member has only reached \
+             incarnation {issued}", scene.names.text(member)
         );
         scene.cx.violation("M2 owner-only incarnation", scene.names.text(member), what)
     }
@@ -192,7 +193,9 @@ impl Membership {
                 return cx.violation(
                     "M6 self is alive",
                     name,
-                    format!("the node considers itself {:?}", new.state()),
+                    format!(
+                        "the node is running and is not leaving, but its own state in its member list is \
+                         {:?}", new.state()),
                 );
             }
         }
@@ -210,7 +213,8 @@ impl Membership {
             let issued = self.issued(scene, id, new.incarnation());
             if new.incarnation() > issued {
                 let what = format!(
-                    "the node's view has incarnation {}, but the highest that the member issued is {issued}",
+                    "the node's member list shows {name} with incarnation {}, but {name} has only reached incarnation \
+                     {issued}",
                     new.incarnation()
                 );
                 return cx.violation("M2 owner-only incarnation", name, what);
@@ -256,7 +260,8 @@ impl Membership {
             return None;
         }
         let what = format!(
-            "the node's view has {}, which the member did not publish at that incarnation",
+            "the node's member list shows {} with {}, but that member did not publish those tags at the listed \
+             incarnation", new.name(),
             describe_tags(&new.tags())
         );
         scene.cx.violation("S7 tags", new.name(), what)
@@ -278,8 +283,8 @@ fn check_events_match(cx: CheckContext<'_>, seen: &HostState, id: NameId, new: &
             EVENTS,
             name,
             format!(
-                "the member's status is {held} in the node's view, but {notified} according to the delivered \
-                 events"
+                "the node's member list shows {name} as {held}, but the member events that the node delivered imply \
+                 the status {notified}"
             ),
         );
     }
@@ -289,7 +294,9 @@ fn check_events_match(cx: CheckContext<'_>, seen: &HostState, id: NameId, new: &
         return cx.violation(
             EVENTS,
             name,
-            format!("the member now has {}, but no event reported the change", describe_tags(&new.tags())),
+            format!(
+                "the node's member list now shows {name} with {}, but the node delivered no member event for this \
+                 change", describe_tags(&new.tags())),
         );
     }
     None
@@ -319,7 +326,9 @@ pub(super) fn on_event(
         let change = before != after || member_event.kind == MemberEventKind::Update || itself;
         if !change || member_event.kind != MemberEventKind::Join && before == Status::None {
             let what =
-                format!("a {} event was delivered for a member whose status was {before}", member_event.kind);
+                format!(
+                    "the node delivered a {} event for {name}, which is not valid when the previous status is \
+                     {before}", member_event.kind);
             return cx.violation(EVENTS, name, what);
         }
         let tags = &member.identity().meta;
@@ -330,7 +339,8 @@ pub(super) fn on_event(
                 EVENTS,
                 name,
                 format!(
-                    "an update event was delivered, but the member's address and tags did not change (it has {})",
+                    "the node delivered an update event for {name}, although that member's address and tags did not \
+                     change (it still has {})",
                     describe_tags(&member.tags())
                 ),
             );
@@ -354,7 +364,7 @@ pub(super) fn on_trace<R>(
             seen.live += usize::from(is_live(*after));
             seen.live -= usize::from(before.is_some_and(is_live));
             if let (Some(State::Left), State::Suspect | State::Dead) = (before, after) {
-                let what = format!("a member that left is now {after:?}");
+                let what = format!("{member} had left the cluster, but the node changed its state to {after:?}");
                 return cx.violation("M5 left stays left", member, what);
             }
             let legal = match (before, after) {
@@ -366,7 +376,10 @@ pub(super) fn on_trace<R>(
                 (Some(State::Dead | State::Left), after) => matches!(after, State::Alive | State::Forgotten),
             };
             if !legal {
-                let what = format!("illegal state transition from {before:?} to {after:?}");
+                let what = format!(
+                    "the node changed the state of {member} from {before:?} to {after:?}, which the protocol does not \
+                     allow"
+                );
                 return cx.violation("M3 precedence", member, what);
             }
             let doubt = seen.suspicions.remove(&names.id(member));
@@ -405,7 +418,7 @@ pub(super) fn on_trace<R>(
             cx.violation(
                 "M12 LHM bounds",
                 "",
-                format!("the health score is {after}, but must stay below {most}"),
+                format!("the node's local health score is {after}, but the score must stay below {most}"),
             )
         }
         _ => None,

@@ -43,6 +43,9 @@ mod tests {
         let holding = |held| ResourceUsage { what: "event queue", held, most: 10 };
         assert_eq!(over(cx, [holding(0), holding(10)].into_iter()), None);
         let found = over(cx, [holding(10), holding(11)].into_iter()).unwrap();
-        assert_eq!((&*found.invariant, &*found.what), ("L7 bounded memory", "event queue: 11 of at most 10"));
+        assert_eq!(
+            (&*found.invariant, &*found.what),
+            ("L7 bounded memory", "event queue: 11 in use (limit: 10)")
+        );
     }
 }

@@ -117,8 +117,8 @@ impl Nacks {
         }
         if nacks > received {
             let what = format!(
-                "the node sent {nacks} nacks for probe {seq}, more than the number of indirect ping requests \
-                 ({received})"
+                "the node sent {nacks} nacks for probe {seq}, which is more than the number of indirect ping requests \
+                 that it received for that probe ({received})"
             );
             return cx.violation(NAME, "", what);
         }
@@ -126,7 +126,7 @@ impl Nacks {
             return cx.violation(
                 NAME,
                 "",
-                format!("the node sent a nack for probe {seq} after relaying its ack"),
+                format!("the node sent a nack for probe {seq}, although it had already relayed the target's ack"),
             );
         }
         let least = host.config().probe.nack_after();
@@ -138,7 +138,10 @@ impl Nacks {
         cx.violation(
             NAME,
             "",
-            format!("the node sent a nack {passed:?} after the request; expected {least:?}"),
+            format!(
+                "the node sent a nack {passed:?} after it received the indirect ping request, but the nack is due \
+                 after {least:?}"
+            ),
         )
     }
 
@@ -161,7 +164,8 @@ impl Nacks {
             return None;
         }
         let what = format!(
-            "the node sent neither an ack nor a nack for probe {}, which was requested {passed:?} ago",
+            "the node received an indirect ping request (probe {}) {passed:?} ago, but has sent neither an ack nor a \
+             nack",
             request.1
         );
         cx.violation(NAME, "", what)

@@ -112,7 +112,8 @@ impl Packets {
         if let Some(target) = buddy
             && !claims().any(|claim| claim.member == target && matches!(claim.update, Update::Suspect))
         {
-            let what = "a ping to a suspected member did not include the suspect message".into();
+            let what = "the node pinged a member that it suspects, but left out the suspect message that lets the \
+                member refute the suspicion".into();
             return cx.violation("M13 buddy", scene.names.text(target), what);
         }
         let claim_count = claims().count();
@@ -206,7 +207,8 @@ fn check_buddy<R>(
     cx.violation(
         "M13 buddy",
         ping.node,
-        "a ping to a suspected member did not include the suspect message".into(),
+        "the node pinged a member that it suspects, but left out the suspect message that lets the member refute the \
+         suspicion".into(),
     )
 }
 

@@ -83,15 +83,17 @@ pub(super) fn on_trace<R>(
             // A timeout longer than the probe interval is cut short when the interval ends.
             let base = probe.timeout.min(probe.interval);
             let least = if membership.has_closed_port(names.id(target)) { Duration::ZERO } else { base };
-            stretched(cx, host, target, "indirect probes started", *since, least, base)
+            stretched(cx, host, target, "started the indirect probes", *since, least, base)
         }
         Decision::ProbeEnded { target, seq, result } => {
             let running = seen.running.take();
             let known = running.as_ref().filter(|(known, number, _)| **known == **target && number == seq);
             let Some((.., since)) = known else {
                 let running = running
-                    .map_or("no probe".into(), |(known, number, _)| format!("probe {number} of {known}"));
-                let what = format!("probe {seq} ended, but {running} was in progress");
+                    .map_or("none".into(), |(known, number, _)| format!("probe {number} (target: {known})"));
+                let what = format!(
+                    "the node ended probe {seq}, which was not in progress; probe in progress: {running}"
+                );
                 return cx.violation("M8 one probe", target, what);
             };
             if *result == ProbeResult::Acked {
@@ -99,7 +101,7 @@ pub(super) fn on_trace<R>(
             }
             let probe = &host.config().probe;
             let least = if seen.is_refused { probe.timeout / 5 } else { probe.interval };
-            stretched(cx, host, target, "the probe ended", *since, least, probe.interval)
+            stretched(cx, host, target, "ended the probe", *since, least, probe.interval)
         }
         Decision::State { member, before, after, .. } => {
             seen.came += u32::from(is_live(*after) && !before.is_some_and(is_live));
@@ -116,7 +118,10 @@ pub(super) fn on_trace<R>(
                 return None;
             }
             let what =
-                format!("an update was sent {transmits} times; the limit is {limit} for {most} members");
+                format!(
+                    "the node sent the same update {transmits} times, but the retransmit limit for a cluster of \
+                     {most} members is {limit}"
+                );
             cx.violation("M10 retransmit limit", "", what)
         }
         _ => None,
@@ -139,7 +144,7 @@ fn started<R>(
         return cx.violation(
             ONE,
             target,
-            format!("a new probe started while the probe of {running} was still in progress"),
+            format!("the node started to probe {target} while it was still probing {running}"),
         );
     }
     if **target == **cx.name {
@@ -156,7 +161,9 @@ fn started<R>(
         && is_departed(after)
         && let Some(state) = after
     {
-        return cx.violation(ONE, target, format!("the node probed a member whose state is {state:?}"));
+        return cx.violation(ONE, target, format!(
+            "the node probed {target}, although its member list shows that member as {state:?}"
+        ));
     }
     let suspect = before == Some(State::Suspect) && after == Some(State::Suspect);
     seen.buddy = (suspect && host.config().suspicion.buddy).then(|| names.id(target));
@@ -174,7 +181,8 @@ fn started<R>(
         return None;
     }
     let what = format!(
-        "the member had to wait {gap} probes for its next turn, with at most {most} live members and {came} new ones"
+        "the node took {gap} probes to get back to {target}; a round should take fewer than twice the number of live \
+         members ({most}) plus the number of new members ({came})"
     );
     cx.violation("M9 round robin", target, what)
 }
@@ -194,7 +202,9 @@ fn stretched<R>(
     if took >= least && !late {
         return None;
     }
-    let what = format!("{what} after {took:?}; expected {least:?} to {most:?}");
+    let what = format!(
+        "the node {what} {took:?} after it pinged {target}; the expected delay is between {least:?} and {most:?}"
+    );
     cx.violation("M12 LHM bounds", target, what)
 }
 

@@ -108,7 +108,7 @@ fn at_rest<R: Rider>(
             cluster,
             "L6 no livelock",
             host,
-            format!("the cluster is idle, but the node still delivered {event:?}"),
+            format!("the cluster is idle, but the node still delivered a member event: {event:?}"),
         ));
     }
     let Some(stats) = machine.node().map(Node::stats) else { return Ok(()) };
@@ -117,7 +117,9 @@ fn at_rest<R: Rider>(
         return Ok(());
     }
     if stats.health_score > 0 {
-        let what = format!("the health score is still {} after an idle period", stats.health_score);
+        let what = format!(
+            "the node's local health score is still {} after an idle period, but should have returned to \
+             0", stats.health_score);
         return Err(violation(cluster, "L6 no livelock", host, what));
     }
     let queued = queued(&stats);
@@ -126,7 +128,7 @@ fn at_rest<R: Rider>(
             cluster,
             "L5 quiescence",
             host,
-            format!("{queued} messages are still queued after an idle period"),
+            format!("the node's gossip queues still hold {queued} messages after an idle period, but should be empty"),
         ));
     }
     Ok(())
@@ -155,7 +157,9 @@ fn agree_on_time<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Resul
             return Ok(());
         }
         if cluster.now().since(start) > SETTLE * PAUSES {
-            let what = format!("the node's event clock is at {least}, but other nodes have reached {most}");
+            let what = format!(
+                "the node's Lamport clock for events is stuck at {least}, while another node's clock has reached {most}"
+            );
             return Err(violation(cluster, "L2 convergence", behind, what));
         }
         cluster.try_run(10 * POLL_INTERVAL)?;
@@ -180,7 +184,7 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
             cluster,
             "L8 spread",
             *host,
-            "an event sent while no faults were active did not arrive".into(),
+            "a user event did not reach the node, although no fault was active".into(),
         ));
     }
     let has_query = |host: HostId| {
@@ -201,15 +205,15 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
     let wrong = |host: HostId| has_query(host) != passes(host) && !full(host);
     if let Some(host) = living.iter().find(|host| wrong(**host)) {
         let did = if has_query(*host) {
-            "was delivered to a node that its filter excludes"
+            "delivered a query although the query's filter excludes this node"
         } else {
-            "did not arrive"
+            "did not receive a query although it matches the query's filter"
         };
         return Err(violation(
             cluster,
             "S4 query",
             *host,
-            format!("a query sent while no faults were active {did}"),
+            format!("the node {did}; no fault was active at the time"),
         ));
     }
     Ok(())

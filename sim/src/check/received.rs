@@ -111,13 +111,19 @@ pub(super) fn ignored<R>(
     if name == cx.name {
         let own = held.map_or(0, |(_, own)| own);
         let what = format!(
-            "the node did not refute an accusation at incarnation {incarnation}; its incarnation is still {own}"
+            "the node received `{update}` about itself at incarnation {incarnation}, but did not refute the message: \
+             its own incarnation is still {own}"
         );
         return cx.violation("M6 self is alive", "", what);
     }
-    let held = held.map_or("no entry".into(), |(state, at)| format!("{state:?} at incarnation {at}"));
+    let held = held.map_or("no entry for that member".into(), |(state, at)| format!(
+        "the state {state:?} at incarnation {at}"
+    ));
     let what =
-        format!("the node received `{update}` at incarnation {incarnation}, but its view still has {held}");
+        format!(
+            "the node received `{update}` about {name} at incarnation {incarnation}, but did not apply the message: \
+             its member list still has {held}"
+        );
     cx.violation("M3 precedence", name, what)
 }
 

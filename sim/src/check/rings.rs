@@ -114,7 +114,7 @@ impl Rings {
             if copies.to.contains(&to) && !is_shared(world.host(cx.host).node()?.members(), to) {
                 let after = cx.world_time.since(copies.since);
                 let what = format!(
-                    "the node resent an update that it had sent to the same member {after:?} earlier"
+                    "the node sent the same update to the same member twice, {after:?} apart"
                 );
                 return cx.violation("M18 told once", &world.name_at(to), what);
             }
@@ -138,7 +138,9 @@ impl Rings {
             }
             let living = living.into_iter().filter(lives).count();
             if living > most {
-                let what = format!("the node sent an update to {living} members; the limit is {most}");
+                let what = format!(
+                    "the node sent the same update to {living} members, but ring gossip allows at most {most}"
+                );
                 return cx.violation("M18 told once", "", what);
             }
         }
@@ -163,14 +165,17 @@ impl Rings {
             return cx.violation(
                 "M19 digests",
                 &name,
-                "a digest was sent to a member that does not use ring-based gossip".into(),
+                format!(
+                    "the node sent a digest (a list of its recent updates) to {name}, which does not use ring gossip"
+                ),
             );
         }
         if digests.named.iter().any(|id| !node.knows_update(*id)) {
             return cx.violation(
                 "M19 digests",
                 &name,
-                "a digest lists an update that its sender does not have".into(),
+                "the node sent a digest (a list of its recent updates) that includes an update that the node does not \
+                 have".into(),
             );
         }
         None
@@ -225,7 +230,10 @@ impl Rings {
             if !knows(host) && knows(from) && know_each_other(world, host, from) {
                 let (at, what) = (
                     world.now(),
-                    format!("the node is still missing an update {REPAIR_TIME:?} after a digest listed it"),
+                    format!(
+                        "the node learned from another member's digest that it had missed an update, and still does \
+                         not have that update {REPAIR_TIME:?} later"
+                    ),
                 );
                 let members = [host, from].map(|host| world.host(host).name().to_owned()).into();
                 return Some(Violation { invariant: "L10 made up for".into(), at, members, what });

@@ -81,7 +81,10 @@ impl Serf {
             return cx.violation(
                 "S1 Lamport",
                 "",
-                format!("the Lamport clocks went backward, from {before:?} to {clocks:?}"),
+                format!(
+                    "one of the node's Lamport clocks (member, event, query) went backward: they changed from \
+                     {before:?} to {clocks:?}"
+                ),
             );
         }
         None
@@ -124,14 +127,14 @@ impl Serf {
             Event::User(event) => {
                 let ltime = event.ltime.0;
                 if !seen.delivered.insert(event_key(ltime, &event.name, &event.payload)) {
-                    let what = format!("event {} (Lamport time {ltime}) was delivered again", event.name);
+                    let what = format!("the node delivered event {} (Lamport time {ltime}) twice", event.name);
                     return cx.violation("S2 at most once", "", what);
                 }
                 // A `past` of 0 means an empty disk. A flipped bit can also make an event's time 0.
                 if seen.past > 0 && ltime <= seen.past {
                     let what = format!(
-                        "event {} (Lamport time {ltime}) was delivered, but the node's snapshot already covers \
-                         events up to {}",
+                        "the node delivered event {} (Lamport time {ltime}), although its snapshot marks all events \
+                         up to Lamport time {} as already delivered",
                         event.name, seen.past
                     );
                     return cx.violation("S2 at most once", "", what);
@@ -140,12 +143,12 @@ impl Serf {
                     && !self.issued.contains(&event_key(0, &event.name, &event.payload))
                 {
                     let what =
-                        format!("event {} (Lamport time {ltime}) was delivered but never sent", event.name);
+                        format!("the node delivered event {} (Lamport time {ltime}), which no member sent", event.name);
                     return cx.violation("S3 no phantom", "", what);
                 }
                 if seen.delivered_before.contains(event.ltime, &event.name, &event.payload) {
                     let what = format!(
-                        "event {} (Lamport time {ltime}) was delivered again after a restart",
+                        "the node delivered event {} (Lamport time {ltime}) before it restarted, and again afterward",
                         event.name
                     );
                     return cx.violation("S2 at most once", "", what);
@@ -154,8 +157,9 @@ impl Serf {
                 let window = host.config().events.buffer.max(1) as u64;
                 if !is_held && ltime.saturating_add(window) < seen.clocks[1] {
                     let what = format!(
-                        "an event with Lamport time {ltime} was delivered at event clock {}, too late to detect \
-                         duplicates",
+                        "the node delivered an event with Lamport time {ltime} when its event clock was already at \
+                         {}; an event that old must be dropped, because the node cannot tell whether it is a \
+                         duplicate",
                         seen.clocks[1]
                     );
                     return cx.violation("S2 at most once", "", what);
@@ -166,13 +170,19 @@ impl Serf {
                     && let Some(latest) = latest.filter(|latest| ltime <= *latest)
                 {
                     let what =
-                        format!("the node gave its own event Lamport time {ltime} after witnessing {latest}");
+                        format!(
+                            "the node assigned Lamport time {ltime} to a new event, but the time must be higher than \
+                             {latest}, which the node had already seen"
+                        );
                     return cx.violation("S1 Lamport", "", what);
                 }
                 let now = host.node()?.clocks()[1];
                 if now <= ltime {
                     let what =
-                        format!("the event clock is only at {now} after an event with Lamport time {ltime}");
+                        format!(
+                            "the node delivered an event with Lamport time {ltime}, but did not advance its event \
+                             clock past that time (the clock is at {now})"
+                        );
                     return cx.violation("S1 Lamport", "", what);
                 }
                 None
@@ -185,7 +195,7 @@ impl Serf {
                 cx.violation(
                     "S3 no phantom",
                     "",
-                    format!("query {} was delivered but never sent", query.name),
+                    format!("the node delivered query {}, which no member sent", query.name),
                 )
             }
             Event::Answer(answer) => answered(cx, seen, answer),
@@ -212,7 +222,9 @@ impl Serf {
         cx.violation(
             "S6 size limits",
             "",
-            format!("{what} of {size} bytes was accepted, although it exceeds the size limit"),
+            format!(
+                "the node accepted {what} of {size} bytes from its application, although that exceeds the size limit"
+            ),
         )
     }
 }
@@ -236,7 +248,10 @@ pub(super) fn started<R>(cx: CheckContext<'_>, host: &Host<R>, seen: &mut HostSt
     cx.violation(
         "S1 Lamport",
         "",
-        format!("the Lamport clocks are {is:?} after a restart, but must be ahead of the snapshot's {was:?}"),
+        format!(
+            "after a restart, the node's Lamport clocks (member, event, query) are {is:?}, but they must be higher \
+             than the values in its snapshot, {was:?}"
+        ),
     )
 }
 
@@ -249,7 +264,9 @@ fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     if age <= most || !cx.was_on_time(host, age) {
         return None;
     }
-    let what = format!("the node kept an unknown member's intent for {age:?}; the limit is {most:?}");
+    let what = format!(
+        "the node kept a join or leave intent from an unknown member for {age:?}; the limit is {most:?}"
+    );
     cx.violation("S5 intent order", "", what)
 }
 
@@ -258,7 +275,8 @@ fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::A
     const NAME: &str = "S4 query";
     let id = answer.query;
     if seen.over.contains(&id) {
-        return cx.violation(NAME, "", "a query ack or response was delivered after the query ended".into());
+        return cx.violation(NAME, "", "the node delivered an ack or response for a query that had already \
+            ended".into());
     }
     let (first, from) = match &answer.kind {
         AnswerKind::Ack { from } => (seen.acks.insert((id, from.to_string())), from),
@@ -273,14 +291,16 @@ fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::A
         return cx.violation(
             NAME,
             from,
-            "the member's ack or response was delivered after the deadline".into(),
+            format!("the node delivered an ack or response from {from} after the query's deadline"),
         );
     }
     if seen.queries.get(&id).is_some_and(|queries| queries.iter().all(|name| *name != **from)) {
-        return cx.violation(NAME, from, "the member responded to a query whose filters exclude it".into());
+        return cx.violation(NAME, from, format!(
+            "{from} responded to a query, although the query's filters exclude that member"
+        ));
     }
     if first {
         return None;
     }
-    cx.violation(NAME, from, "the member's ack or response was delivered twice".into())
+    cx.violation(NAME, from, format!("the node delivered two acks or two responses from {from} for the same query"))
 }

@@ -51,7 +51,9 @@ impl Suspicion {
         remaining: Duration,
     ) -> Option<Violation> {
         if self.accusers.contains(&from_id) {
-            return cx.violation(NAME, member, format!("the confirmation from {from} was counted twice"));
+            return cx.violation(NAME, member, format!(
+                "the node suspects {member}, and counted {from} twice among the members that share the suspicion"
+            ));
         }
         self.accusers.push(from_id);
         if self.accusers.len() as u32 != confirmations + 1 {
@@ -59,13 +61,17 @@ impl Suspicion {
                 NAME,
                 member,
                 format!(
-                    "the node counted {confirmations} confirmations, which does not match the number of accusers"
+                    "the node counted {confirmations} confirmations of its suspicion of {member}, but a different \
+                     number of members confirmed the suspicion"
                 ),
             );
         }
         let deadline = cx.local + remaining;
         if deadline > self.deadline.max(cx.local) {
-            return cx.violation(NAME, member, "a confirmation extended the suspicion timeout".into());
+            return cx.violation(NAME, member, format!(
+                "the node extended the suspicion timeout for {member} when {from} confirmed the suspicion; a \
+                 confirmation must never extend the timeout"
+            ));
         }
         self.deadline = deadline;
         None
@@ -121,7 +127,10 @@ impl Suspicion {
         cx.violation(
             NAME,
             member,
-            format!("the suspect was declared dead after {took:?}; expected {least:?} to {most:?}"),
+            format!(
+                "the node marked {member} as failed after suspecting it for {took:?}; the suspicion should last \
+                 between {least:?} and {most:?}"
+            ),
         )
     }
 }

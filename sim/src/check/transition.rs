@@ -130,7 +130,8 @@ impl Transitions {
         let back = self.returned.iter().rev().find(|back| back.free && *back.member == *new.name());
         let Some(Return { at, .. }) = back else {
             let what = format!(
-                "the member was {:?} at {}, but its name was taken over by {}",
+                "the node's member list showed {} as {:?} at {}, but the node let {} take over the name while it was \
+                 still in use", new.name(),
                 old.state(),
                 old.addr(),
                 new.addr()
@@ -145,7 +146,8 @@ impl Transitions {
             return None;
         }
         let what = format!(
-            "the member changed address without a higher incarnation ({} after {}) for the second time in {:?}",
+            "the node accepted a new address for {} without a higher incarnation (new: {}, old: {}), for the second \
+             time within {:?}", new.name(),
             new.incarnation(),
             old.incarnation(),
             at.since(before)
@@ -160,7 +162,8 @@ impl Transitions {
         if !(state || status) || self.was_back(new.name()) {
             return None;
         }
-        cx.violation("M5 left stays left", new.name(), "a member that left is now failed".into())
+        let what = format!("{} had left the cluster, but the node marked it as failed", new.name());
+        cx.violation("M5 left stays left", new.name(), what)
     }
 
     /// Whether a departed member came back in this step.
@@ -186,7 +189,8 @@ impl Transitions {
             return None;
         }
         let what = format!(
-            "status {} (Lamport time {after}) replaced {} (Lamport time {before}) without being newer",
+            "the node set the status of {name} to {} (Lamport time {after}), although that status is not newer than \
+             the previous one, {} (Lamport time {before})",
             new.status(),
             old.status()
         );
@@ -206,7 +210,7 @@ fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Optio
         return cx.violation(
             "M1 incarnation-monotone",
             name,
-            format!("the incarnation went down from {before} to {after}"),
+            format!("the incarnation of {name} in the node's member list went down from {before} to {after}"),
         );
     }
     if after > before {
@@ -216,14 +220,16 @@ fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Optio
     if cleared || old.identity().meta != new.identity().meta {
         let tags = describe_tags(&new.tags());
         let what = format!(
-            "the member changed to {:?} with {tags}, but its incarnation is still {after}",
+            "the node changed its entry for {name} to {:?} with {tags}; this change requires a higher incarnation, \
+             but the incarnation is still {after}",
             new.state()
         );
         return cx.violation("M3 precedence", name, what);
     }
     if !is_live(old.state()) && is_live(new.state()) {
         let what = format!(
-            "the member became {:?} at incarnation {after} after being {:?} at incarnation {before}",
+            "the node marked {name} as {:?} although it was {:?}; this change requires a higher incarnation (old: \
+             {before}, new: {after})",
             new.state(),
             old.state()
         );

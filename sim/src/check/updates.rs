@@ -57,7 +57,8 @@ impl Updates {
         {
             let (now, newest) = (incarnation, known.incarnation);
             let what = format!(
-                "the node sent a stale `{update}` at incarnation {now} after an update at incarnation {newest}"
+                "the node sent `{update}` at incarnation {now}, although it had already sent a newer update about the \
+                 same member (incarnation {newest})"
             );
             return cx.violation("M10 retransmit limit", names.text(id), what);
         }

@@ -14,8 +14,9 @@ const TICK: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 pub(super) struct Bench {
-    /// Scenarios to run. Defaults to all of them. Each starts with an idle cluster. In the `crash-*` scenarios, 1%
-    /// of the members then crash (in `quiet-100000`, one member), and the run continues until all others agree.
+    /// Scenarios to run. Defaults to all of them. Each scenario starts with an idle cluster. Then 1% of the members
+    /// crash in the `crash-*` scenarios, and one member crashes in `quiet-100000`. After a crash, the scenario
+    /// continues until all remaining members have detected the failures.
     #[arg(value_parser = scenario)]
     scenarios: Vec<Scenario>,
     /// Override the scenario's cluster size.
@@ -87,7 +88,10 @@ impl Bench {
         });
         bar.finish_and_clear();
         if !measured.agreed {
-            eprintln!("{name}: the members still disagree {within:?} after the crash");
+            eprintln!(
+                "{name}: {within:?} after the crash, the remaining members still disagree about which members have \
+                 failed"
+            );
         }
         measured.agreed
     }

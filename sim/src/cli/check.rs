@@ -23,10 +23,10 @@ pub(super) struct Check {
     /// Range of seeds to run, as `A..B` (B is exclusive).
     #[arg(long, default_value = "0..100", value_parser = seeds)]
     seeds: (u64, u64),
-    /// Number of parallel runs.
+    /// Number of simulations to run in parallel.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: u16,
-    /// Stop starting new runs after this much wall-clock time (for example, `60s`).
+    /// Do not start any more seeds after this much wall-clock time (for example, `60s`).
     #[arg(long, value_parser = crate::span::parse)]
     budget: Option<Duration>,
     /// Keep going after a violation, and report every seed that fails.
@@ -41,8 +41,8 @@ pub(super) struct Check {
     /// Write the outcomes as JUnit XML to this file (`-` for stdout).
     #[arg(long)]
     junit: Option<PathBuf>,
-    /// Write statistics over all seeds (detection, dissemination and convergence times, false positives,
-    /// traffic) as JSON to this file, or pass `-` to print them as a table.
+    /// Write statistics for all seeds combined as JSON to this file, or pass `-` to print them as a table. The
+    /// statistics cover false positives, traffic, and the times for failure detection, dissemination and convergence.
     #[arg(long)]
     stats: Option<PathBuf>,
 }
@@ -84,7 +84,7 @@ impl Check {
         if over && violations == 0 && (outcomes.len() as u64) < self.seeds.1 - self.seeds.0 {
             let next = outcomes.last().map_or(self.seeds.0, |outcome| outcome.seed + 1);
             printer.print_line(format_args!(
-                "time budget exhausted: seeds {next}..{} were not run",
+                "reached the --budget time limit, so seeds {next}..{} were not run",
                 self.seeds.1
             ));
         }

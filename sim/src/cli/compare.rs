@@ -11,17 +11,19 @@ use crate::paper::pool::map_parallel;
 
 /// Compare two scripts or configurations by running both with the same seeds.
 ///
-/// For each measurement, prints both distributions and the paired difference with its 95% confidence interval.
+/// For each measurement, prints the distribution of each script's results, and the mean difference between the scripts
+/// for the same seed, with a 95% confidence interval.
 #[derive(Debug, Args)]
 pub(super) struct Compare {
     /// Path to the first script (TOML).
     a: PathBuf,
-    /// Path to the second script. It should differ only in what you want to compare, such as `[config]`.
+    /// Path to the second script. It should differ from the first script only in what you want to compare, such as
+    /// `[config]`.
     b: PathBuf,
     /// Range of seeds to run, as `A..B` (B is exclusive).
     #[arg(long, default_value = "0..50", value_parser = super::check::seeds)]
     seeds: (u64, u64),
-    /// Number of parallel runs.
+    /// Number of simulations to run in parallel.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: u16,
     /// Write each run's measurements as CSV to this file (`-` for stdout).

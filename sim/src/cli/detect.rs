@@ -13,7 +13,8 @@ const PAUSES: [u64; 6] = [1, 16, 256, 1024, 4096, 16_384];
 /// One in this many members is blocked.
 const SHARES: [usize; 4] = [32, 16, 8, 4];
 
-/// Measure failure detection time, or count false positives, with and without fast detection.
+/// Compare failure detection with the fast detection feature turned on and off. Measures the detection time for `crash`
+/// and `power-loss`, and counts false positives for `blocked`.
 #[derive(Debug, Args)]
 pub(super) struct Detect {
     /// The fault to inject.
@@ -21,10 +22,10 @@ pub(super) struct Detect {
     /// Cluster sizes to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "128", value_parser = clap::value_parser!(u32).range(2..=100_000))]
     members: Vec<u32>,
-    /// Number of crashes or power losses per cluster size.
+    /// Number of crashes or power losses to simulate for each cluster size.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..))]
     failures: u16,
-    /// Packet loss rate during crashes and power losses, from 0 to 0.9.
+    /// Fraction of packets to drop, from 0 to 0.9. Applies only to `crash` and `power-loss`.
     #[arg(long, default_value_t = 0.0, value_parser = super::spread::share)]
     loss: f64,
     /// The RNG seed.
@@ -47,7 +48,8 @@ impl Detect {
         let sizes = self.members.iter().map(|members| *members as usize);
         if self.fault == Scenario::Blocked {
             print_line(
-                "false positives, with and without fast detection (in parentheses: those reported by healthy members)",
+                "false positives, with and without fast detection (the numbers in parentheses count only the false \
+                 positives that healthy members reported)",
             );
             print_line("members  blocked for            fast         without");
             for (members, millis) in sizes.flat_map(|members| BLOCKED.map(|millis| (members, millis))) {

@@ -19,13 +19,14 @@ pub(super) struct Explain {
     /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// The virtual time to explain (for example, `30s`). A time past the end of the run means the end of the run.
+    /// Explain the state at this virtual time (for example, `30s`). If the simulation ends earlier, the final state is
+    /// explained.
     #[arg(long, value_parser = crate::span::parse)]
     at: Duration,
-    /// The observing member (for example, `n0`).
+    /// The member whose view of the cluster you want explained (for example, `n0`).
     #[arg(long)]
     member: String,
-    /// The member whose state you want explained (for example, `n3`).
+    /// The member that --member considers suspect, failed, left or alive (for example, `n3`).
     #[arg(long)]
     about: String,
 }

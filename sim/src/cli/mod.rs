@@ -32,7 +32,8 @@ use crate::script::Script;
 use crate::shrink::shrink_watched;
 use crate::util::files::unwritable;
 
-/// Deterministic simulator for Tidings clusters. Runs thousands of real nodes, reproducibly from a single seed.
+/// Deterministic simulator for Tidings clusters. Runs the real protocol code on thousands of simulated hosts. The same
+/// seed always produces the same result.
 #[derive(Debug, Parser)]
 #[command(name = "tidings-sim", version = env!("CARGO_PKG_VERSION"))]
 struct CommandLine {
@@ -77,8 +78,8 @@ enum Action {
         #[arg(long, default_value_t = 1, value_parser = seed, allow_hyphen_values = true)]
         seed: u64,
     },
-    /// Reproduce the experiments from a published paper. Exits with status 1 if a result is outside its tolerance
-    /// band and is not a known deviation.
+    /// Reproduce the experiments from a published paper. Exits with status 1 if a result differs from the paper by more
+    /// than the allowed tolerance, unless the difference is a known deviation.
     Paper(paper::Paper),
     Spread(spread::SpreadArgs),
     Detect(detect::Detect),
@@ -95,7 +96,7 @@ enum Action {
         /// The seed with which the script fails.
         #[arg(long, default_value_t = 1, value_parser = seed, allow_hyphen_values = true)]
         seed: u64,
-        /// Maximum number of runs to try.
+        /// Maximum number of simulations to run while searching for a smaller script.
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
         runs: u32,
     },
@@ -245,7 +246,7 @@ fn describe(script: &Path, outcome: &Outcome) -> Option<String> {
         let members = found.members.join(", ");
         text.push_str(&format!("\n  at       {} of virtual time\n  members  {members}", found.at));
         let indented = |line: &String| format!("\n           {line}");
-        let none = outcome.packets.is_empty().then(|| "  none between these members".to_owned());
+        let none = outcome.packets.is_empty().then(|| "  none were sent between these members".to_owned());
         let packets: String = none.into_iter().chain(outcome.packets.iter().map(indented)).collect();
         let first = found.members.first().map_or("n0", String::as_str);
         ("", format!("--member {first}"), format!("\n  packets{packets}"))
@@ -274,7 +275,7 @@ fn compare_digests(outcome: &mut Outcome, again: &Outcome) {
             at: tidings_core::Time::ZERO,
             members: Vec::new(),
             what: format!(
-                "two runs with the same seed produced different digests: {} and {}",
+                "two runs with the same seed behaved differently (their digests are {} and {})",
                 outcome.digest, again.digest
             ),
         });
@@ -371,9 +372,12 @@ fn shrink(path: &Path, seed: u64, runs: u32) -> Result<(), Failure> {
             format!("nothing to shrink: {} violates no invariant with seed {seed}", path.display()).into()
         );
     };
-    let more =
-        if found.runs < runs { "" } else { " (the --runs limit; a higher limit may shrink it further)" };
-    eprintln!("the script still violates {} after shrinking for {} runs{more}", found.invariant, found.runs);
+    let more = if found.runs < runs {
+        ""
+    } else {
+        "; shrinking stopped at the --runs limit, so a higher limit may give a smaller script"
+    };
+    eprintln!("the reduced script still violates {} (tried {} runs){more}", found.invariant, found.runs);
     print_line(format_args!("# seed {seed}: {}\n{}", found.invariant, found.script.to_text().trim_end()));
     Ok(())
 }

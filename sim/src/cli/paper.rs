@@ -11,11 +11,12 @@ use crate::paper::{self, Dissemination, Pool, Record, Scale, Table};
 /// A published experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Experiment {
-    /// Load, detection, dissemination and loss (Das, Gupta, Motivala 2002).
+    /// SWIM: message load, detection time, dissemination time and the effect of packet loss (Das, Gupta, Motivala
+    /// 2002).
     Swim,
-    /// Latency, false positives and load (Dadgar, Phillips, Currey 2018).
+    /// Lifeguard: detection time, false positives and message load (Dadgar, Phillips, Currey 2018).
     Lifeguard,
-    /// Rumor mongering and gossip (Demers et al. 1987; Karp et al. 2000).
+    /// Epidemic algorithms: how fast and how far gossip spreads an update (Demers et al. 1987; Karp et al. 2000).
     Epidemic,
 }
 
@@ -24,26 +25,27 @@ pub(super) struct Paper {
     /// The experiment to reproduce.
     #[arg(value_enum)]
     experiment: Experiment,
-    /// Run a subset of the experiment that takes minutes on two cores, as CI does. Without this flag, `lifeguard`
-    /// runs the paper's full parameter grid for all five configurations and nine tunings, which takes 63,180 runs
-    /// and about seven hours of CPU time. See also --times and --runs.
+    /// Run a smaller version of the experiment, which takes minutes on two cores. CI uses this flag. Without it,
+    /// `lifeguard` tests every parameter combination in the paper, for all five protocol configurations and nine
+    /// suspicion timeout settings. The full experiment takes 63,180 runs and about seven hours of CPU time. See also
+    /// --times and --runs.
     #[arg(long)]
     reduced: bool,
-    /// Use ring-based gossip (the Tidings default) instead of the paper's random gossip. Applies only to
-    /// `lifeguard`. Prints the same tables for comparison, but does not check them against the paper.
+    /// Use ring gossip (the Tidings default) instead of the paper's random gossip. Applies only to `lifeguard`. The
+    /// results are printed in the usual tables, but are not checked against the paper.
     #[arg(long)]
     rings: bool,
     /// Number of runs per parameter combination. Defaults to the number used in the paper.
     #[arg(long, conflicts_with = "reduced", value_parser = clap::value_parser!(u16).range(1..=10_000))]
     times: Option<u16>,
-    /// The first seed.
+    /// The RNG seed for the first run. Later runs use the following seeds.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Number of parallel runs. Defaults to the number of CPUs.
+    /// Number of simulations to run in parallel. Defaults to the number of CPUs.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Save each `lifeguard` run to this file, one per line, and skip runs that are already in it, so that an
-    /// interrupted experiment can resume. Use a new file for each build of the simulator.
+    /// Save the result of each `lifeguard` run to this file, one per line, so that you can resume an interrupted
+    /// experiment. Runs that are already in the file are skipped. Use a new file for each build of the simulator.
     #[arg(long)]
     runs: Option<PathBuf>,
     /// Write the tables as JSON to this file (`-` for stdout).
@@ -78,11 +80,13 @@ impl Paper {
 
     fn tables(&self) -> Result<Vec<Table>, String> {
         if self.runs.is_some() && self.experiment != Experiment::Lifeguard {
-            return Err("--runs applies only to `lifeguard`; the other experiments finish in minutes".into());
+            return Err(
+                "--runs applies only to `lifeguard`; remove the flag. The other experiments finish in minutes, so \
+                 they do not save their progress".into());
         }
         if self.rings && self.experiment != Experiment::Lifeguard {
             return Err(
-                "--rings applies only to `lifeguard`; `swim` already includes results for ring-based gossip"
+                "--rings applies only to `lifeguard`; `swim` already includes results for ring gossip"
                     .into(),
             );
         }

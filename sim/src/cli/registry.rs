@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use super::{Failure, print_line};
 use crate::registry::scenario::{Measured, Scenario, Story};
 
-/// Measure how service changes spread in a large cluster with many registered services.
+/// Measure how fast catalog changes spread in a large cluster with many registered services.
 #[derive(Debug, Args)]
 pub(super) struct Registry {
     #[command(subcommand)]
@@ -34,9 +34,9 @@ enum ScenarioArgs {
     },
     /// Partition the network, change instances on both sides, and then heal the partition.
     Partition {
-        /// Number of hosts to cut off. Defaults to 100, or half the cluster if it has fewer than 200 hosts. Cutting
-        /// off half of 10,000 hosts is expensive: each side declares the other dead, which costs far more than the
-        /// service changes.
+        /// Number of hosts to cut off. Defaults to 100, or half the cluster if it has fewer than 200 hosts. Cutting off
+        /// half of 10,000 hosts is slow to simulate, because each side marks all hosts on the other side as failed,
+        /// which takes far more work than spreading the service changes.
         #[arg(long)]
         hosts: Option<u32>,
         /// How long the partition lasts.
@@ -48,7 +48,7 @@ enum ScenarioArgs {
     },
     /// Let the TTL checks of many instances expire at the same time.
     Expiry {
-        /// Number of instances that expire. Defaults to 5,000, or all instances if there are fewer.
+        /// Number of instances whose TTL checks expire. Defaults to 5,000, or all instances if there are fewer.
         #[arg(long)]
         instances: Option<u32>,
     },

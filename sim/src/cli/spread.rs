@@ -9,9 +9,9 @@ use crate::spread::{Spread, Spreading};
 
 /// Measure the latency and cost of gossiping user events and member failures to the whole cluster.
 ///
-/// The `copies`, `packets` and `bytes` columns show what each member receives per event. The `half`, `99 %` and
-/// `last` columns show how long an event takes to reach 50%, 99% and all of the members. The `late` column counts
-/// deliveries that took more than two seconds or never happened.
+/// The `copies`, `packets` and `bytes` columns show how many copies of an event, packets and bytes each member receives
+/// per event. The `half`, `99 %` and `last` columns show how long an event takes to reach 50%, 99% and all of the
+/// members. The `late` column counts deliveries that took more than two seconds or never happened.
 #[derive(Debug, Args)]
 pub(super) struct SpreadArgs {
     /// Cluster sizes to measure, separated by commas.
@@ -29,7 +29,8 @@ pub(super) struct SpreadArgs {
     /// Fraction of members to crash after the events are sent, from 0 to 0.9.
     #[arg(long, default_value_t = 0.0, value_parser = share)]
     crash: f64,
-    /// Fraction of members that do not support ring-based gossip, from 0 to 1. With 1, the cluster gossips like Serf.
+    /// Fraction of members that do not support ring gossip, from 0 to 1. With `--old 1`, all members gossip to random
+    /// peers, as in Serf.
     #[arg(long, default_value_t = 0.0, value_parser = part)]
     old: f64,
     /// The RNG seed.

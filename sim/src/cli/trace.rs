@@ -11,10 +11,11 @@ use super::{Failure, print_line, read};
 use crate::trace::{Divergence, Filter, Line, Source, diff, trace};
 use crate::util::files::unreadable;
 
-/// Print the events of a run, including its final fault-free phase, or show where two runs diverge.
+/// Print the events of a simulation run, or show where two runs diverge. The trace includes the final phase of the run,
+/// after all faults have ended.
 ///
-/// Datagrams and streams are hidden unless you ask for them, for example with `--message` or `--kind sent`. A line
-/// must match all filters, so `--kind lost --message suspect` shows the suspect messages that were lost.
+/// Datagrams and streams are hidden unless you ask for them, for example with `--message` or `--kind sent`. An event is
+/// shown only if it matches all filters, so `--kind lost --message suspect` shows the suspect messages that were lost.
 ///
 /// `--diff` and `--diff-seed` compare all events of two runs, and exit with status 1 if they differ. To compare a
 /// run with a saved trace, pass the same filters that you used to save the trace.
@@ -25,7 +26,7 @@ pub(super) struct TraceArgs {
     /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Show only events that happen on this member or refer to it. Can be repeated.
+    /// Show only events that happen on this member or refer to this member. Can be repeated.
     #[arg(long)]
     member: Vec<String>,
     /// Show only this kind of event, such as `state`, `suspicion`, `probe-ended`, `member-failed`, `fault`,
@@ -48,10 +49,11 @@ pub(super) struct TraceArgs {
     /// Print one JSON object per line. Saved output can be passed to `--diff` later.
     #[arg(long)]
     json: bool,
-    /// Compare with another script, or with a trace saved with `--json` (possibly by a different build).
+    /// Compare this run with a run of another script, or with a trace that was saved with `--json`. The trace can come
+    /// from a different build of the simulator.
     #[arg(long, value_name = "OTHER")]
     diff: Option<PathBuf>,
-    /// Seed for the second run. Without `--diff`, compares two seeds of the same script.
+    /// The RNG seed for the second run of a comparison. Without `--diff`, the same script is run with both seeds.
     #[arg(long, value_name = "SEED", value_parser = super::seed, allow_hyphen_values = true)]
     diff_seed: Option<u64>,
     /// Number of lines to show before and after the first difference.

@@ -22,7 +22,7 @@ pub(super) fn walk(history: &MemberHistory, last: usize) -> Vec<Step> {
             Origin::Packet(..) if ran_out(history, change).is_none() => by_packet(history, index, &mut step),
             Origin::Stream(peer) => by_stream(history, index, peer, &mut step),
             Origin::Command => {
-                step.details.push("caused by a command from its application".into());
+                step.details.push("caused by a command from this member's application".into());
                 None
             }
             Origin::Own | Origin::Packet(..) => by_itself(history, index, &mut step),
@@ -174,7 +174,8 @@ fn by_itself(history: &MemberHistory, index: usize, step: &mut Step) -> Option<u
         return Some(begun);
     }
     if matches!(change.what, ChangeKind::State { after: State::Forgotten, .. }) {
-        step.details.push("members are forgotten some time after they fail or leave".into());
+        step.details.push(
+            "a member that failed or left is forgotten (no longer gossiped about) after a timeout".into());
         return before(history, index, change.host, change.at, |what| {
             matches!(what, ChangeKind::State { .. })
         });

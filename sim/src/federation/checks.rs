@@ -74,7 +74,7 @@ pub(super) fn only_gateways_use_the_wan(
             CLOSED,
             host,
             format!(
-                "the agent's LAN node sent traffic to {}, which is outside its datacenter",
+                "the agent sent LAN traffic to {}, which is outside the agent's datacenter",
                 world.name_at(*to)
             ),
         )
@@ -144,7 +144,7 @@ impl Simulation<'_> {
                 self.demand(error.is_none() && took <= most, invariant, question.agent, || {
                     let result = error.clone().unwrap_or_else(|| "success".into());
                     format!(
-                        "{} finished after {took:?} (limit: {most:?}) with result: {result}",
+                        "{} should succeed within {most:?}, but it finished after {took:?} with this result: {result}",
                         self.describe(question)
                     )
                 })?;
@@ -223,9 +223,9 @@ impl Simulation<'_> {
         let about = |watch: usize| &self.clients.watches[watch].datacenter;
         match question.kind {
             Kind::Local(other) => format!("a request to {}", self.world.host(other).name()),
-            Kind::First(watch) => format!("the first query for {}", about(watch)),
-            Kind::Current(watch) => format!("a consistent query for {}", about(watch)),
-            Kind::Last(watch) | Kind::Change(watch) => format!("a repeated query for {}", about(watch)),
+            Kind::First(watch) => format!("the first query to datacenter {}", about(watch)),
+            Kind::Current(watch) => format!("a consistent query to datacenter {}", about(watch)),
+            Kind::Last(watch) | Kind::Change(watch) => format!("a repeated query to datacenter {}", about(watch)),
         }
     }
 
@@ -235,7 +235,8 @@ impl Simulation<'_> {
             CatalogVersion::decode(&reading.body).expect("gateways send valid answers");
         let Watch { agent, ref datacenter, responder, .. } = self.clients.watches[number];
         let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
-        let what = || format!("{} was answered by datacenter {cluster}", self.describe(question));
+        let what = || format!(
+            "{} was answered by the wrong cluster (number {cluster} in the script)", self.describe(question));
         self.demand(layout.clusters[cluster].key == layout.clusters[local].key, CLOSED, agent, what)?;
         // Which claimant has the majority of gateways is known only once all of them are in the pool.
         let claimants = layout.claimants(local, datacenter);
@@ -267,7 +268,8 @@ impl Simulation<'_> {
         self.figures.add(figure, took, Some(round_trip));
         self.demand(most.is_none_or(|most| took <= most + CHANGE_SLACK), SPEED, agent, || {
             format!(
-                "a change in datacenter {remote} took {took:?} to arrive, with a round-trip time of {round_trip:?}"
+                "a change in datacenter {remote} took {took:?} to reach the agent, which is too slow for a WAN link \
+                 with a round-trip time of {round_trip:?}"
             )
         })
     }
@@ -277,7 +279,7 @@ impl Simulation<'_> {
         for question in self.clients.open.values() {
             if let Some((_, Some((invariant, most)))) = self.expectation(question) {
                 self.demand(self.world.now() <= question.asked + most, invariant, question.agent, || {
-                    format!("{} has no response after {most:?}", self.describe(question))
+                    format!("{} still has no response after {most:?}", self.describe(question))
                 })?;
             }
         }
@@ -312,9 +314,9 @@ impl Simulation<'_> {
         let is_due = matches!(self.way(agent, remote, now), Way::Calm | Way::Degraded);
         self.demand(is_known || !is_due, HEAL, agent, || {
             let lack = if has_route {
-                "the agent's cached response is missing a change"
+                "the agent's cached response from that datacenter is still out of date"
             } else {
-                "the agent has no route to it"
+                "the agent still has no route to that datacenter"
             };
             format!("{datacenter} has been reachable since {since}, but {lack}")
         })
@@ -343,7 +345,8 @@ impl Simulation<'_> {
         let name = &layout.clusters[local].name;
         let has_route = self.agents[agent].border.routes().get(name).is_some();
         self.demand(!has_route, ONE_NAME, agent, || {
-            "the agent has a WAN route to its own datacenter's name".into()
+            "the agent has a WAN route to a datacenter with the same name as its own, but must never use the WAN for \
+             that name".into()
         })?;
         let wan = layout.wan_host(agent).and_then(|host| self.world.host(host).node());
         let (Some(lan), Some(wan)) = (self.world.host(agent).node(), wan) else { return Ok(()) };
@@ -351,7 +354,9 @@ impl Simulation<'_> {
             let key =
                 self.world.host_at(member.addr()).map(|host| layout.clusters[layout.cluster_of(host)].key);
             let what =
-                || format!("the agent's WAN pool contains {}, which has a different WAN key", member.name());
+                || format!(
+                    "{} is a member of the agent's WAN pool, although it does not have that pool's WAN \
+                     key", member.name());
             self.demand(key == Some(layout.clusters[local].key), CLOSED, agent, what)?;
         }
         let others: Vec<ClusterId> =
@@ -367,8 +372,8 @@ impl Simulation<'_> {
         expected.sort_unstable();
         self.demand(named == expected, ONE_NAME, agent, || {
             format!(
-                "the agent reports {named:?} as gateways of another cluster with the same datacenter name; \
-                 expected {expected:?}"
+                "the agent should report {expected:?} as the gateways of other clusters that use its datacenter name, \
+                 but it reports {named:?}"
             )
         })
     }

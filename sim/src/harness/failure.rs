@@ -37,7 +37,7 @@ impl<R: Rider> Cluster<R> {
         if World::<R>::has_riders() {
             let _ = writeln!(
                 text,
-                "# to run it with your riders or actors: script.start_with({}, |plan| ..)",
+                "# to run this script with your riders or actors, call script.start_with({}, |plan| ..)",
                 self.seed()
             );
         }

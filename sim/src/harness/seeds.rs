@@ -133,7 +133,7 @@ impl Campaign {
     fn report_budget(&self, ran: usize) {
         let rest = self.seeds.start + ran as u64..self.seeds.end;
         if !rest.is_empty() {
-            eprintln!("{BUDGET} exhausted: seeds {rest:?} were not run");
+            eprintln!("reached the {BUDGET} time limit, so seeds {rest:?} were not run");
         }
     }
 

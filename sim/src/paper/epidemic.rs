@@ -191,10 +191,18 @@ const COIN: [Figures; 5] =
 /// A variant's name, its published figures for each `k`, and the constructor of its rumor for a given `k`.
 type Kind = (&'static str, &'static [Figures], fn(u32) -> Rumour);
 
+/// Notes that define the paper's terms.
+const RUMOR_TERMS: [&str; 3] = [
+    "a site is a node; the higher k is, the longer each site keeps spreading the update",
+    "the residue is the fraction of sites that never receive the update",
+    "a delay is the number of gossip rounds (cycles) until a site receives the update",
+];
+
 /// Why our mean delays for push differ from the published ones.
-const PUSH_DELAY: &str = "we average over each site's first receipt. That mean cannot grow by two cycles as k \
-    increases while residue, traffic and last delay match the paper. Averaged over all updates sent, including \
-    repeats, it would grow from 10.8 to 13.7";
+const PUSH_DELAY: &str = "the paper seems to define the mean delay differently than we do. We count only the first \
+    time that each site receives the update. In the paper, the mean delay rises by two cycles as k increases. With \
+    our definition, such a rise is impossible as long as the other rows match the paper. If we also counted \
+    duplicate deliveries, our mean delay would rise too, from 10.8 to 13.7 cycles";
 
 /// Runs all experiments and compares the results with the published figures.
 #[must_use]
@@ -217,6 +225,7 @@ pub fn tables(scale: Scale, seed: u64, pool: &Pool) -> Vec<Table> {
             let delays = table.rows.iter_mut().filter(|row| row.name.ends_with("mean delay"));
             delays.for_each(|row| row.stated = Some(Stated { low: 9.5, high: 10.3, because: PUSH_DELAY }));
         }
+        table.notes.extend(RUMOR_TERMS.map(String::from));
         tables.push(table);
     }
     tables.push(gossip_table(&seeds, pool));

@@ -91,7 +91,8 @@ fn latency_tables(five: &[Ran]) -> Vec<Table> {
         }
         table.notes.extend(few.map(|(share, samples)| {
             format!(
-                "the {share} quantile is not checked: about {samples} detections are too few to estimate it"
+                "the {share} quantile is not checked against the paper, because the runs produced only about \
+                 {samples} detections, which is too few to estimate that quantile"
             )
         }));
         tables.push(table);
@@ -136,7 +137,8 @@ fn false_positives(five: &[Ran], anomalies: &[Anomaly]) -> Table {
         let longer = by_pause(ran, anomalies, |pause| pause > SHORT_PAUSE);
         let shorter = by_pause(ran, anomalies, |pause| pause <= SHORT_PAUSE);
         table.notes.push(format!(
-            "{}: {:.1} per run with pauses of 1 and 4 ms, {:.1} with longer ones",
+            "{}: {:.1} false positives per run when the blocked members are unblocked for 1 or 4 ms at a time, and \
+             {:.1} when they are unblocked for longer",
             ran.name,
             stats::mean(&shorter).value,
             stats::mean(&longer).value
@@ -169,19 +171,23 @@ fn by_pause(ran: &Ran, anomalies: &[Anomaly], which: impl Fn(Duration) -> bool) 
 const SHORT_PAUSE: Duration = Duration::from_millis(4);
 
 /// Why LHA-Suspicion leaves more false positives than published.
-const SHORT_PAUSES: &str = "nearly all false positives come from runs in which members are unblocked for only 1 or \
-    4 ms at a time. At Serf's 100 us per packet, a member reads only 10 or 40 queued packets in that time, too few \
-    to catch up. With 16 ms, hardly any false positives remain. The paper reports neither its per-packet \
-    processing time nor how precise its 1 ms intervals were";
+const SHORT_PAUSES: &str = "the result depends on timing details that the paper does not report: how long its agents \
+    took to process a packet, and how precise its 1 ms intervals were. The experiment repeatedly blocks and unblocks \
+    some members. Nearly all of our false positives come from runs that unblock them for only 1 or 4 ms at a time. \
+    Serf takes 100 microseconds per packet, so a member can read only 10 or 40 queued packets before it is blocked \
+    again, which is too few to clear its backlog. Runs that unblock members for 16 ms have hardly any false \
+    positives";
 
 /// Why LHA-Probe alone sends fewer bytes than published in the reduced grid.
-const FEW_RUNS: &str = "48 runs with a single anomaly size give an uncertainty of 16 percentage points, and the \
-    published value is within that range. Narrowing it to 5 points would take about 500 runs";
+const FEW_RUNS: &str = "the reduced experiment is too small for a precise result. It has only 48 runs, which all \
+    block the same number of members, so our result is uncertain by 16 percentage points. The published value is \
+    within that margin. Reducing the margin to 5 points would take about 500 runs";
 
 /// Why LHA-Suspicion sends more than published.
-const NO_EXCHANGES: &str = "the paper's agents do their first push/pull in the last quarter of the run, while ours \
-    do none, so our suspicions are confirmed and resolved later. With push/pull, both configurations would send \
-    117% as many messages as SWIM";
+const NO_EXCHANGES: &str = "our agents run this experiment without push/pull (full state sync), whereas the paper's \
+    agents do their first push/pull in the last quarter of each run. Our suspicions therefore take longer to be \
+    confirmed and resolved. With push/pull enabled, both LHA-Suspicion and Lifeguard would send 117% as many \
+    messages as SWIM";
 
 /// Adds the expected range and the reason to rows that are known to fall outside their bands.
 fn stated(row: Row) -> Row {
@@ -220,8 +226,9 @@ fn at_healthy(five: &[Ran]) -> Table {
     }
     if !has_enough_bursts {
         table.notes.push(format!(
-            "not checked: these false positives come in bursts, and only {} of {} SWIM runs had any (at least \
-             {BURSTS_MIN} are needed)",
+            "this table is not checked against the paper, because only {} of the {} SWIM runs had a false positive at \
+             a healthy agent. These false positives come in bursts, so a comparison needs at least {BURSTS_MIN} such \
+             runs",
             bursts(&base),
             base.len()
         ));
@@ -252,7 +259,9 @@ fn load(five: &[Ran]) -> Table {
     }
     table
         .notes
-        .push("bytes per message depend on the codec and on tags, so they are shown but not checked".into());
+        .push(
+            "the number of bytes per message is not checked against the paper, because it depends on the message \
+             encoding and on the members' tags".into());
     table
 }
 

@@ -29,15 +29,18 @@ const STATED: [(f64, f64, &str); 3] =
     [(0.9, 1.5, ATTRITION), (1.1, 1.6, ATTRITION), (16.5, 17.0, ALL_REFUTE)];
 
 /// Why fewer members remain than published in the variants without suspicion.
-const ATTRITION: &str = "the paper's own formula predicts a smaller group. With q = 0.9, a member is wrongly \
-    declared failed in (1 - q^2)(1 - q^4) = 6.5% of periods, so only 4% of the members present at 79 s remain 48 \
-    periods later. The published final sizes are typical of 6.5% loss (see the last rows), not 10%. It makes \
-    little difference if new members know only one process, or if that process cannot be removed";
+const ATTRITION: &str = "the paper's own formula predicts a smaller group than the paper reports. If a packet arrives \
+    with probability q = 0.9, each member has a (1 - q^2)(1 - q^4) = 6.5% chance per protocol period of being \
+    wrongly declared failed. The last member joins at 79 s, and only 4% of the members present then survive the \
+    remaining 48 periods. The published group sizes are typical of 6.5% packet loss, not 10% (see the last two \
+    rows). Our result changes little if each new member initially knows only one other member, or if that other \
+    member cannot be removed from the group";
 
 /// Why more members remain than published in the variant with suspicion.
-const ALL_REFUTE: &str = "members are wrongly suspected about 60 times in each of our runs, and they always refute \
-    the suspicion within the 9-period timeout. Even with a 3-period timeout, 16.8 members would remain. The paper \
-    does not say why 5 of its 17 members failed to refute";
+const ALL_REFUTE: &str = "our members always refute a false suspicion before it times out. Each run has about 60 \
+    false suspicions, and the timeout is 9 protocol periods. Even with a timeout of 3 periods, an average of 16.8 of \
+    the 17 members would remain. The paper does not say why 5 of its 17 members did not refute their suspicions in \
+    time";
 
 /// One run with this loss rate for packets and multicasts. Returns the final group size in the view of the
 /// oldest member.
@@ -112,7 +115,8 @@ pub fn table(seeds: &[u64], pool: &Pool) -> Table {
         table.rows.push(Row::new(name, published, spread(&sizes(variant, LESS_LOSS)), Band::Free));
     }
     table.notes.push(
-        "each published value comes from a single run, and should fall within the central 95% of our runs"
+        "each published value comes from a single run, so we check that it falls within the range that covers the \
+         middle 95% of our results"
             .into(),
     );
     table

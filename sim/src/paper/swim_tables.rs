@@ -16,8 +16,9 @@ const DISSEMINATION_SIZES: [usize; 5] = [6, 16, 28, 40, 56];
 const DETECTION: f64 = 2.0;
 
 /// Why five messages in a period are not as rare as published.
-const POISSON: &str = "each of the 27 other members pings a given member with probability 1/27, so in 1.9% of \
-    periods that member sends four or more acks in addition to its own ping";
+const POISSON: &str = "a member is sometimes pinged by several others in the same protocol period. Each of the 27 \
+    other members pings it with probability 1/27. In 1.9% of periods, it therefore sends five or more messages: its \
+    own ping and at least four acks";
 
 /// Runs all experiments and compares the results with the published figures.
 #[must_use]
@@ -49,7 +50,8 @@ fn load_table(seeds: &[u64], pool: &Pool) -> Table {
         }
     }
     table.notes.push(
-        "in the paper, every mean is between 1.98 and 2.15, and members receive as many messages as they send"
+        "in the paper, the mean is between 1.98 and 2.15 messages for every group size N, and members receive as many \
+         messages as they send"
             .into(),
     );
     table
@@ -76,20 +78,22 @@ fn detection_table(seeds: &[u64], pool: &Pool) -> Table {
         table.rows.push(Row::new(name, 1.0, Estimate::exact(spread), Band::Within(1.0, 1.2)));
     }
     table.notes.push(
-        "2.0 is one period until the crashed member is first probed, plus one for that probe to fail (1.58 if \
-         members run in lockstep)"
+        "the expected mean is 2.0 protocol periods: one until the crashed member is first probed, and one for that \
+         probe to fail. The mean would be 1.58 if all members started their periods at the same time"
             .into(),
     );
     table.notes.push(
-        "in the paper, individual runs fall between 0.5 and 4.4; 95% of our runs must fall in that range"
+        "in the paper, each run detects the crash after 0.5 to 4.4 protocol periods, so we check that at least 95% of \
+         our runs do too"
             .into(),
     );
     table
 }
 
 /// Why updates reach small groups sooner than published.
-const SOONER: &str = "the detecting member notifies its next target immediately instead of waiting for its next \
-    period. Bailey's epidemic model itself reaches half of the group after ln(N - 1) / 2 = 0.80 periods";
+const SOONER: &str = "the member that detects the crash immediately reports it to the next member that it probes, \
+    instead of waiting for another protocol period. For N = 6, theory also predicts a median below 1: in Bailey's \
+    epidemic model, an update reaches half of the group after ln(N - 1) / 2 = 0.80 periods";
 
 /// Periods until each member learned of a crash, over all runs, in ascending order.
 fn receipts(
@@ -133,8 +137,8 @@ fn dissemination_table(seeds: &[u64], pool: &Pool) -> Table {
     let steps = medians.windows(2).filter(|pair| pair[1] < pair[0]).count();
     table.rows.push(Row::within("sizes at which the median falls", Estimate::exact(steps as f64), 0.0, 0.0));
     table.notes.push(
-        "in the paper, medians range from 1.0 to 3.0 and grow slowly with N, and every member is notified within \
-         about 5.6 periods"
+        "in the paper, the median is between 1.0 and 3.0 protocol periods and grows slowly with the group size N, and \
+         every member learns of the crash within about 5.6 periods"
             .into(),
     );
     table

@@ -255,7 +255,7 @@ impl Table {
                     format!("{} (accepted range: {} .. {})", row.name, short(stated.low), short(stated.high))
                 })
                 .collect();
-            writeln!(f, "  outside the published band: {}, because {because}", rows.join("; "))?;
+            writeln!(f, "  known deviation from the paper: {}. The results differ because {because}", rows.join("; "))?;
         }
         Ok(())
     }
@@ -324,8 +324,8 @@ mod tests {
         table.rows.push(Row { name: "b".into(), ..row.clone() }.stated(24.0, 26.0, "the moon was full"));
         table.rows.push(row);
         let text = table.to_string();
-        let reason = "outside the published band: a (accepted range: 20.00 .. 30.00); b (accepted range: 24.00 .. \
-            26.00), because the moon was full\n";
+        let reason = "known deviation from the paper: a (accepted range: 20.00 .. 30.00); b (accepted range: \
+            24.00 .. 26.00). The results differ because the moon was full\n";
         assert!(text.contains(reason), "{text}");
         assert_eq!(text.matches("the moon").count(), 1, "{text}");
         assert_eq!(text.matches("MISSED").count(), 1);

@@ -114,8 +114,9 @@ impl Recording {
         self.over_time(
             "awareness",
             "Awareness",
-            "Lifeguard's local health multiplier. A score of 0 is healthy. A member with a higher score suspects \
-             that it is slow itself, and uses longer timeouts.",
+            "Each member's local health score, as defined by Lifeguard. A score of 0 is healthy. A higher score means \
+             that the member has seen signs of its own slowness, so it waits longer before it suspects other \
+             members.",
             "health score",
             ("worst member", |sample| f64::from(sample.health_max)),
             |sample| sample.health_mean,
@@ -164,10 +165,10 @@ impl Recording {
             }
         }
         let about = format!(
-            "The percentage of reachable members that have received an update over time, compared with Serf’s \
-             published estimate for {} members, a fan-out of {} and a gossip interval of {}. The time axis is \
-             logarithmic. Members cut off by a partition are not counted. A curve ends below 100% if a newer \
-             update superseded the original, for example when a suspicion is refuted.",
+            "How the percentage of reachable members that have received an update grows over time. For comparison, \
+             the chart also shows Serf’s published estimate for {} members, a fan-out of {} and a gossip interval of \
+             {}. The time axis is logarithmic. Members cut off by a partition are not counted. A curve ends below \
+             100% if a newer update superseded the original, for example when a suspicion is refuted.",
             self.members,
             self.fanout,
             seconds(self.gossip_interval.as_secs_f64())
@@ -333,9 +334,9 @@ impl Recording {
         let negative = self.failure_count(Alarm::FalseByHealthy);
         let false_ones = self.false_positives();
         format!(
-            "Failure events, grouped by the actual condition of the member reported as failed. False positives \
-             (the member was healthy): <b>FP {}</b>. Of those, reported by a member that was also healthy: <b>FP− \
-             {}</b>. Refuted suspicions: {}.",
+            "Failure events, grouped by the actual condition of the member reported as failed. False positives, in \
+             which that member was healthy: <b>FP {}</b>. False positives in which the reporting member was also \
+             healthy: <b>FP− {}</b>. Refuted suspicions: {}.",
             number_of(false_ones),
             number_of(negative),
             number_of(self.refuted)

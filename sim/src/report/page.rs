@@ -106,7 +106,7 @@ fn tiles(report: &Report, html: &mut String) {
         (
             "false positives",
             number(false_ones as f64),
-            format!("{} refuted", number(recording.refuted as f64)),
+            format!("{} suspicions refuted", number(recording.refuted as f64)),
         ),
         ("datagrams per member", format!("{}/s", each(datagrams)), format!("{} total", number(datagrams))),
         ("bytes per member", format!("{}/s", each(bytes)), format!("{} total", number(bytes))),
@@ -164,19 +164,23 @@ fn footer(report: &Report, html: &mut String) {
     let recording = &report.recording;
     let _ = writeln!(
         html,
-        "<footer><p>Sampled every {}. <b>False positives.</b> Each failure event is classified by what happened \
-         since the start of the probe that led to it. The event is a <b>false positive (FP)</b> if, for that whole \
-         period, the member was running, was not frozen, blocked or slowed by a fault, and was not separated from \
-         the members that probed or reported it by a partition or by a blocked or stalled link. Events caused by \
-         random packet loss count as false positives. A false positive also counts as <b>FP−</b> if the reporting \
-         member was not frozen, blocked or slowed in that period either, and its clock was correct. <b>Known to \
-         all</b> means known to every other member that is running and is not frozen, blocked or slowed. Serf’s \
-         estimate is 1 / (1 + (n+1)·e<sup>−½·f·(1−loss)·x</sup>) after x rounds with fan-out f. The estimate is \
-         known to be pessimistic in the middle of the curve. Also, members that gossip immediately send their \
-         first packet without waiting for the next round.{}</p></footer>",
+        "<footer><p>Metrics were sampled every {}. <b>False positives.</b> Each failure event is classified by what \
+         happened since the start of the probe that led to it. The event is a <b>false positive (FP)</b> if the \
+         member was healthy and reachable for that whole period. Healthy means that the member was running, and that \
+         no fault froze, blocked or slowed it. Reachable means that no partition, blocked link or stalled link \
+         separated it from the members that probed or reported it. Events caused by random packet loss count as \
+         false positives. A false positive also counts as <b>FP−</b> if the reporting member was not frozen, blocked \
+         or slowed in that period either, and its clock was correct. <b>Known to all</b> means known to every other \
+         member that is running and is not frozen, blocked or slowed. Serf’s estimate of the fraction of n members \
+         that have an update is 1 / (1 + (n+1)·e<sup>−½·f·(1−loss)·x</sup>) after x gossip rounds with fan-out f. \
+         The estimate is known to be too low in the middle of the curve. Updates also spread faster than estimated \
+         when members use eager gossip, because they send their first packet without waiting for the next \
+         round.{}</p></footer>",
         recording.samples.first().map_or_else(|| "–".into(), |sample| seconds(sample.span.as_secs_f64())),
         if recording.items_left_out > 0 {
-            format!(" {} updates were not tracked.", number(recording.items_left_out as f64))
+            format!(
+                " The charts leave out {} updates, because the report tracks only a limited \
+                 number.", number(recording.items_left_out as f64))
         } else {
             String::new()
         }

@@ -98,14 +98,16 @@ fn about(recording: &Recording, shown: usize, hidden: usize) -> String {
             " <b>{shown} of {} members are shown</b>: {}.",
             recording.members,
             if shown < recording.rows.len() || recording.rows_left_out {
-                "those that were unhealthy, or seen as unhealthy, the longest"
+                "the members that spent the most time being unhealthy or being seen as unhealthy"
             } else {
                 "the others were alive in all views for the entire run"
             }
         );
     }
     if recording.holders_sampled {
-        text.push_str(" Views were sampled from at most 256 evenly spaced members.");
+        text.push_str(
+            " The states come from the views of a sample of at most 256 members, spread evenly across the cluster."
+        );
     }
     if hidden > 0 {
         let _ = write!(text, " {hidden} more faults are in the list below.");

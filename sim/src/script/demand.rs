@@ -88,7 +88,8 @@ impl Pickable {
             Pick::These(hosts) => {
                 let known = !hosts.is_empty() && hosts.iter().all(|host| *host < fewest);
                 let drawn = if fewest < members {
-                    ", because `random.members_min` allows a cluster that small"
+                    ", because `random.members_min` allows a smaller cluster, in which higher-numbered members do not \
+                     exist"
                 } else {
                     ""
                 };

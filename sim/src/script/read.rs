@@ -54,8 +54,8 @@ fn pasted(text: &str) -> Option<&'static str> {
     }
     line.chars().find_map(|c| match c {
         '\u{a0}' | '\u{202f}' => Some("a no-break space; replace it with a regular space"),
-        '\u{2018}'..='\u{201f}' => Some("a typographic quote; replace it with '\"'"),
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some("a typographic dash; replace it with '-'"),
+        '\u{2018}'..='\u{201f}' => Some("a typographic quote; replace it with a straight double quote (\")"),
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some("a typographic dash; replace it with a plain hyphen (-)"),
         _ => None,
     })
 }
@@ -74,7 +74,7 @@ const SLIPS: [(&str, &str); 4] = [
         "invalid type: map, expected a sequence",
         "this section can be repeated, so its header needs double brackets: `[[...]]`",
     ),
-    ("wanted exactly 1 element, more than 1 element", "only one of these names is allowed here"),
+    ("wanted exactly 1 element, more than 1 element", "this table has several keys, but must have exactly one"),
     (
         "missing field `do`",
         "missing `do`; specify the action as `do.NAME = { ... }` (sim/docs/scripts.md lists the names)",
@@ -170,7 +170,7 @@ mod tests {
     fn common_mistakes_get_helpful_messages() {
         for (lines, described) in [
             ("[fault]\nat = '1s'\ndo.clog = {}", "needs double brackets"),
-            ("[[fault]]\nat = '1s'\ndo.clog = {}\ndo.suspend = { members = 'all' }", "only one of these"),
+            ("[[fault]]\nat = '1s'\ndo.clog = {}\ndo.suspend = { members = 'all' }", "exactly one"),
             ("[[work]]\nat = '1s'", "missing `do`"),
             ("[[fault]]\nat = '1s'\ndo.freeze = 'all'", "string \"all\", expected settings in braces: `NAME"),
             ("[[fault]]\nat = '1s'\ndo = 'freeze'", "expected settings in braces"),

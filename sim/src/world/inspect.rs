@@ -121,7 +121,7 @@ impl<R: Rider> World<R> {
         for (name, _) in &views {
             let held = reference.get(name).map_or(Status::None, Member::status);
             if held != Status::Alive {
-                return Err(wrong(name, format!("{first} sees {name} as {held}")));
+                return Err(wrong(name, format!("{first} sees {name} as {held}, but {name} is running")));
             }
         }
         let alive = reference.iter().filter(|member| here(member));

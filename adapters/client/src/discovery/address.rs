@@ -89,7 +89,7 @@ impl Address {
         let (scheme, known) = (&self.scheme, known.join(", "));
         let key = match value.as_str() {
             // It may be the rest of a token.
-            "" => "without a value (encode '&' in a value as %26)".to_owned(),
+            "" => "with no value (if the previous value contains '&', encode it as %26)".to_owned(),
             _ => format!("{key:?}"),
         };
         Err(Error::Invalid(format!(

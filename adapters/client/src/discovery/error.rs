@@ -28,10 +28,10 @@ pub enum Error {
         reason: String,
     },
     /// The lease or its record no longer exists in the store.
-    #[error("the lease or its record no longer exists in the store")]
+    #[error("the store no longer has the lease, or the record that was attached to the lease")]
     Gone,
     /// Another program has registered an instance with the same ID since.
-    #[error("replaced by another program that registered the same instance ID")]
+    #[error("this instance was replaced by another program that registered the same instance ID")]
     Replaced,
     /// This store does not support the operation; the text names those that do.
     #[error("{0}")]

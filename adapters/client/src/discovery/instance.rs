@@ -87,7 +87,7 @@ impl Instance {
         }
         let id = &self.id;
         Err(Error::Invalid(format!(
-            "instance {id:?} has weights, which layout={layout} cannot store: remove them"
+            "instance {id:?} has weights, which layout={layout} cannot store: remove the weights"
         )))
     }
 

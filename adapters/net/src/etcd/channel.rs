@@ -255,7 +255,7 @@ impl ResponseStream {
                 biased;
                 frame = self.body.frame() => frame,
                 true = has_failed_over(&mut self.failover) => {
-                    return Err(CallError::Lost("the client has failed over to another member".to_owned()));
+                    return Err(CallError::Lost("the client has failed over to another etcd member".to_owned()));
                 }
             };
             let Some(frame) = frame else { return Ok(None) };

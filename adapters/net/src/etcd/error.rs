@@ -29,8 +29,8 @@ pub enum EtcdError {
 
 impl EtcdError {
     /// What an operator should do if etcd [is full](Self::is_full).
-    pub const FULL_ADVICE: &str = "compact and defragment it, then run `etcdctl alarm disarm`; \
-                                   start etcd with --auto-compaction-retention=1h to prevent this";
+    pub const FULL_ADVICE: &str = "compact and defragment the etcd database, then run `etcdctl alarm disarm`; to keep \
+        the database from filling up again, start etcd with --auto-compaction-retention=1h";
 
     /// Whether etcd rejected the request because its database has reached the quota.
     #[must_use]

@@ -196,7 +196,7 @@ fn roots(path: &Path) -> Result<RootCertStore, String> {
     // System bundles hold old certificates that cannot be parsed any more.
     let (good, _) = store.add_parsable_certificates(found);
     if good == 0 {
-        Err(format!("tls: {}: none of its certificates can be used", path.display()))
+        Err(format!("tls: {}: the file contains no usable CA certificate", path.display()))
     } else {
         Ok(store)
     }

@@ -51,8 +51,8 @@ impl Firewalls {
                 {
                     let paused = world.now().since(since);
                     let what = format!(
-                        "a paused member was declared dead after only {paused:?} because a firewall rejected TCP \
-                         connections to it"
+                        "{member} had only been paused for {paused:?}, but the node marked it as failed without \
+                         waiting for the suspicion timeout, because a firewall rejected TCP connections to {member}"
                     );
                     return cx.violation("M21 firewall is no crash", member, what);
                 }

@@ -62,7 +62,8 @@ impl OldEvents {
         let Observation::Output(Output::Event(Event::User(event))) = observed else { return None };
         let floor = self.floors.get(&cx.host).filter(|floor| event.ltime.0 < **floor)?;
         let what = format!(
-            "event {} (Lamport time {}) was delivered, but the node only joined at Lamport time {floor}",
+            "the node delivered event {} (Lamport time {}), which was sent before the node joined at Lamport time \
+             {floor}",
             event.name, event.ltime.0
         );
         cx.violation("S8 no old events", "", what)

@@ -37,7 +37,10 @@ impl RestartedSeeds {
             self.due.remove(&host);
             let members = vec![world.host(host).name().to_owned()];
             let what =
-                format!("the restarted seed node has not rejoined {REJOIN_TIME:?} after a member probed it");
+                format!(
+                    "a seed node restarted and was probed by a member, but did not rejoin the cluster within \
+                     {REJOIN_TIME:?} of that probe"
+                );
             return Some(Violation {
                 invariant: "L11 restarted seed".into(),
                 at: world.now(),
@@ -132,7 +135,7 @@ impl Searches {
                 let took = cx.local.since(ended);
                 let is_late = took > pause + pause / 8 + SLACK && cx.was_on_time(world.host(cx.host), took);
                 is_late.then(|| {
-                    format!("the node announced its next join attempt in {pause:?}, but waited {took:?}")
+                    format!("the node reported that it would retry joining in {pause:?}, but waited {took:?}")
                 })
             }
             _ => None,

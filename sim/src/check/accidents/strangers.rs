@@ -67,11 +67,14 @@ impl Strangers {
                         return None;
                     }
                     let how = match trace.cause {
-                        Cause::Stream(_) => "a push/pull",
+                        Cause::Stream(_) => "a push/pull exchange",
                         Cause::Packet(_) if !self.may_gossip_to(world, stranger) => "gossip",
                         _ => return None,
                     };
-                    let what = format!("{how} merged two clusters that share only a reused address");
+                    let what = format!(
+                        "two separate clusters merged through {how}, because a node of one cluster reused the address \
+                         of a former member of the other"
+                    );
                     return cx.violation("M20 clusters stay apart", member, what);
                 }
                 Decision::State { after: State::Dead | State::Left, .. } => self.disturbed = world.now(),

@@ -50,7 +50,8 @@ impl Forwards {
             Some(stamp) => Ok(Some((key, stamp))),
             None => {
                 let what = format!(
-                    "a forwarded write of {} was acknowledged, but its owner {} never wrote it",
+                    "the node reported success for a forwarded write of service {}, but the service's owner, {}, \
+                     never applied the write",
                     key.id, key.owner
                 );
                 let found = cx.violation("R7 reads see own writes", &key.owner, what);

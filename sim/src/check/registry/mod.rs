@@ -128,7 +128,8 @@ impl Registries {
             // Either an earlier run wrote the record, or it is this run's initial record.
             let this_run = record.stamp().generation >= node.config().registry.generation;
             if before.known && !this_run && !issued.has(record) {
-                let what = format!("the node restarted with {}, which it never wrote", of(record));
+                let what = format!(
+                    "after a restart, the node has a record of its own that it never wrote: {}", of(record));
                 return cx.violation("R1 owner writes", "", what);
             }
             issued.add(record.key(), record.stamp(), Some(record.digest()));
@@ -184,7 +185,8 @@ impl Registries {
         match decision {
             Decision::RecordWritten { key, stamp, .. } if *key.owner != *cx.name => {
                 let what = format!(
-                    "the node wrote {:?} {} (version {stamp}), which belongs to {}",
+                    "the node wrote the record {:?} {} (version {stamp}), but only the record's owner, {}, may write \
+                     it",
                     key.kind, key.id, key.owner
                 );
                 return cx.violation("R1 owner writes", &key.owner, what);

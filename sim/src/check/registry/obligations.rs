@@ -126,8 +126,8 @@ fn broken<R: Rider>(world: &World<R>, obligation: &Obligation, to: HostId) -> Op
     let record = node.registry().get(key).cloned();
     let expired = record.as_ref().and_then(Record::check).is_some_and(|it| &*it.output == "TTL expired");
     let what = format!(
-        "{by} wrote {:?} {} (node {}, version {stamp}) at {made}, but {at} has not received it, although no faults \
-         were active",
+        "{by} wrote the record {:?} {} (node {}, version {stamp}) at {made}, but {at} has not received the record, \
+         although no faults were active",
         key.kind, key.id, key.node
     );
     let invariant = if expired { "R4 TTL not late" } else { "L8 spread" };

@@ -78,32 +78,36 @@ impl RecordHistory {
         if !scene.tainted && !scene.issued.has(new) {
             return wrong(
                 "R1 owner writes",
-                format!("the node stored {}, which its owner never wrote", of(new)),
+                format!("the node stored a record that the record's owner never wrote: {}", of(new)),
             );
         }
         if let Some(old) =
             old.filter(|old| (old.stamp() >= new.stamp()) && !(scene.tainted && old.stamp() == new.stamp()))
         {
-            let what = format!("the node replaced {} with {}, which is not newer", of(old), of(new));
+            let what = format!(
+                "the node replaced a record with a version that is not newer; before: {}; after: {}", of(old), of(new));
             return wrong("R2 version order", what);
         }
         let floor = scene.floor(owner);
         if new.stamp().generation < floor {
             let what = format!(
-                "the node stored {}, although it knows that generations below {floor} are obsolete",
+                "the node stored a record from before its owner restarted, although the owner had declared such \
+                 records obsolete (all generations below {floor}): {}",
                 of(new)
             );
             return wrong("R2 version order", what);
         }
         let buried = self.deleted.get(owner).and_then(|deleted| deleted.get(new.key()));
         if let Some(buried) = buried.filter(|buried| **buried >= new.stamp()) {
-            let what = format!("the node stored {}, which had been deleted after version {buried}", of(new));
+            let what = format!(
+                "the node brought back a deleted record: {}; the last version before the deletion was \
+                 {buried}", of(new));
             return wrong("R5 no resurrection", what);
         }
         (scene.status(owner) == Status::None && !scene.forgotten.contains(owner)).then(|| {
             wrong(
                 "R6 member death",
-                format!("the node stored {}, whose owner is not a known member", of(new)),
+                format!("the node stored a record whose owner is not in its member list: {}", of(new)),
             )
         })?
     }
@@ -125,7 +129,7 @@ impl RecordHistory {
             return None;
         }
         let what = format!(
-            "the node dropped {}, which was never deleted; the owner's status is {status:?}",
+            "the node removed a record that the record's owner never deleted: {}; the owner's status is {status:?}",
             of(old)
         );
         let dead = matches!(status, Status::Failed | Status::Left);
@@ -139,7 +143,9 @@ impl RecordHistory {
         let unknown = |owner: &&Arc<str>| scene.status(owner) == Status::None;
         let owner = scene.forgotten.iter().find(|owner| left(owner) && unknown(owner))?;
         let what =
-            format!("the node has forgotten {owner}, but still stores {} of its records", self.owners[owner]);
+            format!(
+                "the node removed {owner} from its member list, but still stores {} of that member's \
+                 records", self.owners[owner]);
         scene.cx.violation("R6 member death", owner, what)
     }
 }

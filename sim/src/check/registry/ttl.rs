@@ -104,7 +104,8 @@ impl Ttls {
         let ttl = self.checks.get(&new.key().id)?;
         (last < ttl.ends() && !ttl.restored).then(|| {
             let what = format!(
-                "check {} of service {} expired at {last}, only {:?} after it was refreshed; its TTL is {:?}",
+                "check {} of service {} expired at {last}, only {:?} after it was last refreshed, although its TTL is \
+                 {:?}",
                 new.key().id,
                 check.service_id,
                 last.since(ttl.refreshed),
@@ -121,7 +122,9 @@ impl Ttls {
             let Some(check) = node.check(&id) else { continue };
             if check.status != Health::Critical {
                 let what =
-                    format!("check {id} is still {} at {last}, but its TTL expired at {ends}", check.status);
+                    format!(
+                        "check {id} is still {} at {last}, but it should be critical because its TTL expired at \
+                         {ends}", check.status);
                 return cx.violation("R4 TTL not late", "", what);
             }
         }

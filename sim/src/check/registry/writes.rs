@@ -69,7 +69,9 @@ impl Writes {
         });
         lost.map(|(key, stamp)| {
             let what =
-                format!("a restart lost the acknowledged write of {} {} (version {stamp})", key.node, key.id);
+                format!(
+                    "the node acknowledged a catalog write, but lost it in a restart (node {}, ID {}, version \
+                     {stamp})", key.node, key.id);
             cx.violation("R7 reads see own writes", "", what)
         })?
     }

@@ -81,7 +81,8 @@ impl Member {
     fn inspect<T>(&self, inspect: impl FnOnce(&Catalog) -> T) -> Result<T, Error> {
         if !self.node.config().registry.enabled {
             let words =
-                format!("the node {:?} has no registry: set `registry.enabled`", self.node.config().name);
+                format!(
+                    "the service catalog is disabled on node {:?}: set `registry.enabled`", self.node.config().name);
             return Err(Error::Unsupported(words));
         }
         if self.node.changes().has_changed().is_err() {

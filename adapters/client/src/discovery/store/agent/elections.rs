@@ -149,7 +149,7 @@ impl Agent {
         if proposal.len() > PROPOSAL_MAX {
             let size = proposal.len();
             return Err(Error::Invalid(format!(
-                "the proposal is {size} bytes; at most {PROPOSAL_MAX} are allowed"
+                "the candidate's proposal is {size} bytes; at most {PROPOSAL_MAX} are allowed"
             )));
         }
         let key = self.key(election);

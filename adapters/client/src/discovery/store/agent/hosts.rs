@@ -268,8 +268,8 @@ impl AgentPool {
         match status.as_u16() {
             // An agent with a store may still be starting.
             501 => {
-                let reason = "elections require a store, but no agent in the cluster hosts one: start one with \
-                    `tidings agent -store`, or use an etcd:// URL";
+                let reason = "elections require a KV store, but no agent in the cluster hosts one: start an agent \
+                    with `tidings agent -store`, or use an etcd:// URL";
                 Error::unreachable(store, reason)
             }
             408 | 429 | 500.. => Error::unreachable(store, format!("{words} ({status})")),
@@ -279,7 +279,7 @@ impl AgentPool {
                 } else {
                     "a token (add ?token=... to the URL)"
                 };
-                Error::refused(store, format!("{words} ({status}); it may require {hint}"))
+                Error::refused(store, format!("{words} ({status}); the request may require {hint}"))
             }
             _ => Error::refused(store, format!("{words} ({status})")),
         }

@@ -196,7 +196,10 @@ impl Agent {
     }
 
     fn differs(&self, found: usize, limit: usize) -> Error {
-        self.refused(format!("other clients use this lock with -n={found}, which conflicts with -n={limit}"))
+        self.refused(format!(
+            "other clients use this lock with a limit of {found} (-n={found}), but this client uses -n={limit}; all \
+             clients must use the same limit"
+        ))
     }
 }
 

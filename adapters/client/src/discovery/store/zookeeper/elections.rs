@@ -40,7 +40,9 @@ impl ZooKeeper {
                 Err(reason) => return Err(self.servers.write_error(&path, proposal, reason)),
             }
         }
-        Err(self.servers.unreachable(&format!("other clients kept deleting {parent}")))
+        Err(self.servers.unreachable(&format!(
+            "gave up after several attempts, because other clients kept deleting {parent}"
+        )))
     }
 
     async fn wait(&self, seat: &Lease) -> Result<u64, Error> {

@@ -249,7 +249,9 @@ impl ZooKeeper {
                 Err(reason) => return Err(self.servers.write_error(&key, &data, reason)),
             }
         }
-        Err(self.servers.unreachable(&format!("other clients kept changing {key}")))
+        Err(self.servers.unreachable(&format!(
+            "gave up after several attempts, because other clients kept changing {key}"
+        )))
     }
 
     async fn watch(&self, service: &str, after: Version) -> Result<(Vec<Instance>, Version), Error> {
