@@ -1,21 +1,24 @@
-//! Cluster membership, failure detection, user events and queries as a sans-I/O state machine. The protocol is SWIM
-//! with Lifeguard, and is wire-compatible with HashiCorp Serf.
+//! Cluster membership, failure detection, user events and queries, implemented as a state machine that does no I/O
+//! (sans-I/O). The protocol is SWIM with the Lifeguard extensions, and is wire-compatible with HashiCorp Serf.
 //!
 //! A [`Node`] represents one member of a cluster. It makes every protocol decision: probing, suspicion, gossip,
 //! push/pull state sync, events, queries and gossip key management. It never touches a clock, socket, thread,
-//! environment variable or global variable. Instead, a *driver* passes it each [`Input`] and acts on each [`Output`].
+//! environment variable or global variable. Instead, the surrounding code, called a *driver*, passes each [`Input`] to
+//! the node and acts on each [`Output`].
 //!
 //! Most programs should use an existing driver, either `tidings-tokio` or `tidings-async-std`. The [`embedding`] module
-//! helps you choose, and has complete drivers for an event loop, a fixed tick and a simulator.
+//! helps you decide whether to write your own. That module also shows complete drivers for an event loop, a loop that
+//! runs at a fixed rate, and a simulator.
 //!
 //! # Driving a node
 //!
 //! 1. Pass each input to [`Node::handle_input`], along with the current time. The time must never go backward.
 //! 2. Call [`Node::poll_output`] until it returns `None`, and act on each output.
-//! 3. Pass [`Input::Timeout`] no later than the deadline that [`Node::poll_timeout`] returns.
+//! 3. Pass [`Input::Timeout`] to the node no later than the deadline that [`Node::poll_timeout`] returns.
 //!
-//! You can pass several inputs before draining the outputs, and you can drain the outputs at any time. Extra timeouts
-//! are harmless. Given the same configuration, random seed and inputs, a node produces the same outputs, byte for byte.
+//! You can pass several inputs before draining the outputs, and you can drain the outputs at any time. It is harmless
+//! to pass [`Input::Timeout`] more often than required. Given the same configuration, random seed and inputs, a node
+//! produces the same outputs, byte for byte.
 //!
 //! # Example: two nodes in memory
 //!
@@ -97,7 +100,8 @@
 //!
 //! To build a distributed service on top of membership, implement [`Actor`]. An actor is a state machine that runs
 //! alongside the node. It can set timers, send requests to other members and store data durably. You can test an actor
-//! against partitions and power failures in `tidings-sim`, then run the same code in production on `tidings-tokio`.
+//! against network partitions and power failures in the `tidings-sim` simulator, then run the same code in production
+//! on `tidings-tokio`.
 //!
 //! This actor counts page hits. Each page is assigned to one member, which stores the page's count on disk.
 //!
@@ -142,30 +146,33 @@
 //!
 //! 1. `wire` decrypts and decodes the datagram. Invalid datagrams are rejected and counted.
 //! 2. `swim` merges updates about members.
-//! 3. `serf` deduplicates join and leave intents, user events and queries.
+//! 3. `serf` drops duplicates of user events, queries and *intents* (announcements that a member is joining or
+//!    leaving).
 //! 4. `registry` merges service catalog records.
 //!
-//! The resulting actions move down into the output queue. Updates for other members wait in `swim` until there is room
-//! in a packet, and the application receives [`Event`]s.
+//! Whatever the layers do in response ends up in the node's output queue. Updates for other members first wait in
+//! `swim` until an outgoing packet has room for them. Notifications for the application are output as [`Event`]s.
 //!
-//! Each layer imports only from the layers below it, which `core/tests/layers.rs` enforces. The interface types
-//! ([`Command`], [`Input`], [`Output`], [`Event`], [`Trace`], [`Config`] and [`View`]) may import data types such as
-//! [`Member`] from any layer, but no logic.
+//! Each layer imports only from the layers below it. The test in `core/tests/layers.rs` enforces this rule. The
+//! interface types ([`Command`], [`Input`], [`Output`], [`Event`], [`Trace`], [`Config`] and [`View`]) may import data
+//! types such as [`Member`] from any layer, but must not import a layer's logic.
 //!
 //! Applications read the member list through a [`View`], an immutable snapshot that is cloned in O(1) time. Nodes in
 //! the same process can share identical views to save memory; see [`Node::handle_input_with`].
 //!
 //! # Resource limits
 //!
-//! A peer cannot make a node use unbounded memory. Members, intents, events, queries, streams, stream buffers,
-//! forwarded pings and queues all have limits. Invalid input is rejected and counted; see [`Refusal`] and [`Metrics`].
+//! A peer cannot make a node use unbounded memory. The node limits its memory use for members, intents, events,
+//! queries, streams, stream buffers, queues, and pings that it sends on behalf of other members. Invalid input is
+//! rejected and counted; see [`Refusal`] and [`Metrics`].
 //!
 //! # Features
 //!
 //! - `std` (default): computes packet checksums with dedicated CPU instructions where available. With
 //!   `default-features = false`, the crate requires only `alloc` and otherwise behaves the same.
-//! - `testing`: exposes the fuzz targets, and the names of injectable bugs and rarely taken branches. Those bugs and
-//!   branches exist only in builds with debug assertions. See [`testing`].
+//! - `testing`: exposes the fuzz targets. It also exposes the names of deliberate bugs that a test can turn on, and of
+//!   rare code paths that a test can make more frequent. The hooks for these bugs and code paths exist only in builds
+//!   with debug assertions. See [`testing`].
 //!
 //! # Compatibility
 //!
@@ -173,8 +180,8 @@
 //! than removed. The structs in [`config`] may gain fields, so start from a preset such as [`Config::lan`] and change
 //! the fields that you need.
 //!
-//! Modules hidden from this documentation exist for the other Tidings crates, and new programs should not use them. Any
-//! item in those modules that an earlier release documented continues to work.
+//! Modules hidden from this documentation exist for the other Tidings crates, and new programs should not use them. If
+//! an item in a hidden module was documented in an earlier release, that item continues to work.
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

@@ -2,13 +2,15 @@
 //!
 //! The simulator runs the same [`Node`](tidings_core::Node) code as the agent, in virtual time. A single thread can run
 //! a thousand nodes. The simulated network can drop, delay, duplicate and corrupt packets, and the simulated machines
-//! can crash, freeze and lose power. One random seed determines the entire run, so you can replay any failure exactly.
+//! can crash, freeze and lose power. One random seed determines everything that happens in a simulation (a *run*), so
+//! you can replay any failure exactly.
 //!
 //! # Building, running and inspecting a cluster
 //!
 //! Describe a cluster with a [`Plan`], and call [`Plan::start`] to create it. By default, the nodes already know each
-//! other when they start. Use [`Plan::alone`] to start them unjoined. Virtual time advances only when you call a method
-//! such as [`run`](Cluster::run) or [`eventually`](Cluster::eventually), and passes much faster than real time.
+//! other when they start. Use [`Plan::alone`] to start each node without any knowledge of the others. Virtual time
+//! advances only when you call a method such as [`run`](Cluster::run) or [`eventually`](Cluster::eventually), and
+//! passes much faster than real time.
 //!
 //! ```
 //! use std::time::Duration;
@@ -34,7 +36,8 @@
 //!
 //! # Fault injection and assertions
 //!
-//! Inject a fault, then use [`eventually`](Cluster::eventually) to assert that a condition becomes true in time.
+//! Inject a fault, then use [`eventually`](Cluster::eventually) to assert that a condition becomes true within a time
+//! limit.
 //!
 //! ```
 //! use std::time::Duration;
@@ -61,10 +64,12 @@
 //!
 //! # Running a test with many seeds
 //!
-//! [`each_seed`] runs a test once per seed, and [`each_seed_parallel`] does the same on all cores. A failure report
-//! shows the seed, the virtual time, and the views of the members that disagree. It also includes a command that
-//! reproduces the failure (`TIDINGS_SIM_SEED=17 cargo test NAME`), and a [`Script`] of the run that you can shrink and
-//! trace with the `tidings-sim` command. For nightly runs, set `TIDINGS_SIM_SEEDS=0..100000 TIDINGS_SIM_BUDGET=10m`.
+//! [`each_seed`] runs a test once per seed, and [`each_seed_parallel`] spreads those runs over all CPU cores. A failure
+//! report shows the seed, the virtual time, and the member lists of any members that disagree with each other. It also
+//! includes a command that reproduces the failure (`TIDINGS_SIM_SEED=17 cargo test NAME`), and a [`Script`] that
+//! describes the run. With the `tidings-sim` command, you can trace that script, or *shrink* it to only the parts that
+//! cause the failure. To try many more seeds within a time limit, for example in a nightly build, set
+//! `TIDINGS_SIM_SEEDS=0..100000 TIDINGS_SIM_BUDGET=10m`.
 //!
 //! ```
 //! use std::time::Duration;
@@ -160,19 +165,21 @@
 //! # no_confirmed_hit_is_lost();
 //! ```
 //!
-//! If you remove the `size` check, the test fails. To run actors under a script's random faults, use
+//! If you remove the `size` check from `on_call`, the test fails, because a member that has just restarted knows only
+//! itself and assumes that it owns every page. To test actors against the random faults that a script generates, use
 //! [`Script::start_with`] or [`run::run_with`]. To minimize a failing script, use [`shrink::shrink_with`].
 //! `examples/lease.rs` demonstrates this workflow by testing an exclusive lease.
 //!
-//! If your service needs to send its own datagrams or open its own streams, implement [`Rider`] instead. A rider is a
-//! state machine that runs only in the simulator. `examples/rider.rs` uses a rider to show, in a few minutes of virtual
-//! time, why it is unsafe to elect the first alive member as the leader.
+//! If your service needs to send its own datagrams or open its own streams, implement [`Rider`] instead. Like an actor,
+//! a rider is a state machine that runs alongside each node, but a rider works only in the simulator.
+//! `examples/rider.rs` uses a rider to show why it is unsafe to choose a leader by sorting the live members by name and
+//! taking the first. Within a few minutes of virtual time, a network partition produces two leaders.
 //!
 //! # Checking invariants
 //!
-//! [`Checks`] verifies the protocol's invariants at every event. To add your own invariant, use [`Cluster::invariant`],
-//! which inspects the cluster after each input to a node. To observe every packet and protocol decision, implement
-//! [`Watch`].
+//! An invariant is a condition that must always hold. The [`Checks`] type verifies the protocol's built-in invariants
+//! at every step of the simulation. To add your own invariant, use [`Cluster::invariant`], which inspects the cluster
+//! after each input to a node. To observe every packet and protocol decision, implement [`Watch`].
 //!
 //! ```
 //! use std::time::Duration;
@@ -195,7 +202,8 @@
 //!
 //! # Workloads
 //!
-//! A workload generates activity on a schedule. This workload sends one user event per second for ten seconds.
+//! A workload ([`Work`]) makes members perform a task on a schedule. This workload sends one user event per second for
+//! ten seconds.
 //!
 //! ```
 //! use std::time::Duration;
@@ -261,9 +269,11 @@
 //!
 //! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, and [`World`] is the underlying event loop.
 //! * [`Fault`] and [`Work`] are the faults and workloads that a script schedules.
-//! * [`Watch`] observes every event, [`report::Recorder`] charts a run, and [`statistics`] aggregates many runs.
-//! * [`federation`] simulates multiple datacenters.
-//! * [`Queue`] orders pending events, and [`SeededRng`] makes all random choices.
+//! * Implement [`Watch`] to observe every step of a run. Use [`report::Recorder`] to draw charts of a run, and the
+//!   [`statistics`] module to summarize many runs.
+//! * The [`federation`] module simulates multiple datacenters.
+//! * [`Queue`] orders the simulator's pending events by time, and [`SeededRng`] generates the random numbers for all of
+//!   the simulator's choices.
 //!
 //! Modules hidden from this documentation exist for the `tidings-sim` command. New programs should not use them.
 #![forbid(unsafe_code)]

@@ -26,26 +26,27 @@
 //! # Modules
 //!
 //! The public API consists of [`start`], [`config`], [`control`] and [`log`]. The other modules are internal and are
-//! hidden from this documentation. The binary's entry point is `cli::run_process`. The table lists modules roughly from
-//! the highest layer to the lowest. `core/tests/layers.rs` defines and enforces the exact layering.
+//! hidden from this documentation. The binary's entry point is `cli::run_process`. The table below lists the modules
+//! roughly from the highest layer to the lowest. The test in `core/tests/layers.rs` defines and enforces the exact
+//! layering.
 //!
 //! | Module | Purpose |
 //! |---|---|
 //! | `cli` | The command line, with one file per command, grouped by feature |
-//! | `start` | Startup of `tidings agent`, and `-check-config` |
-//! | `daemon` | Starts, reloads and stops the components below; handles signals, event dispatch and telemetry |
-//! | `rpc`, `consul`, `blued`, `joining`, `dns` | Serf RPC, the Consul HTTP API, the Blued REST API, background joins, DNS |
+//! | `start` | Starts `tidings agent`, and implements its `-check-config` flag |
+//! | `daemon` | Starts, reloads and stops the agent's components; also handles signals, event dispatch and telemetry |
+//! | `rpc`, `consul`, `blued`, `joining`, `dns` | Respectively: Serf's RPC protocol, Consul's HTTP API, the REST API of Blued (another discovery agent), joining a cluster in the background, and DNS |
 //! | `ui` | Static files for the web UI |
-//! | `lookup` | Service, node and prepared query lookups, shared by HTTP and DNS |
-//! | `operations` | Commands shared by RPC and HTTP, including leave and reload |
+//! | `lookup` | Looks up services, nodes and prepared queries for both the HTTP API and DNS |
+//! | `operations` | Commands that are available over both RPC and HTTP, such as `leave` and `reload` |
 //! | `event_hub`, `handlers`, `checks` | Event streams, event handlers, health checks |
-//! | `control` | Sends commands to the node and logs them |
-//! | `federation` | Routes to remote datacenters, and the cache of their responses |
-//! | `persist` | The data directory, the snapshot and the keyring file |
+//! | `control` | Sends commands to the agent's gossip node, and logs each command |
+//! | `federation` | Routes requests to remote datacenters, and caches their responses |
+//! | `persist` | Reads and writes the data directory, the membership snapshot and the keyring file |
 //! | `config` | Turns files and flags into a validated configuration |
 //! | `store` | KV keys, sessions and locks, stored on this host or in etcd |
 //! | `access` | ACL policies, tokens and authorization |
-//! | `catalog` | The live catalog of services and checks, and decoding of registrations |
+//! | `catalog` | Holds the current catalog of services and checks, and decodes registration requests |
 //! | `web`, `tls`, `filter`, `log` | Generic HTTP code, certificates, filter expressions, logging |
 //! | `util` | Helpers for files, sockets, text and durations |
 //!
@@ -53,15 +54,15 @@
 //!
 //! | Task | Where to start |
 //! |---|---|
-//! | Trace a health check | The core schedules checks, and `checks/mod.rs` runs them; each check type has its own file |
+//! | Trace a health check | `tidings-core` schedules checks, and `checks/mod.rs` runs them; each check type has its own file |
 //! | Trace a user event or query to its handler | Read `daemon/event_dispatch.rs`, then `handlers/` |
-//! | Add a setting | Add a row to `config/settings/mod.rs` |
-//! | Add an HTTP endpoint | Add a row to `consul/routes.rs`, and write its handler |
-//! | Add a command to both RPC and HTTP | Add a row to `operations/mod.rs` |
-//! | Add a metric | Compute it in `consul/agent/metrics.rs` or `counters/mod.rs`, and add a row to `counters/table.rs` |
-//! | Add a CLI command | Add a row to `cli/mod.rs` |
+//! | Add a setting | Add an entry to the table in `config/settings/mod.rs` |
+//! | Add an HTTP endpoint | Add an entry to the table in `consul/routes.rs`, and write its handler |
+//! | Add a command to both RPC and HTTP | Add an entry to the table in `operations/mod.rs` |
+//! | Add a metric | Compute it in `consul/agent/metrics.rs` or `counters/mod.rs`, and add an entry to `counters/table.rs` |
+//! | Add a CLI command | Add an entry to the table in `cli/mod.rs` |
 //! | Add a store backend | Add a `StoreBackend` variant in `store/mod.rs`, and select it in `daemon/parts.rs` |
-//! | Add a server | Write a `Bound` type with `build` and `serve`, as in `dns/server.rs`, and call it from `daemon/parts.rs` |
+//! | Add a server | Write a `Bound` type with `build` and `serve` methods, as in `dns/server.rs`, and call both from `daemon/parts.rs` |
 #![forbid(unsafe_code)]
 
 mod access;

@@ -26,18 +26,19 @@
 //! # }
 //! ```
 //!
-//! To run an [`Actor`] in the node's task, use [`spawn_actor`] or [`actor`] instead.
+//! To run an [`Actor`] in the node's task, use [`spawn_actor`] instead of [`spawn`], or [`actor`] instead of [`node`].
 //!
 //! # Features
 //!
-//! - `async-std` (default): enables [`spawn`] and the other functions that use async-std's thread pool. [`node`] works
-//!   without this feature.
-//! - `tracing`: wraps each node's task in a span, and reports cluster events and socket errors as `tracing` events.
+//! - `async-std` (default): enables [`spawn`] and the other functions that use async-std's thread pool. The [`node`]
+//!   function works without this feature.
+//! - `tracing`: wraps each node's task in a `tracing` span, and reports cluster events and socket errors as `tracing`
+//!   events.
 //!
 //! # Resource usage
 //!
-//! A node and all of its streams run in a single task, so the node needs only the executor that polls it. DNS lookups
-//! and writes to an actor's storage run on the thread pool of the `blocking` crate.
+//! A node and all of its TCP connections run in a single task, so the node spawns no further tasks on your executor.
+//! DNS lookups and writes to an actor's storage run on the thread pool of the `blocking` crate.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 // The documentation links to items of all features.

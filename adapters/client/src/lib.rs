@@ -3,8 +3,8 @@
 //! * The `discovery` module registers and watches services, balances load and elects leaders. It works with Tidings,
 //!   Consul, etcd and ZooKeeper, and requires the `discovery` feature, which is on by default.
 //! * [`Client`] is an async RPC client for tokio, with one method per command. It connects over TCP or a Unix socket.
-//! * [`protocol`] encodes and decodes RPC requests and responses without doing any I/O. The agent's RPC server uses the
-//!   same module.
+//! * The [`protocol`] module encodes and decodes RPC requests and responses without doing any I/O. The agent's RPC
+//!   server uses the same module.
 //!
 //! This example lists the cluster's members and sends a user event over RPC:
 //!

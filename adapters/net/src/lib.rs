@@ -5,12 +5,12 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | [`dial`] | Connects to a host that has several addresses, some of which may not respond |
-//! | [`tls`] | Verifies servers and loads certificates from files |
+//! | [`tls`] | Verifies server certificates, and loads certificates from files |
 //! | [`http`] | HTTP/1.1 client for a single server |
 //! | [`grpc`] | gRPC message framing |
 //! | [`etcd`] | etcd client that fails over between etcd members |
 //! | [`errors`] | Formats operating system errors |
-//! | [`text`] | Decodes text as saved by editors and other tools |
+//! | [`text`] | Decodes UTF-8 and UTF-16 text, with or without a byte-order mark |
 #![forbid(unsafe_code)]
 
 pub mod dial;

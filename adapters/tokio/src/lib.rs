@@ -1,11 +1,11 @@
 //! Runs a Tidings cluster member inside your program, on tokio.
 //!
 //! [`spawn`] starts a node in its own task and returns a [`Handle`]. Use the handle to send commands, to
-//! [subscribe](Handle::subscribe) to events, and to read the member list. The member list is an immutable
-//! [view](Handle::view), so reading it does not slow the node down.
+//! [subscribe](Handle::subscribe) to events, and to read the member list. You get the member list as an immutable
+//! snapshot, called a [view](Handle::view), so reading it does not slow the node down.
 //!
-//! `tidings-core` makes all protocol decisions. This crate provides the sockets and the timer, and limits the memory
-//! that sockets, queues and slow subscribers can use.
+//! The `tidings-core` crate makes all protocol decisions. `tidings-tokio` provides the sockets and the timer, and
+//! limits the memory that sockets, queues and slow subscribers can use.
 //!
 //! ```
 //! use tidings_core::{Config, Status};
@@ -29,8 +29,8 @@
 //! # Actors
 //!
 //! An [`Actor`](tidings_core::Actor) is a state machine that you write and that runs in the node's task. It can set
-//! timers, send requests to other members and store data durably. You can test the same actor against injected faults
-//! in `tidings-sim`. This program runs a distributed page hit counter:
+//! timers, send requests to other members and store data durably. You can test the actor, unchanged, against injected
+//! faults in the `tidings-sim` simulator. The following program runs a distributed page hit counter:
 //!
 //! ```no_run
 #![doc = include_str!("../docs/hits.rs")]
@@ -50,22 +50,24 @@
 //!
 //! # Features
 //!
-//! - `rt` (default): enables [`spawn`], which uses tokio's runtime. Without this feature, only tokio's channels are
-//!   built, and you use [`node`] or [`actor()`] with your own [`runtime`].
-//! - `tracing`: wraps each node's task in a span, and reports cluster events and socket errors as `tracing` events.
+//! - `rt` (default): enables [`spawn`], which uses tokio's runtime. Without this feature, the crate uses tokio only for
+//!   its channels. You then implement the traits in the [`runtime`] module for your own runtime, and start a node with
+//!   the [`node`] or [`actor()`] function.
+//! - `tracing`: wraps each node's task in a `tracing` span, and reports cluster events and socket errors as `tracing`
+//!   events.
 //!
 //! # Resource usage
 //!
-//! A node uses one task, plus one task for each open stream. Each time the node wakes up, it reads up to 64 datagrams,
-//! and this crate does not allocate memory for them. There is no periodic tick: the node has a single timer, which is
-//! reset only when the deadline changes. Any tokio runtime with time and I/O enabled works, including a current-thread
-//! runtime.
+//! A node uses one task, plus one task for each open TCP connection. Each time the node wakes up, it reads up to 64
+//! datagrams. This crate does not allocate memory when it reads a datagram. There is no periodic tick: the node has a
+//! single timer, which is reset only when the node's next deadline changes. You can use any tokio runtime that has its
+//! time and I/O drivers enabled, including a current-thread runtime.
 //!
 //! # Testing
 //!
 //! A node uses tokio's clock. If your test pauses the clock (`start_paused`), connect the nodes through the in-memory
-//! network in [`memory`]. A paused clock does not wait for real sockets, so their packets would arrive too late. To
-//! inject faults and try many random seeds, use `tidings-sim`.
+//! network in [`memory`]. A paused clock skips ahead to the next timer without waiting for real sockets, so packets
+//! sent over real sockets would arrive too late. To inject faults and try many random seeds, use `tidings-sim`.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 // The documentation links to items of all features.
