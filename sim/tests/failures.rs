@@ -104,7 +104,7 @@ fn the_environment_of_a_test_selects_seeds_budget_and_threads() {
     let test = "failures::parallel_seeds_report_all_failures_and_the_smallest_in_full";
     let table: [(&[(&str, &str)], &str); 3] = [
         (&[("SEEDS", "4..6")], "the test failed for 1 of 2 seeds"),
-        (&[("BUDGET", "1ns"), ("JOBS", "1")], "TIDINGS_SIM_BUDGET exhausted: seeds 1..8 were not run"),
+        (&[("BUDGET", "1ns"), ("JOBS", "1")], "TIDINGS_SIM_BUDGET time limit, so seeds 1..8 were not run"),
         (&[("JOBS", "many")], "TIDINGS_SIM_JOBS=many: expected a number of threads from 1 to 1024"),
     ];
     for (variables, printed) in table {

@@ -173,7 +173,7 @@ fn a_damaged_snapshot_is_kept_and_another_file_is_left_alone() {
     let path = dir.path().join("a.snap");
     fs::write(&path, "alive: b 127.0.0.1:9\nal\u{0}ve: c 127.0.0.1:9\nclock: 7\nclock: ").unwrap();
     let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);
-    a.wait_for("a.snap: ignoring invalid lines (1); the original file was saved as", 1);
+    a.wait_for("a.snap: ignoring invalid lines (1 in total); the original file was saved as", 1);
     a.wait_for("Attempting re-join to previously known node: b: 127.0.0.1:9", 1);
     a.signal("INT");
     a.end();

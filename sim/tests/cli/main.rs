@@ -264,7 +264,7 @@ fn published_experiments_are_printed_with_figures_bands_and_verdicts() {
     assert!(done.status.success(), "{out}");
     let header = "table,figure,published,ours,low,high,band_low,band_high,verdict";
     assert!(csv.starts_with(header) && out.contains("0 missed"), "{csv}{out}");
-    let reason = out.lines().find(|line| line.contains("outside the published band")).unwrap_or_default();
+    let reason = out.lines().find(|line| line.contains("known deviation from the paper")).unwrap_or_default();
     assert!(reason.contains("k = 5: mean delay (accepted range:") && reason.contains("because"), "{out}");
 }
 
@@ -295,7 +295,7 @@ fn a_bench_reports_each_part_and_a_budget_what_it_left_out() {
     }
     let done = sim(&["check", &script("calm"), "--seeds", "7..100000", "--budget", "50ms"]);
     let out = text(&done.stdout);
-    assert!(done.status.success() && out.contains("time budget exhausted: seeds "), "{out}");
+    assert!(done.status.success() && out.contains("--budget time limit, so seeds "), "{out}");
     assert!(out.contains("..100000 were not run"), "{out}");
 }
 

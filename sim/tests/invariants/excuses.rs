@@ -96,7 +96,7 @@ fn a_name_goes_to_another_address_only_when_it_is_free() {
     history.cluster = there(8);
     assert_finds(
         look(&mut history),
-        &["M3 precedence", "was Alive at 10.0.0.3:7946, but its name was taken over by 10.0.0.9:7946"],
+        &["M3 precedence", "as Alive at 10.0.0.3:7946, but the node let 10.0.0.9:7946 take over the name"],
     );
     // A member that has left may come back anywhere, at any incarnation; but not again and again.
     let mut history = History::of(there(2));
@@ -107,13 +107,13 @@ fn a_name_goes_to_another_address_only_when_it_is_free() {
     history.cluster = there(2);
     assert_finds(
         look(&mut history),
-        &["M1 incarnation-monotone", "changed address without a higher incarnation (1 after 1)"],
+        &["M1 incarnation-monotone", "new address", "without a higher incarnation (new: 1, old: 1)"],
     );
     // The dead keep their names, unless configured otherwise.
     let mut history = History::of(there(2));
     assert_eq!(history.state(Cause::Timer, Some(State::Dead), State::Alive), None);
     history.cluster = there(8);
-    assert_finds(look(&mut history), &["M3 precedence", "its name was taken over by"]);
+    assert_finds(look(&mut history), &["M3 precedence", "take over the name"]);
 }
 
 #[test]
@@ -132,13 +132,13 @@ fn what_a_larger_cluster_allowed_it_does_not_allow_for_ever() {
     }
     assert_finds(
         probe(&mut history, "n1"),
-        &["M9 round robin", "wait 8 probes for its next turn, with at most 4 live members"],
+        &["M9 round robin", "took 8 probes to get back to", "live members (4)"],
     );
     let finished = |transmits| Decision::BroadcastFinished { member: None, transmits, dropped: false };
     assert_eq!(history.decide(Cause::Timer, finished(8)), None, "it began when there were twelve");
     look(&mut history);
     assert_finds(
         history.decide(Cause::Timer, finished(5)),
-        &["M10 retransmit limit", "the limit is 4 for 4 members"],
+        &["M10 retransmit limit", "limit for a cluster of 4 members is 4"],
     );
 }

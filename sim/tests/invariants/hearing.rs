@@ -51,7 +51,7 @@ fn an_accused_member_refutes_in_the_same_step() {
         if of_itself {
             assert_finds(
                 found,
-                &["M6 self is alive", "accusation at incarnation 1; its incarnation is still 1"],
+                &["M6 self is alive", "about itself at incarnation 1, but did not refute", "own incarnation is still 1"],
             );
         } else {
             assert_eq!(found, None);
@@ -76,16 +76,25 @@ fn received_claims_about_others_count() {
     for (payload, wrong) in [
         (
             suspect("n2", 1),
-            Some("received `suspect` at incarnation 1, but its view still has Alive at incarnation 1"),
+            Some(
+                "received `suspect` about n2 at incarnation 1, but did not apply the message: its member list \
+                 still has the state Alive at incarnation 1",
+            ),
         ),
         (suspect("n2", 0), None),
         (
             dead("n2", 1),
-            Some("received `dead` at incarnation 1, but its view still has Alive at incarnation 1"),
+            Some(
+                "received `dead` about n2 at incarnation 1, but did not apply the message: its member list \
+                 still has the state Alive at incarnation 1",
+            ),
         ),
         (dead("n9", 1), None),
         (alive("n2", 2, 1), None),
-        (alive("n9", 9, 1), Some("received `alive` at incarnation 1, but its view still has no entry")),
+        (alive("n9", 9, 1), Some(
+                "received `alive` about n9 at incarnation 1, but did not apply the message: its member list \
+                 still has no entry",
+            )),
     ] {
         let mut history = History::new();
         // That no host has issued the incarnations of n9 is another matter.
@@ -140,7 +149,7 @@ fn a_member_refutes_a_suspicion_in_a_push_pull_too() {
     }
     assert_finds(
         look(&mut history),
-        &["M6 self is alive", "accusation at incarnation 1; its incarnation is still 1"],
+        &["M6 self is alive", "about itself at incarnation 1, but did not refute", "own incarnation is still 1"],
     );
 }
 
@@ -172,7 +181,8 @@ fn a_helper_sends_one_nack_for_each_failed_request() {
             assert_eq!(history.output(&nack), None);
         }
         let what = format!(
-            "{} nacks for probe 4, more than the number of indirect ping requests ({requests})",
+            "{} nacks for probe 4, which is more than the number of indirect ping requests that it received for \
+             that probe ({requests})",
             requests + 1
         );
         assert_finds(history.output(&nack), &["M14 nack timing", &what]);
@@ -197,7 +207,7 @@ fn a_helper_sends_one_nack_for_each_failed_request() {
         match wrong {
             true => assert_finds(
                 look(&mut history),
-                &["M14 nack timing", "neither an ack nor a nack for probe 4"],
+                &["M14 nack timing", "(probe 4)", "neither an ack nor a nack"],
             ),
             false => assert_eq!(look(&mut history), None),
         }
@@ -236,7 +246,7 @@ fn queries_are_delivered_by_members_that_match_their_filters() {
                 None => assert!(passes, "n{host}: {params:?}"),
                 found => {
                     assert!(!passes, "n{host}: {params:?}");
-                    assert_finds(found, &["S4 query", "whose filters exclude it"]);
+                    assert_finds(found, &["S4 query", "filters exclude this node"]);
                 }
             }
         }
@@ -258,5 +268,5 @@ fn other_tags_at_the_same_incarnation_are_no_transition() {
     let mut history = History::of(one);
     assert_eq!(look(&mut history), None);
     history.cluster = two;
-    assert_finds(look(&mut history), &["M3 precedence", "n0, n2", "its incarnation is still 2"]);
+    assert_finds(look(&mut history), &["M3 precedence", "n0, n2", "the incarnation is still 2"]);
 }

@@ -60,14 +60,14 @@ fn no_member_holds_an_incarnation_that_was_never_issued_however_it_came() {
     history.cluster.inject(address(2), 0, &alive(1));
     assert_eq!(look(&mut history), None);
     history.cluster.inject(address(2), 0, &alive(5));
-    assert_finds(look(&mut history), &["M2 owner-only incarnation", "n0, n1", "view has incarnation 5"]);
+    assert_finds(look(&mut history), &["M2 owner-only incarnation", "n0, n1", "shows n1 with incarnation 5"]);
 }
 
 #[test]
 fn a_suspect_is_cleared_by_a_higher_incarnation_only() {
     let mut history = History::of(doubting());
     history.cluster = Cluster::lan(4).seed(3).start();
-    assert_finds(look(&mut history), &["M3 precedence", "n0, n2", "its incarnation is still 1"]);
+    assert_finds(look(&mut history), &["M3 precedence", "n0, n2", "the incarnation is still 1"]);
     let mut history = History::of(doubting());
     history.cluster.run(Duration::from_secs(3));
     assert_eq!(history.cluster.state(0, 2), Some(State::Alive));
@@ -88,7 +88,7 @@ fn tags_change_with_the_incarnation_and_the_application_is_notified() {
     let set = vec![("rack".into(), "b".into())];
     history.cluster.command(2, Command::UpdateTags { delete: Vec::new(), set, replace: false });
     history.cluster.run(Duration::from_secs(2));
-    assert_finds(look(&mut history), &["M16 events match state", "n0, n2", "no event reported the change"]);
+    assert_finds(look(&mut history), &["M16 events match state", "n0, n2", "no member event for this change"]);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn probe_timeouts_follow_local_health() {
         history.cluster.run(millis(passed));
         history.decide(Cause::Timer, Decision::ProbeLate { target: name("n1"), seq: 1 })
     };
-    assert_finds(late(499), &["M12 LHM bounds", "indirect probes started after 499ms", "500ms to 4s"]);
+    assert_finds(late(499), &["M12 LHM bounds", "started the indirect probes 499ms after", "500ms and 4s"]);
     assert_eq!((late(500), late(4000)), (None, None));
     assert_finds(late(4002), &["M12 LHM bounds"]);
     let ends = |passed: u64, result| {
@@ -126,7 +126,7 @@ fn probe_timeouts_follow_local_health() {
         history.decide(Cause::Timer, Decision::ProbeEnded { target: name("n1"), seq: 1, result })
     };
     let failed = ProbeResult::Failed { nacks: 0, expected: 3 };
-    assert_finds(ends(999, failed), &["M12 LHM bounds", "the probe ended after 999ms", "1s to 8s"]);
+    assert_finds(ends(999, failed), &["M12 LHM bounds", "ended the probe 999ms after", "1s and 8s"]);
     assert_eq!((ends(1000, failed), ends(8000, failed), ends(3, ProbeResult::Acked)), (None, None, None));
     assert_finds(ends(8002, failed), &["M12 LHM bounds"]);
 }
@@ -143,7 +143,7 @@ fn direct_and_indirect_pings_notify_a_suspect() {
     assert_eq!(sent(&mut history, 1, ping()), None, "another member is no suspect");
     assert_finds(
         sent(&mut history, 2, ping()),
-        &["M13 buddy", "n0, n2", "did not include the suspect message"],
+        &["M13 buddy", "n0, n2", "left out the suspect message"],
     );
 }
 
@@ -189,7 +189,7 @@ fn an_event_older_than_the_window_is_not_delivered() {
     };
     // The clock shows 10.
     assert_eq!(event(6), None);
-    assert_finds(event(5), &["S2 at most once", "Lamport time 5 was delivered at event clock 10"]);
+    assert_finds(event(5), &["S2 at most once", "Lamport time 5 when its event clock was already at 10"]);
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn queries_have_an_originator_and_their_answers_are_in_time() {
         history.event_at(2, Event::Query(Box::new(query)))
     };
     let mut history = History::new();
-    assert_finds(received(&mut history, "who"), &["S3 no phantom", "query who was delivered but never sent"]);
+    assert_finds(received(&mut history, "who"), &["S3 no phantom", "query who, which no member sent"]);
     let params = QueryParams { name: "who".into(), ..QueryParams::default() };
     assert_eq!(history.command(3, Command::Query(Box::new(params))), None);
     assert_eq!(received(&mut history, "who"), None);
@@ -210,7 +210,7 @@ fn queries_have_an_originator_and_their_answers_are_in_time() {
     history.cluster.run(millis(800));
     assert_eq!(history.event(ack("n1")), None);
     history.cluster.run(millis(1));
-    assert_finds(history.event(ack("n2")), &["S4 query", "was delivered after the deadline"]);
+    assert_finds(history.event(ack("n2")), &["S4 query", "after the query's deadline"]);
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn those_who_hold_each_other_dead_must_find_each_other() {
         let what = FaultKind::Loss { rate: 0.0, links: LinkPick::default() };
         assert_eq!(history.feed(&Observation::Fault { begins: false, what: &what, lasts: None }), None);
         assert_eq!(history.after(secs(100)), None, "there is still time");
-        assert_finds(history.after(secs(2000)), &["L3 heal", "still considers it dead"]);
+        assert_finds(history.after(secs(2000)), &["L3 heal", "still considers that member failed"]);
     }
 }
 
@@ -97,7 +97,7 @@ fn a_contest_about_a_name_must_end_with_one_who_has_it() {
     assert_eq!(history.after(secs(20)), None, "there is still time");
     assert_finds(
         history.after(secs(100)),
-        &["M15 conflict", "in use at both 10.0.0.2:7946 and 10.0.0.8:7946"],
+        &["M15 conflict", "at 10.0.0.2:7946 and 10.0.0.8:7946 are both still named"],
     );
 }
 
@@ -114,7 +114,7 @@ fn a_name_must_be_held_where_it_was_left() {
     assert_eq!(history.after(secs(20)), None, "there is still time");
     assert_finds(
         history.after(secs(400)),
-        &["M15 conflict", "at 10.0.0.2:7946 won the name", "n2 still has a different address"],
+        &["M15 conflict", "at 10.0.0.2:7946 won the conflict", "n2 still maps that name to a different address"],
     );
 }
 

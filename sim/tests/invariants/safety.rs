@@ -19,8 +19,8 @@ fn who_suspects_counts_once_and_never_lengthens_the_suspicion() {
         ("n3", 1, 8, None),
         ("n3", 1, 10, None),
         ("n3", 1, 11, Some("extended")),
-        ("n3", 2, 8, Some("counted 2 confirmations, which does not match")),
-        ("n1", 1, 8, Some("from n1 was counted twice")),
+        ("n3", 2, 8, Some("counted 2 confirmations of its suspicion of n2, but a different number")),
+        ("n1", 1, 8, Some("counted n1 twice")),
     ] {
         let mut history = History::new();
         assert_eq!(history.suspicion("n1", 0, 10), None);
@@ -79,17 +79,17 @@ fn one_probe_at_a_time_and_neither_of_oneself_nor_of_the_departed() {
     assert_eq!(history.probe_over("n1", 1), None);
     assert_finds(
         history.probe_over("n1", 1),
-        &["M8 one probe", "probe 1 ended, but no probe was in progress"],
+        &["M8 one probe", "ended probe 1, which was not in progress; probe in progress: none"],
     );
     assert_eq!(history.probe("n2", 2), None);
-    assert_finds(history.probe("n3", 3), &["M8 one probe", "the probe of n2 was still in progress"]);
-    assert_finds(history.probe_over("n2", 3), &["M8 one probe", "probe 3 ended"]);
+    assert_finds(history.probe("n3", 3), &["M8 one probe", "it was still probing n2"]);
+    assert_finds(history.probe_over("n2", 3), &["M8 one probe", "ended probe 3"]);
     assert_finds(History::new().probe("n0", 1), &["M8 one probe", "probed itself"]);
     let mut cluster = Cluster::lan(4).seed(3).start();
     cluster.crash(2).run(Duration::from_secs(25));
     assert_eq!(cluster.state(0, 2), Some(State::Dead));
     let mut history = History::of(cluster);
-    assert_finds(history.probe("n2", 1), &["M8 one probe", "whose state is Dead"]);
+    assert_finds(history.probe("n2", 1), &["M8 one probe", "shows that member as Dead"]);
     assert_eq!(history.probe("n3", 2), None);
 }
 
@@ -101,7 +101,7 @@ fn nothing_is_sent_too_often_too_large_or_with_an_unissued_incarnation() {
         History::new().decide(Cause::Timer, decision)
     };
     assert_eq!(finished(4), None);
-    assert_finds(finished(5), &["M10 retransmit limit", "sent 5 times; the limit is 4"]);
+    assert_finds(finished(5), &["M10 retransmit limit", "same update 5 times", "members is 4"]);
     let sent = |payload: Vec<u8>| {
         History::new().output(&Output::Datagram { to: address(1), payload: Bytes::from(payload) })
     };
@@ -115,11 +115,11 @@ fn nothing_is_sent_too_often_too_large_or_with_an_unissued_incarnation() {
     assert_eq!(suspect(1), None);
     assert_finds(
         suspect(2),
-        &["M2 owner-only incarnation", "n0, n2", "the highest that the member issued is 1"],
+        &["M2 owner-only incarnation", "n0, n2", "has only reached incarnation 1"],
     );
     let health = |after| History::new().decide(Cause::Timer, Decision::Awareness { before: 0, after });
     assert_eq!(health(7), None);
-    assert_finds(health(8), &["M12 LHM bounds", "health score is 8, but must stay below 8"]);
+    assert_finds(health(8), &["M12 LHM bounds", "health score is 8, but the score must stay below 8"]);
 }
 
 #[test]
@@ -127,13 +127,13 @@ fn the_application_gets_changes_only() {
     let mut history = History::new();
     let member = history.cluster.member(0, 1).unwrap();
     for (kind, wrong) in [
-        (MemberEventKind::Join, Some("member-join event was delivered for a member whose status was alive")),
+        (MemberEventKind::Join, Some("member-join event for n1, which is not valid when the previous status is alive")),
         (MemberEventKind::Update, Some("address and tags did not change")),
         (MemberEventKind::Failed, None),
-        (MemberEventKind::Failed, Some("for a member whose status was failed")),
+        (MemberEventKind::Failed, Some("the previous status is failed")),
         (MemberEventKind::Leave, None),
         (MemberEventKind::Reap, None),
-        (MemberEventKind::Update, Some("for a member whose status was none")),
+        (MemberEventKind::Update, Some("the previous status is none")),
         (MemberEventKind::Join, None),
     ] {
         let members = [member.clone()].into_iter().collect();
@@ -164,10 +164,10 @@ fn clocks_only_advance_and_ones_own_events_come_after_all_received() {
     // Another member's event of the same time is nothing special.
     assert_eq!(history.event(event("a", 2)), None);
     assert_eq!(history.command(2, command("b")), None);
-    assert_finds(history.event(event("b", 3)), &["S1 Lamport", "its own event Lamport time 3"]);
-    assert_finds(history.event(event("a", 6)), &["S1 Lamport", "the event clock is only at 6"]);
-    assert_finds(history.event(event("a", 3)), &["S2 at most once", "(Lamport time 3) was delivered again"]);
-    assert_finds(history.event(event("c", 4)), &["S3 no phantom", "never sent"]);
+    assert_finds(history.event(event("b", 3)), &["S1 Lamport", "assigned Lamport time 3 to a new event"]);
+    assert_finds(history.event(event("a", 6)), &["S1 Lamport", "(the clock is at 6)"]);
+    assert_finds(history.event(event("a", 3)), &["S2 at most once", "(Lamport time 3) twice"]);
+    assert_finds(history.event(event("c", 4)), &["S3 no phantom", "which no member sent"]);
     assert_eq!(history.feed(&Observation::Input(&Input::Timeout)), None);
     history.cluster = Cluster::lan(4).seed(3).start();
     assert_finds(history.feed(&Observation::Input(&Input::Timeout)), &["S1 Lamport", "clocks"]);
@@ -187,11 +187,11 @@ fn answers_come_once_from_the_targets_and_before_the_end() {
     for fine in [ack(1, "n1"), responds(1, "n1"), ack(1, "n2"), ack(2, "n1")] {
         assert_eq!(history.event(fine), None);
     }
-    assert_finds(history.event(responds(1, "n1")), &["S4 query", "delivered twice"]);
-    assert_finds(history.event(ack(1, "n2")), &["S4 query", "delivered twice"]);
+    assert_finds(history.event(responds(1, "n1")), &["S4 query", "two acks or two responses"]);
+    assert_finds(history.event(ack(1, "n2")), &["S4 query", "two acks or two responses"]);
     let done = AnswerKind::Done { after: Duration::from_secs(1) };
     assert_eq!(history.event(Event::Answer(Answer { query: id(1), kind: done })), None);
-    assert_finds(history.event(ack(1, "n3")), &["S4 query", "after the query ended"]);
+    assert_finds(history.event(ack(1, "n3")), &["S4 query", "had already ended"]);
     assert_eq!(history.event(ack(2, "n3")), None, "another query is still open");
 }
 
@@ -269,7 +269,7 @@ fn what_an_earlier_run_received_is_not_delivered_again() {
         history.event_at(2, event(3)),
         &[
             "S2 at most once",
-            "(Lamport time 3) was delivered, but the node's snapshot already covers events up to 3",
+            "(Lamport time 3), although its snapshot marks all events up to Lamport time 3",
         ],
     );
     assert!(history.event_at(2, event(4)).is_none_or(|found| !found.contains("S2")));

@@ -20,7 +20,7 @@ fn token(node: &Node, words: &[&str]) -> (i32, String, String) {
 #[track_caller]
 fn assert_warns(node: &Node, words: &[&str], status: i32, expected: &str) {
     let (found, _, errors) = token(node, words);
-    let expected = format!("the store host \"alpha\" decides differently: {expected}");
+    let expected = format!("the store host \"alpha\" gives a different answer than this agent: {expected}");
     assert!(found == status && errors.contains(&expected), "{found} {errors}");
 }
 
@@ -58,7 +58,7 @@ fn token_commands_warn_when_the_store_host_decides_differently() {
     drop(store);
     until("the failure", || beta.get("ci", "/v1/acl/token/self?store-host").text() == "it is down");
     let (status, _, errors) = token(&beta, &may);
-    assert!(status == 0 && errors.contains("cannot check this with the store host \"alpha\""), "{errors}");
+    assert!(status == 0 && errors.contains("cannot verify this result with the store host \"alpha\""), "{errors}");
 }
 
 #[test]

@@ -82,7 +82,7 @@ async fn a_first_key_applies_to_open_connections_and_a_lost_file_does_not_remove
         assert_closed(&open).await;
         if base["access"].is_null() {
             assert_eq!(node.reload(&base).status, 200);
-            node.process.wait_for("the key stays in effect until a restart", 1);
+            node.process.wait_for("the previous RPC key stays in effect until the agent restarts", 1);
             assert!(node.connect(NO_TOKEN).await.unwrap().members().await.is_err());
         }
     }

@@ -57,7 +57,7 @@ async fn of_ten_thousand_events_at_once_the_newest_are_taken_in_their_order() {
     assert_eq!(text.lines().collect::<Vec<_>>(), expected);
     assert_eq!(
         queues.warnings()[0],
-        format!("Queue for handler '{script}' is full (20 events), dropping the oldest")
+        format!("Queue for handler '{script}' is full (20 events), dropping the oldest event")
     );
     while queues.warnings().len() < 2 {
         tokio::task::yield_now().await;

@@ -300,7 +300,7 @@ fn a_semaphore_has_as_many_holders_as_its_limit_consuls_among_them() {
     assert_eq!((output.status.code(), output.stdout.as_slice()), (Some(3), &b""[..]), "{output:?}");
     let output = store.command(&["lock", "-n=3", "job", "echo third"]).output().unwrap();
     assert!(
-        String::from_utf8_lossy(&output.stderr).contains("other clients use this lock with -n=2"),
+        String::from_utf8_lossy(&output.stderr).contains("with a limit of 2 (-n=2), but this client"),
         "{output:?}"
     );
     ours.signal("INT");

@@ -22,7 +22,7 @@ await 'EventMemberJoin: b' a.log
 tidings members; tidings members -wan; cat a.log
 "#;
     let Some(output) = run(script) else { return };
-    assert_has(&output, &["[fd00::1]:7946", "[fd00::1]:7947", "[fd00::1]:8302", "set it to [::]:8600"]);
+    assert_has(&output, &["[fd00::1]:7946", "[fd00::1]:7947", "[fd00::1]:8302", "set 'dns_addr' to [::]:8600"]);
     assert!(!output.contains("Waiting"), "{output}");
 }
 
@@ -39,7 +39,7 @@ fn a_dual_stack_host_waits_for_the_ip_version_of_its_cluster() {
 echo 'alive: old 10.0.0.2:7946' > snapshot
 tidings agent -node=a -retry-join=10.0.0.2 > a.log &
 tidings agent -node=b -bind=:7947 -rpc-addr=off -snapshot=snapshot > b.log &
-await 'which its cluster uses' a.log; await 'which its cluster uses' b.log
+await 'because its cluster uses IPv4' a.log; await 'because its cluster uses IPv4' b.log
 ip addr add 10.0.0.1/24 dev v0
 await EventMemberJoin a.log; await EventMemberJoin b.log; cat a.log b.log
 "#;

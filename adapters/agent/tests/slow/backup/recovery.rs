@@ -79,7 +79,7 @@ fn an_interrupted_restore_into_etcd_is_reported_until_it_is_repeated() {
     let flag = format!("-store=etcd://{}", etcd.client);
     let (agent, http) = start(dir.path(), "alpha", &[&flag]);
     let (exit, _, error) = run(http, &["restore", "-force"], &file);
-    assert!(exit == 1 && error.contains("run it again"), "{error}");
+    assert!(exit == 1 && error.contains("Run the restore again"), "{error}");
     agent.wait_for("Failed to restore a backup: the restore stopped", 1);
     drop(agent);
 

@@ -198,7 +198,7 @@ async fn errors_are_reported() {
     let mut etcd = Etcd::alone(&["--quota-backend-bytes=16384"]);
     let web = open(&etcd, "").register(Registration::new("web", 1).host("a").ttl(LONG)).unwrap();
     let error = timeout(TIMEOUT, web.accepted()).await.unwrap().unwrap_err().to_string();
-    assert!(error.contains("database space exceeded: compact and defragment it"), "{error}");
+    assert!(error.contains("database space exceeded: compact and defragment the etcd database"), "{error}");
     etcd.kill();
     let error = open(&etcd, "").list("web").await.unwrap_err();
     let expected = format!("etcd://{} is unavailable: ", etcd.client);
