@@ -105,7 +105,7 @@ pub enum Refusal {
         limit: u64,
     },
     /// It speaks no common protocol version.
-    #[error("member {node} speaks no protocol version that all members understand")]
+    #[error("member {node} does not support any protocol version that all other members support")]
     Version {
         /// The member.
         node: String,
@@ -171,7 +171,7 @@ pub enum Malformed {
     #[error("a number is out of range")]
     Range,
     /// A text is not UTF-8.
-    #[error("a text is not UTF-8")]
+    #[error("a string is not valid UTF-8")]
     Utf8,
     /// Values are nested too deeply.
     #[error("it is nested too deeply")]
@@ -183,7 +183,7 @@ pub enum Malformed {
     #[error("it is not a valid compressed stream")]
     Compression,
     /// An address has neither 4 nor 16 bytes.
-    #[error("an address has neither 4 nor 16 bytes")]
+    #[error("an IP address is not 4 or 16 bytes long")]
     Address,
     /// A required part is empty.
     #[error("a required part is empty")]

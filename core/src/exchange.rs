@@ -244,7 +244,7 @@ impl Node {
                 self.refuse_stream(id, StreamRefusal { refusal, reply: false });
             }
             _ => {
-                let refusal = Refusal::Other("a message that does not belong on this stream");
+                let refusal = Refusal::Other("unexpected message type on this stream");
                 self.refuse_stream(id, StreamRefusal { refusal, reply: false });
             }
         }

@@ -35,7 +35,8 @@ async fn the_page_lists_the_served_metrics_in_the_words_of_their_help() {
         (name.trim_matches('`').to_owned(), (kind.to_owned(), format!("{meaning}. Unit: {unit}.")))
     });
     let (listed, served): (BTreeMap<_, _>, _) = (rows.collect(), served().await);
-    let always = listed.iter().filter(|(_, (_, help))| !help.contains(". Reported only ")).map(|(name, _)| name);
+    let always =
+        listed.iter().filter(|(_, (_, help))| !help.contains(". Reported only ")).map(|(name, _)| name);
     for name in always.chain(served.keys()) {
         assert_eq!(listed.get(name), served.get(name), "{name}: on the page, and served");
     }

@@ -387,7 +387,10 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
     std::fs::write(dir.path().join("more.json"), r#"{"service":{"name":"a"},"check":{"name":"b"}}"#).unwrap();
 
     for (words, expected) in [
-        (&["register", "more.json"][..], "unexpected key 'check'; remove it, because a file with a 'service'"),
+        (
+            &["register", "more.json"][..],
+            "unexpected key 'check'; remove it, because a file with a 'service'",
+        ),
         (&["register"], "Specify either a file or -name."),
         (&["register", "s.json", "-name=x"], "Specify either a file or -name."),
         (

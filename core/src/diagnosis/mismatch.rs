@@ -95,8 +95,7 @@ fn keys(analysis: &mut Analysis<'_>) {
         let lack = who(&lack);
         let (using, lacking) = (analysis.listed(&users), analysis.listed(&lack));
         let seen = format!("The primary gossip key of {using} is not installed on {lacking}.");
-        let advice =
-            "Install the key on all members: run `tidings keys -install KEY` on a member that already has the key.";
+        let advice = "Install the key on all members: run `tidings keys -install KEY` on a member that already has the key.";
         let odd = if lack.len() <= users.len() { &lack } else { &users };
         analysis.note(ProblemKind::Keys, odd, &who(&have), seen, advice.to_owned(), false);
     }

@@ -214,7 +214,8 @@ fn link(analysis: &mut Analysis<'_>, a: usize, b: usize) {
         format!("UDP fails in both directions between {} and {}.{tcp}", analysis.name(a), analysis.name(b));
     let advice = if analysis.present().count() > 2 {
         "Each of these two members can reach other members, so check the routes and firewalls between the \
-         two hosts.".to_owned()
+         two hosts."
+            .to_owned()
     } else {
         format!(
             "Allow {protocols} between the two hosts. Check firewalls, security groups and published container ports."
@@ -358,7 +359,8 @@ fn past(analysis: &mut Analysis<'_>) {
     let is_well = |peer: &Peer| peer.tries > 0 && peer.small == peer.tries;
     let weigh = |peer: &Peer| if is_well(peer) { (missed(peer), 8) } else { (0, 0) };
     let (faulty, links) = find_faulty(analysis.pairs(weigh), |failed, _| failed < 3);
-    let advice = "If this happens again, run `tidings doctor` while the probes are failing, to get more detail.";
+    let advice =
+        "If this happens again, run `tidings doctor` while the probes are failing, to get more detail.";
     for who in faulty {
         let by = analysis.reporters_of(who, |peer| missed(peer) > 0);
         let seen =

@@ -85,9 +85,11 @@ fn describe_outvoted(why: Mismatch) -> Option<(ProblemKind, &'static str, &'stat
             "it has no gossip key and their traffic appears to be encrypted",
             "restart it with their gossip key (-encrypt, -keyring-file)",
         ),
-        Mismatch::Label => {
-            (ProblemKind::Refused, "its cluster name differs from theirs", "give it the same `cluster_name` as theirs")
-        }
+        Mismatch::Label => (
+            ProblemKind::Refused,
+            "its cluster name differs from theirs",
+            "give it the same `cluster_name` as theirs",
+        ),
         Mismatch::Version => (
             ProblemKind::Refused,
             "its protocol version is incompatible with theirs",

@@ -82,7 +82,10 @@ impl Registry {
         }
         at_most("registration", write.len(), RECORD_MAX)?;
         if self.remote.sent.len() >= SENT_MAX {
-            return Err(RegistryError::NotForwarded(to.to_string(), "too many writes are under way".into()));
+            return Err(RegistryError::NotForwarded(
+                to.to_string(),
+                "too many catalog writes are in progress".into(),
+            ));
         }
         let addr = member.addr();
         let dialled = swim.dial(cx, addr, Purpose::Registry);
@@ -139,7 +142,7 @@ impl Registry {
     }
 
     fn read_remote_write(&mut self, members: &Members, updates: &[u8]) -> Result<RegistryCommand, Refusal> {
-        const FOR_ANOTHER: Refusal = Refusal::Other("a catalog write that is for another agent to decide");
+        const FOR_ANOTHER: Refusal = Refusal::Other("a catalog write was forwarded to the wrong agent");
         let updates = read_updates(updates, self.table.seed(), &mut self.texts)
             .map_err(|error| malformed("registry stream", error))?;
         let me = &self.own.me;

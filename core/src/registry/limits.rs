@@ -21,11 +21,11 @@ pub(super) fn fits(key: &Key, body: &Body, max: usize) -> Result<(), RegistryErr
     match body {
         Body::Node(node) => {
             in_order("tagged addresses", &node.tagged_addresses)?;
-            in_order("node meta data", &node.meta)?;
+            in_order("node metadata", &node.meta)?;
         }
         Body::Service(service) => {
             short("service name", &service.name, ID_MAX)?;
-            in_order("service meta data", &service.meta)?;
+            in_order("service metadata", &service.meta)?;
             in_order("tagged addresses", &service.tagged_addresses)?;
         }
         Body::Check(check) => {
@@ -72,7 +72,7 @@ fn in_order<T>(what: &'static str, pairs: &[(Text, T)]) -> Result<(), RegistryEr
     if pairs.is_sorted_by(|a, b| a.0 < b.0) {
         Ok(())
     } else {
-        Err(RegistryError::Unusable { what, why: "must come in the order of their names, each once" })
+        Err(RegistryError::Unusable { what, why: "must be sorted by name, without duplicates" })
     }
 }
 

@@ -340,7 +340,7 @@ impl SyncSession {
             }
             Ok(true) => self.need(decoder.into_difference().unwrap_or_default(), out),
             Err(SketchError::TooManySymbols) => self.need_all(out),
-            Err(_) => return Err(Refusal::Other("coded symbols of a registry that contradict one another")),
+            Err(_) => return Err(Refusal::Other("the peer sent inconsistent catalog sync data")),
         }
         Ok(())
     }
@@ -421,7 +421,7 @@ impl SyncSession {
     }
 }
 
-const UNEXPECTED: Refusal = Refusal::Other("a registry message that does not belong here");
+const UNEXPECTED: Refusal = Refusal::Other("unexpected message during a catalog sync");
 
 fn fault(error: Malformed) -> Refusal {
     malformed("registry message", error)

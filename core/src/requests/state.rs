@@ -36,7 +36,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a client keeps a stream for reuse. Short, since a request on it is sent even if the server has died.
 const LINGER: Duration = Duration::from_millis(250);
 
-const UNEXPECTED: Refusal = Refusal::Other("a message about a request that does not belong here");
+const UNEXPECTED: Refusal = Refusal::Other("unexpected message on a request stream");
 
 #[derive(Clone, Debug)]
 pub(crate) struct Requests {
@@ -150,7 +150,7 @@ impl Requests {
             return Err(not_reached("it has left"));
         }
         if !known.identity.takes_requests() {
-            return Err(not_reached("it does not advertise support for requests, like older agents"));
+            return Err(not_reached("it does not support requests; it may run an older version"));
         }
         // A failed member may be back before gossip reports it.
         let (peer, addr) = (known.identity.name.clone(), known.addr());
@@ -269,7 +269,7 @@ impl Requests {
         let frame = match Frame::decode(message) {
             Ok(frame) if frame.tag == open.receive_nonce && frame.count == open.received => frame,
             Ok(_) => {
-                let refusal = Refusal::Other("a message about a request that belongs to another one");
+                let refusal = Refusal::Other("the message belongs to a different request");
                 return swim.refuse_stream(cx, id, refusal);
             }
             Err(error) => return swim.refuse_stream(cx, id, malformed("request", error)),

@@ -62,7 +62,9 @@ impl Audiences {
         }
         let what = format!(
             "the node delivered query {} to its application, although the query's filters exclude this \
-             node", query.name);
+             node",
+            query.name
+        );
         cx.violation("S4 query", "", what)
     }
 }

@@ -78,11 +78,10 @@ impl Conflicts {
                 None
             }
             Event::NameLost { matching, responses } if *matching > responses / 2 => {
-                let what =
-                    format!(
-                        "the node gave up its name in a name conflict, although it won the vote ({matching} of \
+                let what = format!(
+                    "the node gave up its name in a name conflict, although it won the vote ({matching} of \
                          {responses} responses)"
-                    );
+                );
                 cx.violation(NAME, cx.name, what)
             }
             _ => None,

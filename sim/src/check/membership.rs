@@ -164,7 +164,8 @@ impl Membership {
         }
         let what = format!(
             "the node sent a message about {} with incarnation {incarnation}, but that member has only reached \
-             incarnation {issued}", scene.names.text(member)
+             incarnation {issued}",
+            scene.names.text(member)
         );
         scene.cx.violation("M2 owner-only incarnation", scene.names.text(member), what)
     }
@@ -195,7 +196,9 @@ impl Membership {
                     name,
                     format!(
                         "the node is running and is not leaving, but its own state in its member list is \
-                         {:?}", new.state()),
+                         {:?}",
+                        new.state()
+                    ),
                 );
             }
         }
@@ -261,7 +264,8 @@ impl Membership {
         }
         let what = format!(
             "the node's member list shows {} with {}, but that member did not publish those tags at the listed \
-             incarnation", new.name(),
+             incarnation",
+            new.name(),
             describe_tags(&new.tags())
         );
         scene.cx.violation("S7 tags", new.name(), what)
@@ -325,10 +329,11 @@ pub(super) fn on_event(
         let itself = name == cx.name && !seen.notified.since.contains_key(&id);
         let change = before != after || member_event.kind == MemberEventKind::Update || itself;
         if !change || member_event.kind != MemberEventKind::Join && before == Status::None {
-            let what =
-                format!(
-                    "the node delivered a {} event for {name}, which is not valid when the previous status is \
-                     {before}", member_event.kind);
+            let what = format!(
+                "the node delivered a {} event for {name}, which is not valid when the previous status is \
+                     {before}",
+                member_event.kind
+            );
             return cx.violation(EVENTS, name, what);
         }
         let tags = &member.identity().meta;
@@ -364,7 +369,8 @@ pub(super) fn on_trace<R>(
             seen.live += usize::from(is_live(*after));
             seen.live -= usize::from(before.is_some_and(is_live));
             if let (Some(State::Left), State::Suspect | State::Dead) = (before, after) {
-                let what = format!("{member} had left the cluster, but the node changed its state to {after:?}");
+                let what =
+                    format!("{member} had left the cluster, but the node changed its state to {after:?}");
                 return cx.violation("M5 left stays left", member, what);
             }
             let legal = match (before, after) {

@@ -126,7 +126,9 @@ impl Nacks {
             return cx.violation(
                 NAME,
                 "",
-                format!("the node sent a nack for probe {seq}, although it had already relayed the target's ack"),
+                format!(
+                    "the node sent a nack for probe {seq}, although it had already relayed the target's ack"
+                ),
             );
         }
         let least = host.config().probe.nack_after();

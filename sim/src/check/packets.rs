@@ -112,8 +112,10 @@ impl Packets {
         if let Some(target) = buddy
             && !claims().any(|claim| claim.member == target && matches!(claim.update, Update::Suspect))
         {
-            let what = "the node pinged a member that it suspects, but left out the suspect message that lets the \
-                member refute the suspicion".into();
+            let what =
+                "the node pinged a member that it suspects, but left out the suspect message that lets the \
+                member refute the suspicion"
+                    .into();
             return cx.violation("M13 buddy", scene.names.text(target), what);
         }
         let claim_count = claims().count();

@@ -117,11 +117,10 @@ pub(super) fn on_trace<R>(
             if *transmits <= limit {
                 return None;
             }
-            let what =
-                format!(
-                    "the node sent the same update {transmits} times, but the retransmit limit for a cluster of \
+            let what = format!(
+                "the node sent the same update {transmits} times, but the retransmit limit for a cluster of \
                      {most} members is {limit}"
-                );
+            );
             cx.violation("M10 retransmit limit", "", what)
         }
         _ => None,
@@ -161,9 +160,11 @@ fn started<R>(
         && is_departed(after)
         && let Some(state) = after
     {
-        return cx.violation(ONE, target, format!(
-            "the node probed {target}, although its member list shows that member as {state:?}"
-        ));
+        return cx.violation(
+            ONE,
+            target,
+            format!("the node probed {target}, although its member list shows that member as {state:?}"),
+        );
     }
     let suspect = before == Some(State::Suspect) && after == Some(State::Suspect);
     seen.buddy = (suspect && host.config().suspicion.buddy).then(|| names.id(target));

@@ -119,7 +119,9 @@ fn at_rest<R: Rider>(
     if stats.health_score > 0 {
         let what = format!(
             "the node's local health score is still {} after an idle period, but should have returned to \
-             0", stats.health_score);
+             0",
+            stats.health_score
+        );
         return Err(violation(cluster, "L6 no livelock", host, what));
     }
     let queued = queued(&stats);
@@ -128,7 +130,9 @@ fn at_rest<R: Rider>(
             cluster,
             "L5 quiescence",
             host,
-            format!("the node's gossip queues still hold {queued} messages after an idle period, but should be empty"),
+            format!(
+                "the node's gossip queues still hold {queued} messages after an idle period, but should be empty"
+            ),
         ));
     }
     Ok(())

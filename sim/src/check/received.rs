@@ -116,14 +116,13 @@ pub(super) fn ignored<R>(
         );
         return cx.violation("M6 self is alive", "", what);
     }
-    let held = held.map_or("no entry for that member".into(), |(state, at)| format!(
-        "the state {state:?} at incarnation {at}"
-    ));
-    let what =
-        format!(
-            "the node received `{update}` about {name} at incarnation {incarnation}, but did not apply the message: \
+    let held = held.map_or("no entry for that member".into(), |(state, at)| {
+        format!("the state {state:?} at incarnation {at}")
+    });
+    let what = format!(
+        "the node received `{update}` about {name} at incarnation {incarnation}, but did not apply the message: \
              its member list still has {held}"
-        );
+    );
     cx.violation("M3 precedence", name, what)
 }
 

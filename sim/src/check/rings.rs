@@ -113,9 +113,7 @@ impl Rings {
             }
             if copies.to.contains(&to) && !is_shared(world.host(cx.host).node()?.members(), to) {
                 let after = cx.world_time.since(copies.since);
-                let what = format!(
-                    "the node sent the same update to the same member twice, {after:?} apart"
-                );
+                let what = format!("the node sent the same update to the same member twice, {after:?} apart");
                 return cx.violation("M18 told once", &world.name_at(to), what);
             }
             copies.to.push(to);

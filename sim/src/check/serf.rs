@@ -127,7 +127,8 @@ impl Serf {
             Event::User(event) => {
                 let ltime = event.ltime.0;
                 if !seen.delivered.insert(event_key(ltime, &event.name, &event.payload)) {
-                    let what = format!("the node delivered event {} (Lamport time {ltime}) twice", event.name);
+                    let what =
+                        format!("the node delivered event {} (Lamport time {ltime}) twice", event.name);
                     return cx.violation("S2 at most once", "", what);
                 }
                 // A `past` of 0 means an empty disk. A flipped bit can also make an event's time 0.
@@ -142,8 +143,10 @@ impl Serf {
                 if !tainted.concern_serf()
                     && !self.issued.contains(&event_key(0, &event.name, &event.payload))
                 {
-                    let what =
-                        format!("the node delivered event {} (Lamport time {ltime}), which no member sent", event.name);
+                    let what = format!(
+                        "the node delivered event {} (Lamport time {ltime}), which no member sent",
+                        event.name
+                    );
                     return cx.violation("S3 no phantom", "", what);
                 }
                 if seen.delivered_before.contains(event.ltime, &event.name, &event.payload) {
@@ -169,20 +172,18 @@ impl Serf {
                     && !is_held
                     && let Some(latest) = latest.filter(|latest| ltime <= *latest)
                 {
-                    let what =
-                        format!(
-                            "the node assigned Lamport time {ltime} to a new event, but the time must be higher than \
+                    let what = format!(
+                        "the node assigned Lamport time {ltime} to a new event, but the time must be higher than \
                              {latest}, which the node had already seen"
-                        );
+                    );
                     return cx.violation("S1 Lamport", "", what);
                 }
                 let now = host.node()?.clocks()[1];
                 if now <= ltime {
-                    let what =
-                        format!(
-                            "the node delivered an event with Lamport time {ltime}, but did not advance its event \
+                    let what = format!(
+                        "the node delivered an event with Lamport time {ltime}, but did not advance its event \
                              clock past that time (the clock is at {now})"
-                        );
+                    );
                     return cx.violation("S1 Lamport", "", what);
                 }
                 None
@@ -275,8 +276,13 @@ fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::A
     const NAME: &str = "S4 query";
     let id = answer.query;
     if seen.over.contains(&id) {
-        return cx.violation(NAME, "", "the node delivered an ack or response for a query that had already \
-            ended".into());
+        return cx.violation(
+            NAME,
+            "",
+            "the node delivered an ack or response for a query that had already \
+            ended"
+                .into(),
+        );
     }
     let (first, from) = match &answer.kind {
         AnswerKind::Ack { from } => (seen.acks.insert((id, from.to_string())), from),
@@ -295,12 +301,18 @@ fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::A
         );
     }
     if seen.queries.get(&id).is_some_and(|queries| queries.iter().all(|name| *name != **from)) {
-        return cx.violation(NAME, from, format!(
-            "{from} responded to a query, although the query's filters exclude that member"
-        ));
+        return cx.violation(
+            NAME,
+            from,
+            format!("{from} responded to a query, although the query's filters exclude that member"),
+        );
     }
     if first {
         return None;
     }
-    cx.violation(NAME, from, format!("the node delivered two acks or two responses from {from} for the same query"))
+    cx.violation(
+        NAME,
+        from,
+        format!("the node delivered two acks or two responses from {from} for the same query"),
+    )
 }

@@ -131,7 +131,8 @@ impl Transitions {
         let Some(Return { at, .. }) = back else {
             let what = format!(
                 "the node's member list showed {} as {:?} at {}, but the node let {} take over the name while it was \
-                 still in use", new.name(),
+                 still in use",
+                new.name(),
                 old.state(),
                 old.addr(),
                 new.addr()
@@ -147,7 +148,8 @@ impl Transitions {
         }
         let what = format!(
             "the node accepted a new address for {} without a higher incarnation (new: {}, old: {}), for the second \
-             time within {:?}", new.name(),
+             time within {:?}",
+            new.name(),
             new.incarnation(),
             old.incarnation(),
             at.since(before)

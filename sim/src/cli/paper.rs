@@ -86,8 +86,7 @@ impl Paper {
         }
         if self.rings && self.experiment != Experiment::Lifeguard {
             return Err(
-                "--rings applies only to `lifeguard`; `swim` already includes results for ring gossip"
-                    .into(),
+                "--rings applies only to `lifeguard`; `swim` already includes results for ring gossip".into(),
             );
         }
         let record = self.runs.as_deref().map(Record::open).transpose()?;

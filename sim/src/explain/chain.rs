@@ -175,7 +175,8 @@ fn by_itself(history: &MemberHistory, index: usize, step: &mut Step) -> Option<u
     }
     if matches!(change.what, ChangeKind::State { after: State::Forgotten, .. }) {
         step.details.push(
-            "a member that failed or left is forgotten (no longer gossiped about) after a timeout".into());
+            "a member that failed or left is forgotten (no longer gossiped about) after a timeout".into(),
+        );
         return before(history, index, change.host, change.at, |what| {
             matches!(what, ChangeKind::State { .. })
         });

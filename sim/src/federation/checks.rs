@@ -225,7 +225,9 @@ impl Simulation<'_> {
             Kind::Local(other) => format!("a request to {}", self.world.host(other).name()),
             Kind::First(watch) => format!("the first query to datacenter {}", about(watch)),
             Kind::Current(watch) => format!("a consistent query to datacenter {}", about(watch)),
-            Kind::Last(watch) | Kind::Change(watch) => format!("a repeated query to datacenter {}", about(watch)),
+            Kind::Last(watch) | Kind::Change(watch) => {
+                format!("a repeated query to datacenter {}", about(watch))
+            }
         }
     }
 
@@ -235,8 +237,12 @@ impl Simulation<'_> {
             CatalogVersion::decode(&reading.body).expect("gateways send valid answers");
         let Watch { agent, ref datacenter, responder, .. } = self.clients.watches[number];
         let (layout, local) = (&self.layout, self.layout.cluster_of(agent));
-        let what = || format!(
-            "{} was answered by the wrong cluster (number {cluster} in the script)", self.describe(question));
+        let what = || {
+            format!(
+                "{} was answered by the wrong cluster (number {cluster} in the script)",
+                self.describe(question)
+            )
+        };
         self.demand(layout.clusters[cluster].key == layout.clusters[local].key, CLOSED, agent, what)?;
         // Which claimant has the majority of gateways is known only once all of them are in the pool.
         let claimants = layout.claimants(local, datacenter);
@@ -353,10 +359,13 @@ impl Simulation<'_> {
         for member in wan.members().iter() {
             let key =
                 self.world.host_at(member.addr()).map(|host| layout.clusters[layout.cluster_of(host)].key);
-            let what =
-                || format!(
+            let what = || {
+                format!(
                     "{} is a member of the agent's WAN pool, although it does not have that pool's WAN \
-                     key", member.name());
+                     key",
+                    member.name()
+                )
+            };
             self.demand(key == Some(layout.clusters[local].key), CLOSED, agent, what)?;
         }
         let others: Vec<ClusterId> =

@@ -255,7 +255,11 @@ impl Table {
                     format!("{} (accepted range: {} .. {})", row.name, short(stated.low), short(stated.high))
                 })
                 .collect();
-            writeln!(f, "  known deviation from the paper: {}. The results differ because {because}", rows.join("; "))?;
+            writeln!(
+                f,
+                "  known deviation from the paper: {}. The results differ because {because}",
+                rows.join("; ")
+            )?;
         }
         Ok(())
     }

@@ -180,7 +180,9 @@ fn footer(report: &Report, html: &mut String) {
         if recording.items_left_out > 0 {
             format!(
                 " The charts leave out {} updates, because the report tracks only a limited \
-                 number.", number(recording.items_left_out as f64))
+                 number.",
+                number(recording.items_left_out as f64)
+            )
         } else {
             String::new()
         }

@@ -55,7 +55,9 @@ fn pasted(text: &str) -> Option<&'static str> {
     line.chars().find_map(|c| match c {
         '\u{a0}' | '\u{202f}' => Some("a no-break space; replace it with a regular space"),
         '\u{2018}'..='\u{201f}' => Some("a typographic quote; replace it with a straight double quote (\")"),
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some("a typographic dash; replace it with a plain hyphen (-)"),
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => {
+            Some("a typographic dash; replace it with a plain hyphen (-)")
+        }
         _ => None,
     })
 }
@@ -74,7 +76,10 @@ const SLIPS: [(&str, &str); 4] = [
         "invalid type: map, expected a sequence",
         "this section can be repeated, so its header needs double brackets: `[[...]]`",
     ),
-    ("wanted exactly 1 element, more than 1 element", "this table has several keys, but must have exactly one"),
+    (
+        "wanted exactly 1 element, more than 1 element",
+        "this table has several keys, but must have exactly one",
+    ),
     (
         "missing field `do`",
         "missing `do`; specify the action as `do.NAME = { ... }` (sim/docs/scripts.md lists the names)",

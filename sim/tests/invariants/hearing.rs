@@ -51,7 +51,11 @@ fn an_accused_member_refutes_in_the_same_step() {
         if of_itself {
             assert_finds(
                 found,
-                &["M6 self is alive", "about itself at incarnation 1, but did not refute", "own incarnation is still 1"],
+                &[
+                    "M6 self is alive",
+                    "about itself at incarnation 1, but did not refute",
+                    "own incarnation is still 1",
+                ],
             );
         } else {
             assert_eq!(found, None);
@@ -91,10 +95,13 @@ fn received_claims_about_others_count() {
         ),
         (dead("n9", 1), None),
         (alive("n2", 2, 1), None),
-        (alive("n9", 9, 1), Some(
+        (
+            alive("n9", 9, 1),
+            Some(
                 "received `alive` about n9 at incarnation 1, but did not apply the message: its member list \
                  still has no entry",
-            )),
+            ),
+        ),
     ] {
         let mut history = History::new();
         // That no host has issued the incarnations of n9 is another matter.
@@ -149,7 +156,11 @@ fn a_member_refutes_a_suspicion_in_a_push_pull_too() {
     }
     assert_finds(
         look(&mut history),
-        &["M6 self is alive", "about itself at incarnation 1, but did not refute", "own incarnation is still 1"],
+        &[
+            "M6 self is alive",
+            "about itself at incarnation 1, but did not refute",
+            "own incarnation is still 1",
+        ],
     );
 }
 

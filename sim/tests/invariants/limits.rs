@@ -88,7 +88,10 @@ fn tags_change_with_the_incarnation_and_the_application_is_notified() {
     let set = vec![("rack".into(), "b".into())];
     history.cluster.command(2, Command::UpdateTags { delete: Vec::new(), set, replace: false });
     history.cluster.run(Duration::from_secs(2));
-    assert_finds(look(&mut history), &["M16 events match state", "n0, n2", "no member event for this change"]);
+    assert_finds(
+        look(&mut history),
+        &["M16 events match state", "n0, n2", "no member event for this change"],
+    );
 }
 
 #[test]
@@ -141,10 +144,7 @@ fn direct_and_indirect_pings_notify_a_suspect() {
     let mut history = History::of(doubting());
     assert_eq!(history.suspicion("n1", 0, 10), None);
     assert_eq!(sent(&mut history, 1, ping()), None, "another member is no suspect");
-    assert_finds(
-        sent(&mut history, 2, ping()),
-        &["M13 buddy", "n0, n2", "left out the suspect message"],
-    );
+    assert_finds(sent(&mut history, 2, ping()), &["M13 buddy", "n0, n2", "left out the suspect message"]);
 }
 
 #[test]

@@ -114,7 +114,11 @@ fn a_name_must_be_held_where_it_was_left() {
     assert_eq!(history.after(secs(20)), None, "there is still time");
     assert_finds(
         history.after(secs(400)),
-        &["M15 conflict", "at 10.0.0.2:7946 won the conflict", "n2 still maps that name to a different address"],
+        &[
+            "M15 conflict",
+            "at 10.0.0.2:7946 won the conflict",
+            "n2 still maps that name to a different address",
+        ],
     );
 }
 

@@ -113,10 +113,7 @@ fn nothing_is_sent_too_often_too_large_or_with_an_unissued_incarnation() {
         sent(payload)
     };
     assert_eq!(suspect(1), None);
-    assert_finds(
-        suspect(2),
-        &["M2 owner-only incarnation", "n0, n2", "has only reached incarnation 1"],
-    );
+    assert_finds(suspect(2), &["M2 owner-only incarnation", "n0, n2", "has only reached incarnation 1"]);
     let health = |after| History::new().decide(Cause::Timer, Decision::Awareness { before: 0, after });
     assert_eq!(health(7), None);
     assert_finds(health(8), &["M12 LHM bounds", "health score is 8, but the score must stay below 8"]);
@@ -127,7 +124,10 @@ fn the_application_gets_changes_only() {
     let mut history = History::new();
     let member = history.cluster.member(0, 1).unwrap();
     for (kind, wrong) in [
-        (MemberEventKind::Join, Some("member-join event for n1, which is not valid when the previous status is alive")),
+        (
+            MemberEventKind::Join,
+            Some("member-join event for n1, which is not valid when the previous status is alive"),
+        ),
         (MemberEventKind::Update, Some("address and tags did not change")),
         (MemberEventKind::Failed, None),
         (MemberEventKind::Failed, Some("the previous status is failed")),
@@ -267,10 +267,7 @@ fn what_an_earlier_run_received_is_not_delivered_again() {
     };
     assert_finds(
         history.event_at(2, event(3)),
-        &[
-            "S2 at most once",
-            "(Lamport time 3), although its snapshot marks all events up to Lamport time 3",
-        ],
+        &["S2 at most once", "(Lamport time 3), although its snapshot marks all events up to Lamport time 3"],
     );
     assert!(history.event_at(2, event(4)).is_none_or(|found| !found.contains("S2")));
 }

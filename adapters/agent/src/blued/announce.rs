@@ -87,10 +87,10 @@ impl Blued {
         while let Some(notice) = events.next().await {
             match notice {
                 Notice::Event(event) => self.on_event(&event).await,
-                Notice::Missed(count) => {
-                    self.warn(format_args!("{count} events dropped, so this agent may not know about some services \
-                        that are registered on Blued agents"))
-                }
+                Notice::Missed(count) => self.warn(format_args!(
+                    "{count} events dropped, so this agent may not know about some services \
+                        that are registered on Blued agents"
+                )),
                 _ => {}
             }
         }

@@ -145,8 +145,10 @@ impl Blued {
         let apps = match self.0.file.open(path) {
             Ok(apps) => apps,
             Err(error) => {
-                self.warn(format_args!("failed to restore the apps that were registered before the agent restarted: \
-                    {error}"));
+                self.warn(format_args!(
+                    "failed to restore the apps that were registered before the agent restarted: \
+                    {error}"
+                ));
                 return;
             }
         };

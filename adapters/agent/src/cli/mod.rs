@@ -325,8 +325,10 @@ fn run_client<F: Parser>(
 
 fn warn_of_late_flags(command: clap::Command, words: &[OsString], terminal: &mut Terminal<'_>) {
     for flag in flags::late(command, words) {
-        terminal.warn(format_args!("{flag} is treated as an argument, not a flag: flags must come first, before \
-                                    all other arguments"));
+        terminal.warn(format_args!(
+            "{flag} is treated as an argument, not a flag: flags must come first, before \
+                                    all other arguments"
+        ));
     }
 }
 
@@ -373,6 +375,7 @@ fn hint_for_rpc_key(failure: &str) -> Option<&'static str> {
     let needs_key = [error_text::AUTHENTICATION_REQUIRED, error_text::INVALID_AUTHENTICATION_TOKEN];
     let needs_key = needs_key.iter().any(|end| failure.ends_with(end));
     needs_key.then_some(
-        "the agent requires authentication; pass its 'rpc_auth' key with -rpc-auth, or an ACL token with -token-file",
+        "the agent requires authentication; pass its 'rpc_auth' key in $TIDINGS_RPC_AUTH or with -rpc-auth, or an ACL token with \
+         -token-file",
     )
 }

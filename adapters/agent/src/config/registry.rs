@@ -237,10 +237,11 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
         (None, "") if settings.dev => Ok(Some(StoreConfig::Memory)),
         (None, "") | (Some(false), _) => Ok(None),
         (Some(true), _) if settings.dev => Ok(Some(StoreConfig::Memory)),
-        (Some(true), _) if settings.data_dir.is_empty() => {
-            wrong("-store writes keys, sessions and locks to disk, so it needs a data directory: set \
-                -data-dir".to_owned())
-        }
+        (Some(true), _) if settings.data_dir.is_empty() => wrong(
+            "-store writes keys, sessions and locks to disk, so it needs a data directory: set \
+                -data-dir"
+                .to_owned(),
+        ),
         (Some(true), _) => Ok(Some(StoreConfig::Disk)),
         // The value may contain a password.
         (None, _) => wrong(

@@ -44,8 +44,7 @@ const ACL: &str = "/v1/acl/";
 /// Logged like reads: they come every few seconds, and would bury the changes.
 const HEARTBEATS: [&str; 3] = ["/v1/session/renew/", "/v1/agent/check/pass/", "/v1/agent/check/update/"];
 
-const CROSS_SITE: &str =
-    "Permission denied: cross-site request refused: the Origin header does not match the Host header, and no token is \
+const CROSS_SITE: &str = "Permission denied: cross-site request refused: the Origin header does not match the Host header, and no token is \
      set";
 
 impl ConsulApi {

@@ -177,8 +177,10 @@ impl Gateway {
             strangers(&wan, &lan, datacenter).iter().map(|it| it.name().to_owned()).collect();
         for name in now.iter().filter(|name| !known.contains(name)) {
             let text = "claims this datacenter's name but is not a member of this cluster";
-            self.log
-                .warn("wan", format_args!("Gateway {name:?} {text}: each cluster needs its own -datacenter name"));
+            self.log.warn(
+                "wan",
+                format_args!("Gateway {name:?} {text}: each cluster needs its own -datacenter name"),
+            );
         }
         *known = now;
     }

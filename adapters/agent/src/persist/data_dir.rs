@@ -90,7 +90,10 @@ impl DataDir {
             log.warn("store", text);
         }
         if let Err(error) = files::replace_now(&self.path.join(DATACENTER), datacenter.as_bytes()) {
-            log.warn("agent", format_args!("Failed to save the datacenter name in the data directory: {error}"));
+            log.warn(
+                "agent",
+                format_args!("Failed to save the datacenter name in the data directory: {error}"),
+            );
         }
     }
 

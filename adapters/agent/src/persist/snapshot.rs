@@ -81,8 +81,7 @@ impl SnapshotFile {
         if restored.left && rejoin {
             log.info("serf", format_args!("Ignoring previous leave in snapshot"));
         } else if restored.left {
-            let advice =
-                "use -join or -retry-join to join again, or use -rejoin to rejoin the members in the snapshot even \
+            let advice = "use -join or -retry-join to join again, or use -rejoin to rejoin the members in the snapshot even \
                  after a leave";
             log.warn(
                 "agent",

@@ -186,8 +186,10 @@ impl<'a> Connection<'a> {
         let others = all.fetch_add(bytes, Ordering::Relaxed).saturating_sub(before);
         all.fetch_sub(before, Ordering::Relaxed);
         if bytes > before && bytes > AHEAD_BYTES_MAX && others + bytes > UNFINISHED_BYTES_MAX {
-            return Err(self.close_on(format_args!("closing connection: incomplete requests from clients are using too \
-                much memory")));
+            return Err(self.close_on(format_args!(
+                "closing connection: incomplete requests from clients are using too \
+                much memory"
+            )));
         }
         Ok(())
     }

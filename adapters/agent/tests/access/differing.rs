@@ -58,7 +58,10 @@ fn token_commands_warn_when_the_store_host_decides_differently() {
     drop(store);
     until("the failure", || beta.get("ci", "/v1/acl/token/self?store-host").text() == "it is down");
     let (status, _, errors) = token(&beta, &may);
-    assert!(status == 0 && errors.contains("cannot verify this result with the store host \"alpha\""), "{errors}");
+    assert!(
+        status == 0 && errors.contains("cannot verify this result with the store host \"alpha\""),
+        "{errors}"
+    );
 }
 
 #[test]

@@ -281,7 +281,11 @@ fn commands_make_tokens_and_take_them_from_files() {
     assert_eq!(node.command(&["kv", "put", "app/a", "1"], &ci).0, 0);
     assert_eq!(node.command(&["kv", "get", "-token-file=ci.token", "app/a"], &[]).1, "1\n");
     assert!(node.command(&["kv", "get", "-token-file=absent", "app/a"], &ci).2.contains("open absent"));
-    assert!(node.command(&["kv", "export"], &ci).2.contains("ACLs can hide keys that this token is not allowed to read"));
+    assert!(
+        node.command(&["kv", "export"], &ci)
+            .2
+            .contains("ACLs can hide keys that this token is not allowed to read")
+    );
     assert_eq!(node.command(&["kv", "export", "app/"], &ci).2, "");
     let may = |right, name| node.command(&["token", "may", right, name], &ci);
     assert_eq!(

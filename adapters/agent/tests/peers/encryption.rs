@@ -112,7 +112,9 @@ fn a_rotation_stops_for_who_does_not_answer_and_goes_on_afterwards() {
     assert_eq!(stopped.status, Some(1));
     assert!(stopped.stdout.contains("    New key installed: 2/2\n"), "{stopped:?}");
     assert!(
-        stopped.stdout.contains("Error rotating key: these members are marked as failed: c. If the rotation continued"),
+        stopped
+            .stdout
+            .contains("Error rotating key: these members are marked as failed: c. If the rotation continued"),
         "{stopped:?}"
     );
 

@@ -22,7 +22,10 @@ await 'EventMemberJoin: b' a.log
 tidings members; tidings members -wan; cat a.log
 "#;
     let Some(output) = run(script) else { return };
-    assert_has(&output, &["[fd00::1]:7946", "[fd00::1]:7947", "[fd00::1]:8302", "set 'dns_addr' to [::]:8600"]);
+    assert_has(
+        &output,
+        &["[fd00::1]:7946", "[fd00::1]:7947", "[fd00::1]:8302", "set 'dns_addr' to [::]:8600"],
+    );
     assert!(!output.contains("Waiting"), "{output}");
 }
 

@@ -308,8 +308,11 @@ impl Leadership {
         let Leadership { guard, mut state, .. } = self;
         drop(guard);
         if timeout_at(free, over(&mut state)).await.is_err() {
-            return Err(Error::unreachable("the store", "the resignation did not reach it before the election TTL \
-                expired"));
+            return Err(Error::unreachable(
+                "the store",
+                "the resignation did not reach it before the election TTL \
+                expired",
+            ));
         }
         let error = state.borrow().error.clone();
         error.map_or(Ok(()), Err)

@@ -64,7 +64,7 @@ impl Border {
                 Outcome::Unknown(reason) => failure(reason, Duration::ZERO, true),
             },
             Ok(Err(error)) => failure(
-                format!("the answer of gateway {gateway:?} cannot be read: {error}"),
+                format!("cannot decode the response from gateway {gateway:?}: {error}"),
                 Duration::ZERO,
                 true,
             ),

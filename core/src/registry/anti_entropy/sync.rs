@@ -199,7 +199,7 @@ impl Registry {
             self.on_session_ended(cx, swim, id, complete);
         } else {
             // This is reported back to `on_stream_failed`.
-            swim.stream_failed(cx, id, "the peer closed the stream without an answer");
+            swim.stream_failed(cx, id, "the peer closed the connection without responding");
         }
     }
 

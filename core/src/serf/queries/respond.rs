@@ -269,11 +269,11 @@ impl Serf {
         let to = SocketAddr::new(relay.addr, relay.port);
         let most = cx.config.queries.response_size_limit.min(USER_EVENT_MAX).max(swim.message_max(cx));
         if relay.inner.len() > most {
-            return cx.refuse(from, Refusal::Other("a relay of more than a response may have"));
+            return cx.refuse(from, Refusal::Other("a relayed query response exceeds the size limit"));
         }
         if relay.inner.first() != Some(&(SerfType::QueryResponse as u8)) {
             // Only responses are relayed; anything else would seem to come from this node.
-            return cx.refuse(from, Refusal::Other("a relay of something other than a response"));
+            return cx.refuse(from, Refusal::Other("a relayed message is not a query response"));
         }
         if to != swim.addr {
             let message = user_message(|out| out.extend_from_slice(relay.inner));

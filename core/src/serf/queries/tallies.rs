@@ -58,7 +58,7 @@ impl Tally for KeyVote {
             Some(serf::KeyResponse { result, message, keys, primary_key: primary }) => {
                 self.tally.record(from, keys::KeyAnswer { result, message, keys, primary });
             }
-            None => self.tally.record_failure(from, "the answer cannot be understood"),
+            None => self.tally.record_failure(from, "cannot decode the member's response"),
         }
         self.tally.is_complete()
     }

@@ -23,7 +23,7 @@ impl Swim {
             return Err(Refusal::Other("a member without a name"));
         }
         if cx.config.members.validate_names && !valid_name(claim.name) {
-            return Err(Refusal::Other("a member's name holds characters that are not allowed"));
+            return Err(Refusal::Other("a member's name contains invalid characters"));
         }
         datacenter_refusal(cx, claim.name, claim.meta).map_or(Ok(()), Err)?;
         if !allowed(cx, claim.addr) {

@@ -154,7 +154,7 @@ impl Swim {
         result: Result<Vec<SocketAddr>, String>,
     ) {
         cx.timers.cancel(&Key::Resolve(id));
-        // The answer may come after the look-up timed out.
+        // The answer may come after the DNS lookup timed out.
         let Some((join_id, host)) = self.joins.resolving.remove(&id) else { return };
         let Some(mut join) = self.joins.joins.remove(&join_id) else { return };
         join.running -= 1;
@@ -179,7 +179,7 @@ impl Swim {
 
     /// A look-up took too long.
     pub(crate) fn on_resolve_over(&mut self, cx: &mut Context, id: ResolveId) {
-        self.on_resolved(cx, id, Err("the look-up timed out".into()));
+        self.on_resolved(cx, id, Err("the DNS lookup timed out".into()));
     }
 
     /// One address worked.

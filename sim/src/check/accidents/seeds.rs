@@ -36,11 +36,10 @@ impl RestartedSeeds {
         if let Some((&host, _)) = self.due.iter().find(|(_, due)| **due < world.now()) {
             self.due.remove(&host);
             let members = vec![world.host(host).name().to_owned()];
-            let what =
-                format!(
-                    "a seed node restarted and was probed by a member, but did not rejoin the cluster within \
+            let what = format!(
+                "a seed node restarted and was probed by a member, but did not rejoin the cluster within \
                      {REJOIN_TIME:?} of that probe"
-                );
+            );
             return Some(Violation {
                 invariant: "L11 restarted seed".into(),
                 at: world.now(),

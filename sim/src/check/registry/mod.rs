@@ -129,7 +129,9 @@ impl Registries {
             let this_run = record.stamp().generation >= node.config().registry.generation;
             if before.known && !this_run && !issued.has(record) {
                 let what = format!(
-                    "after a restart, the node has a record of its own that it never wrote: {}", of(record));
+                    "after a restart, the node has a record of its own that it never wrote: {}",
+                    of(record)
+                );
                 return cx.violation("R1 owner writes", "", what);
             }
             issued.add(record.key(), record.stamp(), Some(record.digest()));

@@ -52,9 +52,12 @@ impl Readers {
         let Some(shown) = self.0.node(name) else {
             // A member that has not left must be shown.
             let hidden = matches!(status(name), Status::None | Status::Left);
-            return (!hidden).then(|| wrong(READS, format!(
-                "{name} is a member and has not left, but is missing from the node's catalog"
-            )))?;
+            return (!hidden).then(|| {
+                wrong(
+                    READS,
+                    format!("{name} is a member and has not left, but is missing from the node's catalog"),
+                )
+            })?;
         };
         let owner = shown.owner();
         if matches!(status(owner), Status::None | Status::Left) {
@@ -70,24 +73,37 @@ impl Readers {
             return wrong(
                 "R6 member death",
                 format!(
-                    "{name} has failed, but the catalog shows its health as {} instead of critical", shown.health()),
+                    "{name} has failed, but the catalog shows its health as {} instead of critical",
+                    shown.health()
+                ),
             );
         }
         let held = shown.services().chain(shown.checks()).map(|it| it.record());
         let stray = held.into_iter().find(|record| view.get(record.key()) != Some(*record));
         if let Some(record) = stray {
-            return wrong(READS, format!(
-                "the node's catalog shows a record that does not match the records that the node stores: \
-                 {}", of(record)));
+            return wrong(
+                READS,
+                format!(
+                    "the node's catalog shows a record that does not match the records that the node stores: \
+                 {}",
+                    of(record)
+                ),
+            );
         }
         let known = shown.services().find(|it| {
             let name = it.record().service().map_or("", |service| &*service.name);
             !self.0.service(name).any(|found| found.shown.record() == it.record())
         });
-        known
-            .map(|it| wrong(READS, format!(
-                "a service instance is in the catalog, but a lookup by service name does not return it: \
-                 {}", of(it.record()))))?
+        known.map(|it| {
+            wrong(
+                READS,
+                format!(
+                    "a service instance is in the catalog, but a lookup by service name does not return it: \
+                 {}",
+                    of(it.record())
+                ),
+            )
+        })?
     }
 }
 
@@ -131,8 +147,12 @@ pub(super) fn own_write(
         _ => true,
     };
     (!fulfilled).then(|| {
-        cx.violation(READS, "", format!(
-            "a catalog write succeeded, but a read on the same node does not show the change: {command:?}"
-        ))
+        cx.violation(
+            READS,
+            "",
+            format!(
+                "a catalog write succeeded, but a read on the same node does not show the change: {command:?}"
+            ),
+        )
     })?
 }

@@ -85,7 +85,10 @@ impl RecordHistory {
             old.filter(|old| (old.stamp() >= new.stamp()) && !(scene.tainted && old.stamp() == new.stamp()))
         {
             let what = format!(
-                "the node replaced a record with a version that is not newer; before: {}; after: {}", of(old), of(new));
+                "the node replaced a record with a version that is not newer; before: {}; after: {}",
+                of(old),
+                of(new)
+            );
             return wrong("R2 version order", what);
         }
         let floor = scene.floor(owner);
@@ -101,7 +104,9 @@ impl RecordHistory {
         if let Some(buried) = buried.filter(|buried| **buried >= new.stamp()) {
             let what = format!(
                 "the node brought back a deleted record: {}; the last version before the deletion was \
-                 {buried}", of(new));
+                 {buried}",
+                of(new)
+            );
             return wrong("R5 no resurrection", what);
         }
         (scene.status(owner) == Status::None && !scene.forgotten.contains(owner)).then(|| {
@@ -142,10 +147,11 @@ impl RecordHistory {
         let left = |owner: &&Arc<str>| self.owners.get(*owner).is_some_and(|count| *count > 0);
         let unknown = |owner: &&Arc<str>| scene.status(owner) == Status::None;
         let owner = scene.forgotten.iter().find(|owner| left(owner) && unknown(owner))?;
-        let what =
-            format!(
-                "the node removed {owner} from its member list, but still stores {} of that member's \
-                 records", self.owners[owner]);
+        let what = format!(
+            "the node removed {owner} from its member list, but still stores {} of that member's \
+                 records",
+            self.owners[owner]
+        );
         scene.cx.violation("R6 member death", owner, what)
     }
 }

@@ -121,10 +121,11 @@ impl Ttls {
             self.due.pop_first();
             let Some(check) = node.check(&id) else { continue };
             if check.status != Health::Critical {
-                let what =
-                    format!(
-                        "check {id} is still {} at {last}, but it should be critical because its TTL expired at \
-                         {ends}", check.status);
+                let what = format!(
+                    "check {id} is still {} at {last}, but it should be critical because its TTL expired at \
+                         {ends}",
+                    check.status
+                );
                 return cx.violation("R4 TTL not late", "", what);
             }
         }

@@ -68,10 +68,11 @@ impl Writes {
             None => !issued.deleted_since(key, **stamp),
         });
         lost.map(|(key, stamp)| {
-            let what =
-                format!(
-                    "the node acknowledged a catalog write, but lost it in a restart (node {}, ID {}, version \
-                     {stamp})", key.node, key.id);
+            let what = format!(
+                "the node acknowledged a catalog write, but lost it in a restart (node {}, ID {}, version \
+                     {stamp})",
+                key.node, key.id
+            );
             cx.violation("R7 reads see own writes", "", what)
         })?
     }

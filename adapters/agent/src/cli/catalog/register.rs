@@ -193,8 +193,10 @@ fn stanzas(file: &str) -> Result<Vec<(String, Value)>, Failure> {
         return Ok(vec![("service".to_owned(), object.into())]);
     }
     if let Some(other) = object.keys().next() {
-        let why = format!("unexpected key '{other}'; remove it, because a file with a 'service' or 'services' key \
-                           cannot have other top-level keys");
+        let why = format!(
+            "unexpected key '{other}'; remove it, because a file with a 'service' or 'services' key \
+                           cannot have other top-level keys"
+        );
         return Err(failed(&why));
     }
     let mut found = Vec::new();

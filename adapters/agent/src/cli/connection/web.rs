@@ -390,9 +390,11 @@ impl HttpClient {
             path.contains("recurse") && reply.headers.contains_key("x-consul-results-filtered-by-acls");
         let warning =
             reply.headers.get("x-tidings-warning").map(|text| String::from_utf8_lossy(text.as_bytes()));
-        let warning = warning
-            .or(is_partial.then_some("results may be incomplete: ACLs can hide keys that this token is not \
-                                      allowed to read".into()));
+        let warning = warning.or(is_partial.then_some(
+            "results may be incomplete: ACLs can hide keys that this token is not \
+                                      allowed to read"
+                .into(),
+        ));
         // It is printed at once, since the command may go on for ever.
         if let Some(warning) = warning.filter(|_| reads) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));

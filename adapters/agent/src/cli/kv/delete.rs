@@ -39,8 +39,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     match (flags.cas, flags.modify_index) {
         (true, _) if flags.recurse => return wrong("-cas cannot be combined with -recurse."),
         (true, None | Some(0)) => {
-            return wrong("-cas requires a nonzero -modify-index. To see the key's ModifyIndex, run `tidings kv get \
-                          -detailed KEY`.");
+            return wrong(
+                "-cas requires a nonzero -modify-index. To see the key's ModifyIndex, run `tidings kv get \
+                          -detailed KEY`.",
+            );
         }
         (false, Some(_)) => return wrong("-modify-index requires -cas."),
         _ => {}

@@ -71,7 +71,8 @@ impl Child {
         }
         let process = command.envs(env.iter().copied()).spawn()?;
         let id = process.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
-        let id = id.ok_or_else(|| io::Error::other("started the command, but could not get its process ID"))?;
+        let id =
+            id.ok_or_else(|| io::Error::other("started the command, but could not get its process ID"))?;
         Ok(Child { process, id, is_group_leader, guard: None })
     }
 

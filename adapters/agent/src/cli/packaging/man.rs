@@ -93,12 +93,12 @@ pub(super) fn command(command: &Command) -> String {
     page
 }
 
-/// The usage line of a command's help, and the paragraph below it.
+/// The usage line of a command's help, and the indented paragraphs below it as one.
 pub(super) fn synopsis_and_description(command: &Command) -> (String, String) {
     let usage = (command.usage)();
     let (synopsis, rest) = usage.split_once('\n').expect("a line of usage");
-    let description = rest.trim_start().split("\n\n").next().unwrap_or_default();
-    let lines: Vec<&str> = description.lines().map(str::trim).collect();
+    let description = rest.lines().take_while(|line| line.is_empty() || line.starts_with(' '));
+    let lines: Vec<&str> = description.map(str::trim).filter(|line| !line.is_empty()).collect();
     (synopsis.trim_start_matches("Usage: ").to_owned(), lines.join(" "))
 }
 

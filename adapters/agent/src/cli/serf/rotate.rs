@@ -223,8 +223,7 @@ enum RotationError {
 
 impl std::fmt::Display for RotationError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        const GOES_ON: &str =
-            "Members can still communicate while the rotation is incomplete. Run this command again to resume the \
+        const GOES_ON: &str = "Members can still communicate while the rotation is incomplete. Run this command again to resume the \
              rotation";
         let list = |names: &BTreeSet<String>| {
             names.iter().map(|name| EscapedText(name).to_string()).collect::<Vec<_>>().join(", ")

@@ -19,8 +19,11 @@ const KEYS: &[(&str, &str)] = &[
     ("bind_addr serf_lan", "use `bind`"),
     ("advertise_addr advertise_addr_ipv4 advertise_addr_ipv6", "use `advertise`"),
     ("client_addr addresses", SERVED),
-    ("ports", "specify each port as part of the matching address setting: `bind`, `http_addr`, `dns_addr` or \
-        `wan_bind`"),
+    (
+        "ports",
+        "specify each port as part of the matching address setting: `bind`, `http_addr`, `dns_addr` or \
+        `wan_bind`",
+    ),
     ("unix_sockets", "use `rpc_socket_mode`, which also sets the permissions of the HTTP socket"),
     ("encrypt", "use `encrypt_key`"),
     ("disable_keyring_file", "remove it; gossip keys are written to disk only if `keyring_file` is set"),

@@ -185,9 +185,12 @@ async fn page(
     prefix: Bytes,
     cursor: &str,
 ) -> Result<Response, Response> {
-    let invalid =
-        |_| Response::bad("the page parameter must be either empty or the X-Tidings-Next-Page value from the previous \
-            response");
+    let invalid = |_| {
+        Response::bad(
+            "the page parameter must be either empty or the X-Tidings-Next-Page value from the previous \
+            response",
+        )
+    };
     let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
     let is_full = |entries: &[Entry]| entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
     let target = |from| visible.target(ReadTarget::Page { prefix: prefix.clone(), from });

@@ -76,8 +76,9 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
             ("store-duplicate", hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
         }
         StoreState::Replaced(replaced) => {
-            let seen =
-                format!("The store on this host is not the store that the cluster has been using. {ALL_FAIL}");
+            let seen = format!(
+                "The store on this host is not the store that the cluster has been using. {ALL_FAIL}"
+            );
             ("store-replaced", vec![replaced.host], seen)
         }
         StoreState::Here { .. } => (

@@ -123,8 +123,10 @@ fn resolved(settings: &mut Settings, found: &mut Findings) -> Option<AgentConfig
             return None;
         }
     }
-    found.warn("Warning: validation stopped early, so there may be more problems. Fix the ones listed, then run \
-        -check-config again");
+    found.warn(
+        "Warning: validation stopped early, so there may be more problems. Fix the ones listed, then run \
+        -check-config again",
+    );
     None
 }
 
@@ -147,8 +149,13 @@ fn check_definitions(config: &AgentConfig, found: &mut Findings) {
 fn check_gateway(config: &AgentConfig, found: &mut Findings) {
     let Some(gateway) = &config.registry.wan.gateway else { return };
     if let Err(error) = gateway.core(&config.core, &config.registry.datacenter).validate() {
-        found.add(&format!("The gateway cannot join the WAN pool, where it is named NODE_NAME.DATACENTER: \
-            {error}"), None);
+        found.add(
+            &format!(
+                "The gateway cannot join the WAN pool, where it is named NODE_NAME.DATACENTER: \
+            {error}"
+            ),
+            None,
+        );
     }
     if let Some(warning) = config.shared_key_warning() {
         found.warn(&format!("Warning: {warning}"));

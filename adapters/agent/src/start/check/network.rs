@@ -25,9 +25,10 @@ pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {
             found.add(&format!("'{key}' is {addr}, but {} is not an address of this host", addr.ip()), None);
         }
         for (other, other_addr) in listeners[..index].iter().filter(|(_, other)| overlap(addr, *other)) {
-            let problem =
-                format!("'{other}' ({other_addr}) and '{key}' ({addr}) use the same port; change the port of one of \
-                    them");
+            let problem = format!(
+                "'{other}' ({other_addr}) and '{key}' ({addr}) use the same port; change the port of one of \
+                    them"
+            );
             found.add(&problem, None);
         }
     }

@@ -80,9 +80,10 @@ impl Member {
     /// Calls a function with the node's current catalog.
     fn inspect<T>(&self, inspect: impl FnOnce(&Catalog) -> T) -> Result<T, Error> {
         if !self.node.config().registry.enabled {
-            let words =
-                format!(
-                    "the service catalog is disabled on node {:?}: set `registry.enabled`", self.node.config().name);
+            let words = format!(
+                "the service catalog is disabled on node {:?}: set `registry.enabled`",
+                self.node.config().name
+            );
             return Err(Error::Unsupported(words));
         }
         if self.node.changes().has_changed().is_err() {
