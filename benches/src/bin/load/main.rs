@@ -2,7 +2,8 @@
 //!
 //! The agent serves HTTP and DNS on loopback. Clients with persistent connections send requests as fast as they get
 //! responses, for SECONDS (default 2) per row. Clients and agent share the machine, so each row also shows the agent's CPU
-//! time per response. With `--consul`, the same load then runs against a single Consul server.
+//! time per response. With `--consul`, the same load then runs against a single Consul server. Both write to a data
+//! directory.
 //!
 //! *Repeated* requests are identical, so the agent can cache its response. *Uncached* ones each have a unique parameter.
 //! *While others register*, every hundredth request registers another service. The blocking queries all wait for one
@@ -18,7 +19,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use report::Row;
-use server::{Program, Server, Storage};
+use server::{Program, Server};
 use tidings_benches::fleet::{self, Failure, Options};
 use tidings_benches::srv;
 use tidings_benches::web::Connection;
@@ -55,7 +56,7 @@ async fn run(program: &Program, span: Duration) -> Result<Vec<Row>, Failure> {
     let instances =
         |name: &'static str, count| (0..count).map(move |i| service(name, &format!("{name}-{i}"), 8000 + i));
     let services: Vec<_> = instances("ten", 10).chain(instances("hundred", 100)).collect();
-    let bench = Bench { server: Server::start(program, 0, Storage::Memory, &services).await?, span };
+    let bench = Bench { server: Server::start(program, 0, &services).await?, span };
     let mut rows = bench.health().await?;
     rows.push(bench.srv("SRV of 10 instances", "ten.service.consul").await?);
     rows.push(bench.srv("SRV of 100 instances, as many as fit", "hundred.service.consul").await?);
@@ -80,7 +81,7 @@ async fn run(program: &Program, span: Duration) -> Result<Vec<Row>, Failure> {
     drop(bench);
 
     let services: Vec<_> = (10..MANY).map(|i| numbered_service(i, i)).chain(instances("ten", 10)).collect();
-    let bench = Bench { server: Server::start(program, 1, Storage::Memory, &services).await?, span };
+    let bench = Bench { server: Server::start(program, 1, &services).await?, span };
     rows.push(bench.memory("memory with 10,000 services")?);
     let replace: MakeRequest =
         |client, n| ("PUT", REGISTER.to_owned(), numbered_service((client * 625 + n) % MANY, n + 1));
@@ -92,7 +93,7 @@ async fn run(program: &Program, span: Duration) -> Result<Vec<Row>, Failure> {
     rows.push(bench.rate("health of 10 instances, while others register", mixed).await?);
     drop(bench);
 
-    let bench = Bench { server: Server::start(program, 2, Storage::Disk, &[]).await?, span };
+    let bench = Bench { server: Server::start(program, 2, &[]).await?, span };
     rows.extend(store::run(&bench).await?);
     Ok(rows)
 }

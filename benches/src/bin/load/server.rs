@@ -21,13 +21,6 @@ pub(crate) enum Program {
     Consul(PathBuf),
 }
 
-/// Where a server keeps its state.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Storage {
-    Memory,
-    Disk,
-}
-
 enum Running {
     Tidings(Agent),
     Consul(Process),
@@ -52,12 +45,7 @@ impl Drop for Directory {
 
 impl Server {
     /// Starts the `i`-th server, and waits until its catalog has these service registrations.
-    pub(crate) async fn start(
-        program: &Program,
-        i: usize,
-        storage: Storage,
-        services: &[String],
-    ) -> Result<Server, Failure> {
+    pub(crate) async fn start(program: &Program, i: usize, services: &[String]) -> Result<Server, Failure> {
         let (http, dns) = (fleet::address(i, 8500), fleet::address(i, 8600));
         let dir = Directory(std::env::temp_dir().join(format!("tidings-load-{}-{i}", std::process::id())));
         fs::create_dir_all(&dir.0).map_err(|error| format!("cannot create {}: {error}", dir.0.display()))?;
@@ -65,15 +53,13 @@ impl Server {
             Program::Tidings(options) => {
                 let mut options = options.clone();
                 options.flags.splice(..0, [format!("-http-addr={http}"), format!("-dns-addr={dns}")]);
-                if storage == Storage::Disk {
-                    options.flags.extend([format!("-data-dir={}", dir.0.display()), "-store".to_owned()]);
-                }
+                options.flags.extend([format!("-data-dir={}", dir.0.display()), "-store".to_owned()]);
                 let agent = Agent::start(options, i).await?;
                 register(http, services).await?;
                 Running::Tidings(agent)
             }
             Program::Consul(path) => {
-                let process = start_consul(path, http, storage, &dir.0, services)?;
+                let process = start_consul(path, http, &dir.0, services)?;
                 wait_for_consul(http, services.len()).await?;
                 Running::Consul(process)
             }
@@ -104,7 +90,6 @@ async fn register(http: SocketAddr, services: &[String]) -> Result<(), Failure> 
 fn start_consul(
     program: &Path,
     http: SocketAddr,
-    storage: Storage,
     dir: &Path,
     services: &[String],
 ) -> Result<Process, Failure> {
@@ -115,10 +100,8 @@ fn start_consul(
     let mut command = Command::new(program);
     command.args(["agent", "-node=consul"]).arg(format!("-config-file={}", config.display()));
     command.args(["bind", "client"].map(|flag| format!("-{flag}={}", http.ip())));
-    match storage {
-        Storage::Memory => command.args(["-dev", "-log-level=err"]),
-        Storage::Disk => command.args(["-server", "-bootstrap"]).arg(format!("-data-dir={}", dir.display())),
-    };
+    // Not `-dev`, which slows Consul down by pretty-printing every response.
+    command.args(["-server", "-bootstrap"]).arg(format!("-data-dir={}", dir.display()));
     Process::spawn(&mut command)
 }
 
