@@ -141,8 +141,8 @@ impl Nacks {
             NAME,
             "",
             format!(
-                "the node sent a nack {passed:?} after it received the indirect ping request, but the nack is due \
-                 after {least:?}"
+                "the node sent a nack {passed:?} after it received the indirect ping request, but should have \
+                 waited {least:?}"
             ),
         )
     }

@@ -200,9 +200,8 @@ const RUMOR_TERMS: [&str; 3] = [
 
 /// Why our mean delays for push differ from the published ones.
 const PUSH_DELAY: &str = "the paper seems to define the mean delay differently than we do. We count only the first \
-    time that each site receives the update. In the paper, the mean delay rises by two cycles as k increases. With \
-    our definition, such a rise is impossible as long as the other rows match the paper. If we also counted \
-    duplicate deliveries, our mean delay would rise too, from 10.8 to 13.7 cycles";
+    time that each site receives the update. The paper's mean delay rises by two cycles as k increases, but ours \
+    does not. If we also count duplicate deliveries, ours rises with k as well, from 10.8 to 13.7 cycles";
 
 /// Runs all experiments and compares the results with the published figures.
 #[must_use]

@@ -75,7 +75,7 @@ fn verdict(report: &Report, html: &mut String) {
         ),
         Some(violation) => writeln!(
             html,
-            "<section class=\"verdict bad\"><strong>Violation: {}</strong><p>At {} of virtual time; members {}.</p>\
+            "<section class=\"verdict bad\"><strong>Violation: {}</strong><p>Occurred at virtual time {}. Members involved: {}.</p>\
              <pre>{}</pre><p>Replay with <code>{}</code>, using the same build.</p></section>",
             escape(&violation.invariant),
             violation.at,

@@ -96,12 +96,13 @@ fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) 
     let what = match (is_stored, is_restricted) {
         _ if api.control.gate().mode() == access::Mode::Enforced => return None,
         (true, _) => "cross-datacenter KV access requires ACLs",
-        (_, true) => "this client's read access to nodes and services is restricted in its local datacenter",
+        (_, true) => "this client may read only some nodes and services, so the results must be filtered",
         _ => return None,
     };
     let (name, datacenter) = (api.name(), &api.registry.datacenter);
     let message = format!(
-        "Permission denied: {what}, but gateway {name:?} in {datacenter} does not enforce ACLs ('access')"
+        "Permission denied: {what}, but gateway {name:?} in {datacenter} does not enforce ACLs. Configure \
+         'access' on that gateway"
     );
     Some(Response::error(StatusCode::FORBIDDEN, message))
 }

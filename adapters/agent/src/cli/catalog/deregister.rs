@@ -14,8 +14,9 @@ use crate::util::quote::EscapedText;
 #[derive(Debug, Parser)]
 #[command(
     about = "Removes service instances or individual checks from the agent, by ID. Removing an instance also\n  \
-             removes its checks. If any ID is unknown, nothing is removed. A program that is shutting down can\n  \
-             pass -port or -meta to avoid removing a newer instance that has registered with the same ID.",
+             removes its checks. If any ID is unknown, nothing is removed. With -port or -meta, an instance is\n  \
+             removed only if it matches. Use these flags in shutdown scripts, so that you do not remove a newer\n  \
+             instance that has the same ID.",
     override_usage = "tidings deregister [options] ID..."
 )]
 pub(crate) struct Flags {

@@ -144,7 +144,9 @@ fn invalid_target(action: &Action) -> Option<&'static str> {
     let has_port = |addr: &str| addr.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     match action {
         Action::Tuned { action, .. } => invalid_target(action),
-        Action::Http { url, .. } if http::parse(url).is_err() => Some("'http' is not an HTTP or HTTPS URL"),
+        Action::Http { url, .. } if http::parse(url).is_err() => {
+            Some("the 'http' field must be an http:// or https:// URL")
+        }
         Action::Tcp { address } if !has_port(address) => Some("'tcp' must be HOST:PORT"),
         _ => None,
     }
