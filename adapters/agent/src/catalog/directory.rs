@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
-use tidings_core::Status;
 use tidings_core::registry::catalog::{Catalog, Changes};
 use tidings_core::registry::service::Text;
+use tidings_core::{Member, Status};
 use tidings_tokio::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -92,6 +92,9 @@ impl Touched {
 /// Time after start-up for which an agent that cannot join delays look-ups, and no agent treats its catalog as
 /// complete.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after start-up for which the catalog is incomplete while it lacks the records of a live member. It covers two
+/// push/pull intervals of the `lan` profile.
+const RECORDS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between checks for the first sync.
 const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -148,7 +151,17 @@ impl LiveCatalog {
     pub(crate) fn is_complete(&self) -> bool {
         let view = self.0.node.view();
         let is_alone = view.iter().filter(|member| member.status() == Status::Alive).nth(1).is_none();
-        self.0.started.elapsed() >= if is_alone { SYNC_TIMEOUT } else { 2 * SYNC_TIMEOUT }
+        let age = self.0.started.elapsed();
+        if age < if is_alone { SYNC_TIMEOUT } else { 2 * SYNC_TIMEOUT } {
+            return false;
+        }
+        // Every member with a registry has a node record, so one without shows that its records have not arrived.
+        let is_missing = |member: &Member| {
+            member.status() == Status::Alive
+                && member.identity().keeps_registry()
+                && self.catalog().node(member.name()).is_none_or(|node| node.info().is_none())
+        };
+        age >= RECORDS_TIMEOUT || !view.iter().any(is_missing)
     }
 
     /// The node that the catalog follows.
