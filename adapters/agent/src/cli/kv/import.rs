@@ -134,7 +134,7 @@ fn check(key: &[u8], value: &str) -> Result<(), String> {
     let decoded = BASE64_STANDARD.decode(value);
     let size = decoded.map_err(|error| format!("has a value that is not valid base64: {error}"))?.len();
     if size > VALUE_MAX {
-        return Err(format!("has a value of {size} bytes; at most {VALUE_MAX} are allowed"));
+        return Err(format!("has a value of {size} bytes; the limit is {VALUE_MAX}"));
     }
     if in_path(key).is_some() {
         return Ok(());
