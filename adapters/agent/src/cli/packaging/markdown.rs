@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::super::Command;
 use super::super::help::grouped;
-use super::man::{ENVIRONMENT, synopsis_and_description};
+use super::man::{ENVIRONMENT, page_name, synopsis_and_description};
 
 const INTRODUCTION: &str = "\
 # Command reference
@@ -24,8 +24,7 @@ a condition was not met. An unknown command exits with 127.
 pub(super) fn reference() -> String {
     let mut page = format!("{INTRODUCTION}\n| Topic | Commands |\n|---|---|\n");
     for (heading, commands) in grouped() {
-        let link =
-            |command: &&Command| format!("[`{}`](#tidings-{})", command.name, command.name.replace(' ', "-"));
+        let link = |command: &&Command| format!("[`{}`](#{})", command.name, page_name(command));
         let _ =
             writeln!(page, "| {heading} | {} |", commands.iter().map(link).collect::<Vec<_>>().join(", "));
     }
