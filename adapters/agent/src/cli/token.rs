@@ -1,4 +1,4 @@
-//! `token`: makes tokens for the configuration, and shows those in force (`adapters/agent/docs/access-reference.md#commands`).
+//! `token`: creates tokens for the configuration, and lists the current ones (`adapters/agent/docs/access-reference.md#commands`).
 
 use std::fs::OpenOptions;
 use std::io::{self, Read as _, Write as _};

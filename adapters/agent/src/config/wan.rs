@@ -1,4 +1,4 @@
-//! Settings of the border to other datacenters (`adapters/agent/docs/datacenter-reference.md#gateway-configuration`).
+//! Gateway and WAN pool settings (`adapters/agent/docs/datacenter-reference.md#gateway-configuration`).
 
 use std::net::{IpAddr, SocketAddr};
 

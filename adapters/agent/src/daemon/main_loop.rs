@@ -221,7 +221,7 @@ async fn another_signal(signals: &mut Signals) {
     while signals.next().await == AgentSignal::Metrics {}
 }
 
-/// Takes over how gossip is encrypted (`adapters/agent/docs/encryption.md#enable-encryption-in-a-running-cluster`).
+/// Applies reloaded gossip encryption settings (`adapters/agent/docs/encryption.md#enable-encryption-in-a-running-cluster`).
 async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfig, log: &Log) {
     let node = agent.control().node();
     let was_encrypted = node.stats().await.is_ok_and(|stats| stats.encrypted);

@@ -1,4 +1,4 @@
-//! What a client shows, and who is admitted where no rules are enforced (`adapters/agent/docs/security.md#who-can-call-what`).
+//! A client's credentials, and who is admitted without ACLs (`adapters/agent/docs/security.md#who-can-call-what`).
 
 use http::header::{AUTHORIZATION, HOST, ORIGIN};
 use http::{HeaderMap, Method, StatusCode};

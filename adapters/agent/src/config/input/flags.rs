@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use super::sources::{self, Source};
 use super::unknown;
-use crate::config::error::ConfigError;
-use crate::config::error::DURATION_HINT;
+use crate::config::error::{ConfigError, DURATION_HINT};
 use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
 use crate::config::tags::parse_tag;

@@ -5,11 +5,9 @@ use std::{fs, io};
 
 use serde_json::Value;
 
-use super::file::SettingsError;
-use super::file::{self, has_extension};
+use super::file::{self, SettingsError, has_extension};
 use super::unknown::keys_hint;
-use crate::config::error::ConfigError;
-use crate::config::error::DURATION_HINT;
+use crate::config::error::{ConfigError, DURATION_HINT};
 use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
 use crate::util::errors::FileError;
