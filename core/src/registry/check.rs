@@ -77,7 +77,7 @@ pub struct Check {
     pub service_name: Text,
     /// That instance's tags when the check was registered.
     pub service_tags: Box<[Text]>,
-    /// `ttl`, `http`, `tcp`, `script`, `grpc`, `alias`, `maintenance`, or nothing.
+    /// `ttl`, `http`, `tcp`, `udp`, `script`, `grpc`, `alias`, `maintenance`, or nothing.
     pub kind: Text,
     /// The definition, for programs that probe external nodes.
     pub definition: Option<Box<Definition>>,
@@ -144,6 +144,15 @@ pub struct CheckSpec {
     pub deregister_after: Duration,
     /// Bytes of output that are kept; zero means [`OUTPUT_MAX`].
     pub output_max: usize,
+}
+
+impl CheckSpec {
+    /// The threshold of [`Action::WarnFirst`], if the check has one.
+    pub(crate) fn failures_before_warning(&self) -> Option<u32> {
+        let Probe::Run { action, .. } = &self.probe else { return None };
+        let Action::WarnFirst { failures_before_warning, .. } = **action else { return None };
+        Some(failures_before_warning)
+    }
 }
 
 /// How the status of a check is found out.
@@ -233,6 +242,29 @@ pub enum Action {
         /// An HTTP redirect is not followed: its own status counts.
         disable_redirects: bool,
     },
+    /// Sends a UDP datagram.
+    Udp {
+        /// The address as `host:port`.
+        address: String,
+    },
+    /// Opens a TCP connection and completes a TLS handshake.
+    TcpTls {
+        /// The address as `host:port`.
+        address: String,
+        /// The name that the server's certificate must have; empty for that of the address.
+        tls_server_name: String,
+        /// Accept any TLS certificate.
+        tls_skip_verify: bool,
+    },
+    /// Any other action, for a check that turns to warning before it turns critical. The core applies the threshold,
+    /// and the adapter only runs the inner action.
+    WarnFirst {
+        /// What the adapter does.
+        action: Box<Action>,
+        /// Number of consecutive failures after which the check is a warning. It has no effect unless it is less than
+        /// [`CheckSpec::failures_before_critical`].
+        failures_before_warning: u32,
+    },
 }
 
 impl Action {
@@ -240,9 +272,10 @@ impl Action {
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
-            Action::Tuned { action, .. } => (**action).kind(),
+            Action::Tuned { action, .. } | Action::WarnFirst { action, .. } => (**action).kind(),
             Action::Http { .. } => "http",
-            Action::Tcp { .. } => "tcp",
+            Action::Tcp { .. } | Action::TcpTls { .. } => "tcp",
+            Action::Udp { .. } => "udp",
             Action::Script { .. } => "script",
             Action::Grpc { .. } => "grpc",
             Action::Alias { .. } => "alias",

@@ -146,9 +146,13 @@ impl CheckState {
             Some(_) => 1,
         };
         self.streak = Some(Streak { failing, len });
-        if len < needed {
-            return false;
-        }
+        let warns = failing && self.spec.failures_before_warning().is_some_and(|threshold| len >= threshold);
+        let status = match (len >= needed, warns) {
+            (true, _) => status,
+            // A failure must not improve a check that is still critical.
+            (false, true) => self.status.max(Health::Warning),
+            (false, false) => return false,
+        };
         self.set(now, status, cut(output, self.output_max() + OUTPUT_SLACK).into())
     }
 
@@ -333,6 +337,33 @@ mod tests {
                 now = check.next().unwrap();
             }
             assert_eq!(seen, expected, "{success} {failures} {results:?}");
+        }
+    }
+
+    #[test]
+    fn a_failing_check_warns_before_it_turns_critical() {
+        use Health::{Critical as C, Passing as P, Warning as W};
+        // success_before_passing, failures_before_warning, failures_before_critical, results, status after each.
+        let cases: [(u32, u32, u32, &[Health], &[Health]); 4] = [
+            (0, 2, 4, &[P, C, C, C, C, P], &[P, P, W, W, C, P]),
+            (0, 1, 3, &[P, C, P, C, C, C], &[P, W, P, W, W, C]),
+            (0, 3, 2, &[P, C, C, C], &[P, P, C, C]),
+            (2, 1, 3, &[C, P, C, P, P], &[C, C, C, C, P]),
+        ];
+        for (success, warning, critical, results, expected) in cases {
+            let action = Action::Udp { address: "h:1".into() }.into();
+            let action = Arc::new(Action::WarnFirst { action, failures_before_warning: warning });
+            let mut check = start(CheckSpec {
+                success_before_passing: success,
+                failures_before_critical: critical,
+                ..spec(Probe::Run { interval: SECOND, timeout: SECOND, action })
+            });
+            for (step, (result, expected)) in results.iter().zip(expected).enumerate() {
+                let now = check.next().unwrap();
+                check.on_due(now);
+                check.on_result(now, *result, "");
+                assert_eq!(check.status, *expected, "step {step} of {results:?}");
+            }
         }
     }
 

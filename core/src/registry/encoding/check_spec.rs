@@ -17,10 +17,16 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 pub(in crate::registry) fn write_spec(out: &mut Vec<u8>, spec: &CheckSpec) {
     let mut w = Writer::new(out, Dialect::Gossip);
-    w.array(9).str(&spec.id).str(&spec.name).str(&spec.notes).str(&spec.service_id);
+    // The warning threshold is an extra element, which older versions skip.
+    let warning = spec.failures_before_warning();
+    w.array(9 + usize::from(warning.is_some()));
+    w.str(&spec.id).str(&spec.name).str(&spec.notes).str(&spec.service_id);
     write_probe(&mut w, &spec.probe);
     w.uint(spec.success_before_passing.into()).uint(spec.failures_before_critical.into());
     w.uint(nanos(spec.deregister_after)).uint(spec.output_max as u64);
+    if let Some(warning) = warning {
+        w.uint(warning.into());
+    }
 }
 
 /// Bytes of the encoded definition.
@@ -36,7 +42,7 @@ pub(in crate::registry) fn read_spec(
 ) -> Result<CheckSpec, Malformed> {
     let extra = r.array_len()?.checked_sub(9).ok_or(Malformed::Empty)?;
     let mut text = |r: &mut Reader<'_>| -> Result<Text, Malformed> { Ok(texts.intern(r.str()?)) };
-    let spec = CheckSpec {
+    let mut spec = CheckSpec {
         id: text(r)?,
         name: text(r)?,
         notes: text(r)?,
@@ -48,7 +54,14 @@ pub(in crate::registry) fn read_spec(
         deregister_after: Duration::from_nanos(r.u64()?),
         output_max: usize::try_from(r.u64()?).map_err(|_| Malformed::Range)?,
     };
-    r.skip_many(extra)?;
+    match &mut spec.probe {
+        Probe::Run { action, .. } if extra > 0 => {
+            let inner = Box::new(Action::clone(action));
+            *action = Arc::new(Action::WarnFirst { action: inner, failures_before_warning: r.u32()? });
+            r.skip_many(extra - 1)?;
+        }
+        _ => r.skip_many(extra)?,
+    }
     Ok(spec)
 }
 
@@ -109,6 +122,13 @@ fn write_action<B: BufMut>(w: &mut Writer<'_, B>, action: &Action) {
             w.array(4).uint(5).str(tls_server_name).bool(*disable_redirects);
             write_action(w, action);
         }
+        Action::Udp { address } => {
+            w.array(2).uint(6).str(address);
+        }
+        Action::TcpTls { address, tls_server_name, tls_skip_verify } => {
+            w.array(4).uint(7).str(address).str(tls_server_name).bool(*tls_skip_verify);
+        }
+        Action::WarnFirst { action, .. } => write_action(w, action),
     }
 }
 
@@ -149,6 +169,12 @@ fn read_plain_action(r: &mut Reader<'_>, kind: u64, len: usize) -> Result<Action
         (2, 2) => Action::Script { args: read_list(r)? },
         (3, 4) => Action::Grpc { target: r.str()?.into(), tls: r.bool()?, tls_skip_verify: r.bool()? },
         (4, 3) => Action::Alias { node: r.str()?.into(), service: r.str()?.into() },
+        (6, 2) => Action::Udp { address: r.str()?.into() },
+        (7, 4) => Action::TcpTls {
+            address: r.str()?.into(),
+            tls_server_name: r.str()?.into(),
+            tls_skip_verify: r.bool()?,
+        },
         _ => return Err(Malformed::Type),
     })
 }
@@ -169,6 +195,11 @@ mod tests {
             Probe::Fixed,
             Probe::Maintenance,
             run(Action::Tcp { address: "h:1".into() }),
+            run(Action::TcpTls { address: "h:1".into(), tls_server_name: "n".into(), tls_skip_verify: true }),
+            run(Action::WarnFirst {
+                action: Box::new(Action::Udp { address: "h:1".into() }),
+                failures_before_warning: 2,
+            }),
             run(Action::Script { args: vec!["sh".into(), "-c".into(), "true".into()] }),
             run(Action::Grpc { target: "h:1/s".into(), tls: true, tls_skip_verify: false }),
             run(Action::Alias { node: "n".into(), service: "s".into() }),

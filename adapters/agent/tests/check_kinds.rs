@@ -1,0 +1,1 @@
+//! Check kinds, thresholds and definitions that current Consul clients register.

@@ -1,0 +1,1 @@
+//! HTTPS next to HTTP.

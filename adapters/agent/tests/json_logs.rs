@@ -1,0 +1,1 @@
+//! The JSON log format and the startup banner.

@@ -1,0 +1,1 @@
+//! Prepared queries: their fields, templates, DNS names and cost.

@@ -1,0 +1,1 @@
+//! Client commands work over RPC, HTTP and HTTPS with the same options.

@@ -1,0 +1,1 @@
+//! What current Consul clients expect of keys, transactions and access control.

@@ -1,0 +1,1 @@
+//! Help, usage errors and hints for people who come from Consul.
