@@ -4,12 +4,17 @@ groups:
   - name: tidings
     rules:
       - alert: TidingsMemberFailed
-        expr: max by (job) (tidings_serf_members_failed) > 0
+        # The second line covers clusters in which no agent is recent enough to name its failed members.
+        expr: >-
+          max by (job, node) (tidings_serf_member_down) > 0
+          or (max by (job) (tidings_serf_members_failed) > 0 unless on (job) tidings_serf_member_down)
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} member(s) of cluster {{ $labels.job }} failed"
+          summary: >-
+            {{ with $labels.node }}Node {{ . }}{{ else }}{{ $value }} unnamed node(s){{ end }}
+            failed in cluster {{ $labels.job }}
           description: >-
             Run `tidings members -status=failed` to list the failed members, then restart their agents. If a host is
             permanently gone, remove it with `tidings force-leave NAME`.
@@ -37,18 +42,41 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The store (KV, sessions and locks) is unavailable in cluster {{ $labels.job }}"
+          summary: >-
+            The store (KV, sessions and locks) is unavailable in cluster {{ $labels.job }}
+            {{- range query (printf "max by (node) (tidings_store_host_info{job=%q})" $labels.job) }},
+            store host {{ .Labels.node }}{{ end }}
           description: >-
             The store host is down or has left, the store was replaced by a new one, or more than one agent is hosting
             a store. Run `tidings kv list` to see the cause and how to fix it.
 
+      - alert: TidingsBackupStale
+        # A cluster on etcd is expected to have backups only once it has taken one.
+        expr: >-
+          time() - max by (job) (tidings_store_last_backup_timestamp_seconds) > 3 * 3600
+          and (max by (job) (tidings_store_hosts) > 0 or max by (job) (tidings_store_last_backup_timestamp_seconds) > 0)
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The store of cluster {{ $labels.job }} has not been backed up for more than 4 hours"
+          description: >-
+            Check the backup job, and run `tidings backup FILE` by hand to see why it fails.
+
       - alert: TidingsServiceUnavailable
-        expr: min by (job) (tidings_catalog_services_unavailable) > 0
+        # Fires only if all agents agree, because an agent that is cut off considers every remote service unavailable.
+        expr: >-
+          (min by (job, service) (tidings_catalog_service_down) > 0
+          and count by (job, service) (tidings_catalog_service_down)
+          == on (job) group_left () count by (job) (tidings_catalog_service_down{service=""}))
+          or (min by (job) (tidings_catalog_services_unavailable) > 0 unless on (job) tidings_catalog_service_down)
         for: 2m
         labels:
           severity: critical
         annotations:
-          summary: "All instances of {{ $value }} service(s) in cluster {{ $labels.job }} are critical"
+          summary: >-
+            All instances of {{ with $labels.service }}service {{ . }}{{ else }}{{ $value }} unnamed service(s){{ end }}
+            are critical in cluster {{ $labels.job }}
           description: >-
             Run `tidings health -state=critical` to list the failing checks.
 

@@ -8,6 +8,7 @@ use super::catalog::entry_cache::EntryCache;
 use super::event_log::EventLog;
 use super::history::History;
 use super::store::snapshot_slots::Snapshots;
+use super::traffic::Traffic;
 use super::unsupported;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
@@ -39,6 +40,7 @@ pub(crate) struct ConsulApi {
     /// Forwards requests to the agent that hosts the store.
     pub(super) forwarder: Forwarder,
     pub(super) federation: Federation,
+    pub(super) traffic: Traffic,
     pub(super) snapshots: Snapshots,
     pub(super) process: Process,
     /// `None`: the server runs on a bare node, without an agent.

@@ -22,7 +22,7 @@ use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
 use crate::web::params::{self, BlockingQuery, Params, Since};
 use crate::web::paths::{cleaned, moved, not_allowed};
-use crate::web::request::{Api, Head, LargeBody, Request};
+use crate::web::request::{Api, Head, LargeBody, Request, Served};
 use crate::web::response::{Body, Response};
 
 /// Earlier versions registered services with such characters.
@@ -97,6 +97,10 @@ impl Api for ConsulApi {
 
     fn headers(&self) -> &[(HeaderName, HeaderValue)] {
         self.config.rules.headers()
+    }
+
+    fn on_served(&self, served: &Served<'_>) {
+        self.traffic.record(served);
     }
 
     fn is_finite(&self, path: &str) -> bool {

@@ -33,6 +33,7 @@ mod routes;
 mod server;
 mod status;
 mod store;
+mod traffic;
 mod unsupported;
 
 pub(crate) use self::acl::{Permission, TokenInfo};

@@ -24,7 +24,7 @@ pub(super) struct Endpoint {
     /// `None`: the handler checks the method itself.
     pub(super) method: Option<Method>,
     /// Ends in `*` if what follows is the handler's argument, which may be empty.
-    path: &'static str,
+    pub(super) path: &'static str,
     /// The right that is checked before the handler runs.
     pub(super) need: Need,
     pub(super) handler: Handler,

@@ -20,6 +20,7 @@ use super::gateway_server;
 use super::history::{self, History};
 use super::query::replication;
 use super::store::snapshot_slots::Snapshots;
+use super::traffic::Traffic;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
@@ -237,6 +238,7 @@ impl Server {
             forwarder,
             federation: lookups.federation.clone(),
             lookups,
+            traffic: Traffic::default(),
             snapshots: Snapshots::default(),
             process: process.clone(),
             operator,

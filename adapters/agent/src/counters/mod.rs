@@ -1,5 +1,7 @@
 //! The node's metrics, under Serf's and memberlist's names. `table` describes all metrics of the agent.
 
+pub(crate) mod family;
+pub(crate) mod histogram;
 pub(crate) mod table;
 
 use tidings_core::Metrics;

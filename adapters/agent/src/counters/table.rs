@@ -4,12 +4,13 @@
 //! "Reported only", which `tests/monitoring.rs` looks for. Then run
 //! `TIDINGS_PACKAGING=write cargo test -p tidings --lib packaging`.
 
-use Kind::{Counter, Gauge};
+use Kind::{Counter, Gauge, Histogram};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Gauge,
     Counter,
+    Histogram,
 }
 
 /// Name, type, unit and meaning.
@@ -21,9 +22,16 @@ const PUSHED_ONLY: &str = "Only for statsd and statsite";
 /// All metrics, under the headings of the page.
 #[rustfmt::skip]
 const SECTIONS: &[(&str, &[Row])] = &[
+    ("Process", &[
+        ("build.info", Gauge, "none", "Always 1. The labels `version` and `commit` identify the agent's build"),
+        ("process.resident_memory.bytes", Gauge, "bytes", "Resident memory (RSS) of the agent"),
+    ]),
     ("Members", &[
         ("serf.members", Gauge, "members", "Members known to this agent, including itself and members that failed or left"),
         ("serf.members.failed", Gauge, "members", "Failed members that have not yet rejoined or been removed"),
+        ("serf.member.down", Gauge, "members",
+            "1 for each failed member, which is named by the label `node`. The series without a label counts the failed \
+             members that are not named"),
         ("serf.members.left", Gauge, "members", "Members that left and have not yet been reaped"),
         ("serf.member.join", Counter, "changes", "Number of times a member joined or rejoined"),
         ("serf.member.left", Counter, "changes", "Number of times a member left"),
@@ -47,17 +55,42 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("memberlist.msg.dead", Counter, "messages",
             "Gossip messages processed that report that a member failed or left, including duplicates"),
     ]),
-    ("Services and the store", &[
+    ("Services", &[
         ("catalog.nodes", Gauge, "nodes", "Nodes in the catalog, including external nodes"),
         ("catalog.services", Gauge, "services", "Services in the catalog"),
         ("catalog.services.unavailable", Gauge, "services", "Services whose instances are all critical"),
+        ("catalog.service.down", Gauge, "services",
+            "1 for each service whose instances are all critical, which is named by the label `service`. The series \
+             without a label counts the unavailable services that are not named"),
         ("catalog.instances", Gauge, "instances",
             "Service instances in the catalog, including the instances that Tidings agents register for their own use"),
         ("catalog.instances.critical", Gauge, "instances", "Service instances that have a critical check or are on a failed node"),
+    ]),
+    ("The store", &[
         ("store.hosts", Gauge, "agents",
             "Agents that host the KV store on disk. An on-disk store works only if this value is exactly 1. The value \
              is 0 when the store is in etcd"),
         ("store.hosts.failed", Gauge, "agents", "Agents that host the KV store and are marked as failed"),
+        ("store.host.info", Gauge, "none",
+            "Always 1. The label `node` names a store host. Reported only if the cluster has a store host"),
+        ("store.keys", Gauge, "keys",
+            "Keys in the store, including internal records such as prepared queries. Reported only by the store host"),
+        ("store.sessions", Gauge, "sessions", "Sessions in the store. Reported only by the store host"),
+        ("store.data.bytes", Gauge, "bytes",
+            "Total size of the keys and values in the store. Reported only by the store host"),
+        ("store.log.bytes", Gauge, "bytes", "Size of the store's log on disk. Reported only by the store host"),
+        ("store.disk_write.seconds", Histogram, "seconds",
+            "Time to write a batch of changes to the store's log and flush it to disk. Reported only by the store host"),
+        ("store.request.seconds", Histogram, "seconds",
+            "Time that this agent's clients waited for a KV, session or transaction request, including the round trip to \
+             the store. The label `op` is `read` or `write`. Blocking queries are not included"),
+        ("store.last_backup.timestamp.seconds", Gauge, "seconds",
+            "Unix time of the last backup that was taken through any agent in the cluster, or 0 if there is none"),
+    ]),
+    ("HTTP", &[
+        ("http.requests", Counter, "requests",
+            "Responses sent to HTTP and HTTPS clients, by the labels `route` and `status`. Requests for unknown paths and \
+             for the web UI have the route `other`. Reported only after the first request"),
     ]),
     ("DNS", &[
         ("dns.domain_query", Counter, "queries", "DNS queries for names in the agent's domain"),
@@ -173,6 +206,7 @@ impl Kind {
         match self {
             Gauge => "gauge",
             Counter => "counter",
+            Histogram => "histogram",
         }
     }
 }

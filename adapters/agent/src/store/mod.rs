@@ -33,6 +33,7 @@ use self::etcd::Etcd;
 pub use self::etcd::{EtcdConfig, EtcdSettings};
 use self::holders::Holders;
 use self::local::Local;
+use crate::counters::family::Family;
 use crate::log::Log;
 
 /// A shared handle to an agent's store. The default has no store.
@@ -128,6 +129,14 @@ impl StoreBackend {
         match self {
             StoreBackend::Local(it) => it.write_error(),
             StoreBackend::Etcd(_) => None,
+        }
+    }
+
+    /// The size of a store on this host. etcd reports its own metrics.
+    pub(crate) fn metrics(&self) -> Vec<Family> {
+        match self {
+            StoreBackend::Local(it) => it.metrics(),
+            StoreBackend::Etcd(_) => Vec::new(),
         }
     }
 

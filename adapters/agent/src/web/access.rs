@@ -23,7 +23,7 @@ const LOCAL_ONLY: &str = "Permission denied: without a token or a client certifi
     authentication, set -http-open";
 
 /// Whether a method changes nothing.
-pub(super) const fn reads(method: &Method) -> bool {
+pub(crate) const fn reads(method: &Method) -> bool {
     matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
 }
 

@@ -1,5 +1,7 @@
 //! Reads one request, and encodes its response: indentation, compression and headers.
 
+use std::net::IpAddr;
+
 use bytes::Bytes;
 use http::header::{
     ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, VARY,
@@ -8,6 +10,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::access::{credentials, reads};
 use super::admission::{Admitted, UnderWay};
@@ -15,7 +18,7 @@ use super::half_close::ClientStream;
 use super::limits::Limits;
 use super::params::{self, Params};
 use super::progress::Progress;
-use super::request::{Api, Head, Peer, Request};
+use super::request::{Api, Head, Peer, Request, Served};
 use super::response::{self, Body, Response};
 use super::streaming_body::{Outgoing, Payload};
 use super::written::{compress, indented};
@@ -65,11 +68,11 @@ pub(super) async fn respond<A: Api>(
         },
         Err(refusal) => Err(refusal),
     };
-    let is_refused = body.is_err();
+    let (is_refused, start) = (body.is_err(), Instant::now());
     let mut answer = match body {
         Ok(body) => {
             let request = Request {
-                method: head.method,
+                method: head.method.clone(),
                 path,
                 argument: String::new(),
                 params,
@@ -77,6 +80,7 @@ pub(super) async fn respond<A: Api>(
                 as_text,
                 as_metrics,
                 forwarded_by: None,
+                forwarded_for: forwarded_for(&head.headers),
                 credentials,
                 caller: Caller::default(),
             };
@@ -91,6 +95,8 @@ pub(super) async fn respond<A: Api>(
     if let (true, Some(under_way)) = (answer.is_stream(), &mut under_way) {
         answer = under_way.wait().err().unwrap_or(answer);
     }
+    let time = (!is_refused && !is_blocking).then(|| start.elapsed());
+    api.on_served(&Served { method: &head.method, path: head.uri.path(), status: answer.status, time });
     stream.set_endless(answer.is_stream() && !api.is_finite(head.uri.path()));
     // Unknown paths get no configured headers.
     let common = if answer.is_unknown() { &[] } else { api.headers() };
@@ -162,6 +168,12 @@ async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Response> {
 /// The first value of a header; empty if absent.
 fn line<'a>(headers: &'a HeaderMap, name: &HeaderName) -> &'a str {
     headers.get(name).and_then(|line| line.to_str().ok()).unwrap_or_default()
+}
+
+/// The first valid address in `X-Forwarded-For`, which is the original client's.
+fn forwarded_for(headers: &HeaderMap) -> Option<IpAddr> {
+    let addresses = line(headers, &HeaderName::from_static("x-forwarded-for"));
+    addresses.split(',').find_map(|it| it.trim().parse().ok())
 }
 
 /// The requested format, for endpoints with several.

@@ -1,8 +1,9 @@
 //! Requests, and the interface of an API that answers them.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::params::Params;
@@ -43,6 +44,8 @@ pub(crate) struct Request {
     pub(crate) as_metrics: bool,
     /// The node whose agent forwarded the request.
     pub(crate) forwarded_by: Option<String>,
+    /// The client that `X-Forwarded-For` names. Anyone can set the header, so it is only used for sorting by distance.
+    pub(crate) forwarded_for: Option<IpAddr>,
     /// What the client has shown. It goes along when the request is forwarded.
     pub(crate) credentials: Credentials,
     /// The client's rights. It has none until the API has identified it.
@@ -61,6 +64,7 @@ impl Request {
             as_text: false,
             as_metrics: false,
             forwarded_by: None,
+            forwarded_for: None,
             credentials: Credentials::default(),
             caller: Caller::default(),
         }
@@ -76,6 +80,15 @@ impl Request {
 pub(crate) struct LargeBody {
     pub(crate) bytes_max: usize,
     pub(crate) _permit: OwnedSemaphorePermit,
+}
+
+/// A request that has got its response.
+pub(crate) struct Served<'a> {
+    pub(crate) method: &'a Method,
+    pub(crate) path: &'a str,
+    pub(crate) status: StatusCode,
+    /// How long the handler took. `None` for a blocking query, and for a request that never reached its handler.
+    pub(crate) time: Option<Duration>,
 }
 
 /// An HTTP API that a listener serves.
@@ -103,6 +116,9 @@ pub(crate) trait Api: Send + Sync + 'static {
     fn is_finite(&self, _path: &str) -> bool {
         false
     }
+
+    /// Counts a response.
+    fn on_served(&self, _served: &Served<'_>) {}
 
     /// Handles a complete request.
     fn answer(&self, request: Request) -> impl Future<Output = Response> + Send;

@@ -65,13 +65,21 @@ fn read(path: &str) -> String {
     fs::read_to_string(path).map(|text| text.trim_end().to_owned()).unwrap_or_default()
 }
 
+/// The resident memory of this process; 0 if it is unknown.
+pub(super) fn resident_bytes() -> u64 {
+    quantity(&read("/proc/self/status"), "VmRSS")
+}
+
+/// The number in a `name: number [kB]` line, with kilobytes converted to bytes; 0 if there is no such line.
+fn quantity(text: &str, name: &str) -> u64 {
+    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let mut words = line.unwrap_or_default().split_whitespace();
+    let number: u64 = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
+    if words.next() == Some("kB") { number * 1024 } else { number }
+}
+
 fn memory(text: &str) -> Value {
-    let of = |name: &str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        let mut words = line.unwrap_or_default().split_whitespace();
-        let number: u64 = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
-        if words.next() == Some("kB") { number * 1024 } else { number }
-    };
+    let of = |name: &str| quantity(text, name);
     let mut all: Map<String, Value> =
         MEMORY.iter().map(|(name, known)| ((*name).into(), json!(of(known)))).collect();
     let (total, available) = (of("MemTotal"), of("MemAvailable"));

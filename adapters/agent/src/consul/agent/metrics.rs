@@ -1,68 +1,101 @@
 //! The agent's metrics, as JSON and for Prometheus (`adapters/agent/docs/monitoring.md`).
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 use http::StatusCode;
-use serde_json::{Value, json};
 use tidings_core::Status;
 use tidings_core::registry::check::Health;
 
+use super::host;
+use crate::access::{Caller, Resource};
 use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
-use crate::counters::table::{self, Kind};
-use crate::counters::{self};
+use crate::counters;
+use crate::counters::family::{self, Family, Reading};
+use crate::store::backup;
 use crate::store::tracker::StoreState;
+use crate::util::version::{COMMIT, VERSION};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
-const PREFIX: &str = "tidings";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// Maximum number of nodes or services that a metric names. Every agent reports them, so a large outage would otherwise
+/// create a number of time series that grows with the square of the cluster's size.
+const NAMES_MAX: usize = 20;
 
-/// A snapshot of all metrics, by name.
-struct Counted {
-    gauges: Vec<(&'static str, u64)>,
-    /// Name, count and sum.
-    counters: Vec<(&'static str, u64, u64)>,
-}
-
-impl Counted {
-    async fn now(api: &ConsulApi) -> Counted {
-        let node = api.control.node();
-        let core = node.metrics().await.unwrap_or_default();
-        let stats = node.stats().await.unwrap_or_default();
-        let (nodes, instances) = {
-            let catalog = api.catalog.catalog();
-            (catalog.nodes().count() as u64, catalog.instances() as u64)
-        };
-        let mut gauges = vec![
-            ("memberlist.health.score", u64::from(stats.health_score)),
-            ("serf.members", stats.members as u64),
-            ("serf.members.failed", stats.failed as u64),
-            ("serf.members.left", stats.left as u64),
-            ("serf.queue.Intent", stats.intent_queue as u64),
-            ("serf.queue.Event", stats.event_queue as u64),
-            ("serf.queue.Query", stats.query_queue as u64),
-            ("catalog.nodes", nodes),
-            ("catalog.instances", instances),
-        ];
-        gauges.extend(service_gauges(api).into_iter().chain(store_gauges(api)));
-        let handlers = api.operator.as_ref().map(|operator| &operator.handlers);
-        gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
-        let [wan_gauges, wan_counters] = api.federation.metrics();
-        gauges.extend(wan_gauges);
-        let counters = counters::counters(&core).chain(api.dns_counts.named()).chain(wan_counters);
-        let counters = counters.chain(api.control.gate().counters());
-        let counters = counters.chain(handlers.into_iter().flat_map(|handlers| handlers.totals()));
-        let counters = counters.map(|(name, n)| (name, n, n));
-        let counters = counters.chain(counters::sums(&core)).collect();
-        Counted { gauges, counters }
+pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Response {
+    if request.as_metrics {
+        return prometheus(api, request).await;
     }
+    let timestamp = chrono::Utc::now().format("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
+    Response::json(family::to_json(&collect(api, &request.caller).await, &timestamp))
 }
 
-fn service_gauges(api: &ConsulApi) -> [(&'static str, u64); 3] {
+pub(crate) async fn prometheus(api: &ConsulApi, request: &Request) -> Response {
+    let text = family::to_prometheus(&collect(api, &request.caller).await);
+    Response::new(StatusCode::OK, Body::Other(PROMETHEUS, text.into()))
+}
+
+/// All metrics. Labels name only the nodes and services that the caller may read.
+async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
+    let node = api.control.node();
+    let core = node.metrics().await.unwrap_or_default();
+    let stats = node.stats().await.unwrap_or_default();
+    let mut gauges = vec![
+        ("process.resident_memory.bytes", host::resident_bytes()),
+        ("memberlist.health.score", u64::from(stats.health_score)),
+        ("serf.members", stats.members as u64),
+        ("serf.members.failed", stats.failed as u64),
+        ("serf.members.left", stats.left as u64),
+        ("serf.queue.Intent", stats.intent_queue as u64),
+        ("serf.queue.Event", stats.event_queue as u64),
+        ("serf.queue.Query", stats.query_queue as u64),
+    ];
+    let handlers = api.operator.as_ref().map(|operator| &operator.handlers);
+    gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
+    let [wan_gauges, wan_counters] = api.federation.metrics();
+    gauges.extend(wan_gauges);
+    let counters = counters::counters(&core).chain(api.dns_counts.named()).chain(wan_counters);
+    let counters = counters.chain(api.control.gate().counters());
+    let counters = counters.chain(handlers.into_iter().flat_map(|handlers| handlers.totals()));
+    let counters = counters.map(|(name, n)| (name, n, n)).chain(counters::sums(&core));
+
+    let build = vec![("version", VERSION.to_owned()), ("commit", COMMIT.to_owned())];
+    let mut all = vec![Family { name: "build.info", series: vec![(build, Reading::Gauge(1))] }];
+    all.extend(gauges.into_iter().map(Family::gauge));
+    all.push(failed_members(api, caller));
+    all.extend(catalog_metrics(api, caller));
+    all.extend(store_metrics(api, caller));
+    all.extend(counters.map(|(name, count, sum)| Family::single(name, Reading::Counter { count, sum })));
+    all.extend(api.traffic.metrics());
+    all
+}
+
+/// A gauge of 1 for each of the first visible names, and a gauge without a label that counts the other names. All agents
+/// pick the same names, because the set is sorted.
+fn by_name(
+    name: &'static str,
+    label: &'static str,
+    names: &BTreeSet<&str>,
+    is_visible: impl Fn(&str) -> bool,
+) -> Family {
+    let named = names.iter().filter(|name| is_visible(name)).take(NAMES_MAX);
+    let mut series: Vec<_> =
+        named.map(|name| (vec![(label, (*name).to_owned())], Reading::Gauge(1))).collect();
+    series.push((Vec::new(), Reading::Gauge((names.len() - series.len()) as u64)));
+    Family { name, series }
+}
+
+fn failed_members(api: &ConsulApi, caller: &Caller) -> Family {
+    let view = api.control.node().view();
+    let failed = view.iter().filter(|member| member.status() == Status::Failed);
+    let names = failed.map(|member| member.name()).collect();
+    by_name("serf.member.down", "node", &names, |name| caller.sees(Resource::Node, name))
+}
+
+fn catalog_metrics(api: &ConsulApi, caller: &Caller) -> impl Iterator<Item = Family> + use<> {
     let catalog = api.catalog.catalog();
-    let (mut services, mut unavailable, mut critical) = (0, 0, 0);
+    let (mut services, mut unavailable, mut critical) = (0, BTreeSet::new(), 0);
     // Names that differ in case alone are one service.
     let names: BTreeSet<String> = catalog.services().into_keys().map(|name| name.to_lowercase()).collect();
     for name in names.iter().filter(|name| is_shown(name)) {
@@ -70,20 +103,25 @@ fn service_gauges(api: &ConsulApi) -> [(&'static str, u64); 3] {
             .service(name)
             .fold((0, 0), |(all, down), it| (all + 1, down + u64::from(it.health() == Health::Critical)));
         services += 1;
-        unavailable += u64::from(down == all);
+        unavailable.extend((down == all).then_some(name.as_str()));
         critical += down;
     }
-    [
+    let gauges = [
+        ("catalog.nodes", catalog.nodes().count() as u64),
+        ("catalog.instances", catalog.instances() as u64),
         ("catalog.services", services),
-        ("catalog.services.unavailable", unavailable),
+        ("catalog.services.unavailable", unavailable.len() as u64),
         ("catalog.instances.critical", critical),
-    ]
+    ];
+    let down =
+        by_name("catalog.service.down", "service", &unavailable, |name| caller.sees(Resource::Service, name));
+    gauges.map(Family::gauge).into_iter().chain([down])
 }
 
-fn store_gauges(api: &ConsulApi) -> [(&'static str, u64); 2] {
-    let view = api.control.node().view();
+fn store_metrics(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
+    let (view, state) = (api.control.node().view(), api.control.store().state());
     let has_failed = |name: &&String| view.get(name).is_some_and(|it| it.status() == Status::Failed);
-    let (hosts, failed) = match api.control.store().state() {
+    let (hosts, failed) = match &state {
         StoreState::Starting | StoreState::None | StoreState::Private => (0, 0),
         StoreState::Here { .. } | StoreState::At { .. } => (1, 0),
         StoreState::Away(_) => (1, 1),
@@ -91,37 +129,22 @@ fn store_gauges(api: &ConsulApi) -> [(&'static str, u64); 2] {
         StoreState::Replaced(_) => (2, 1),
         StoreState::Several(hosts) => (hosts.len(), hosts.iter().filter(has_failed).count()),
     };
-    [("store.hosts", hosts as u64), ("store.hosts.failed", failed as u64)]
-}
-
-pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Response {
-    if request.as_metrics {
-        return prometheus(api, request).await;
-    }
-    let Counted { gauges, counters } = Counted::now(api).await;
-    let gauge = |(name, value): &(&str, u64)| json!({ "Name": format!("{PREFIX}.{name}"), "Value": value, "Labels": {} });
-    let counter = |(name, count, sum): &(&str, u64, u64)| json!({ "Name": format!("{PREFIX}.{name}"), "Count": count, "Sum": sum, "Labels": {} });
-    let timestamp = chrono::Utc::now().format("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
-    Response::json(json!({
-        "Timestamp": timestamp,
-        "Gauges": gauges.iter().map(gauge).collect::<Value>(),
-        "Points": [],
-        "Counters": counters.iter().map(counter).collect::<Value>(),
-        "Samples": [],
-    }))
-}
-
-pub(crate) async fn prometheus(api: &ConsulApi, _: &Request) -> Response {
-    let Counted { gauges, counters } = Counted::now(api).await;
-    let mut text = String::new();
-    let mut write = |name: &str, kind: Kind, value: u64| {
-        table::debug_assert_described(kind, [name]);
-        let help = table::help(name, kind).unwrap_or_default();
-        let (name, kind) = (table::prometheus_name(name), kind.name());
-        writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}")
-            .expect("strings take all");
+    let names: Vec<&str> = match &state {
+        StoreState::Here { .. } => vec![api.name()],
+        StoreState::Several(hosts) => hosts.iter().map(String::as_str).collect(),
+        other => other.host().into_iter().collect(),
     };
-    gauges.iter().for_each(|(name, value)| write(name, Kind::Gauge, *value));
-    counters.iter().for_each(|(name, _, sum)| write(name, Kind::Counter, *sum));
-    Response::new(StatusCode::OK, Body::Other(PROMETHEUS, text.into()))
+    let names = names.into_iter().filter(|name| caller.sees(Resource::Node, name)).take(NAMES_MAX);
+    let series = names.map(|name| (vec![("node", name.to_owned())], Reading::Gauge(1))).collect();
+    let mut all = vec![
+        Family::gauge(("store.hosts", hosts as u64)),
+        Family::gauge(("store.hosts.failed", failed as u64)),
+        Family::gauge((
+            "store.last_backup.timestamp.seconds",
+            backup::last::time(api.control.node()).unwrap_or(0),
+        )),
+        Family { name: "store.host.info", series },
+    ];
+    all.extend(api.store_backend.iter().flat_map(|store| store.metrics()));
+    all
 }

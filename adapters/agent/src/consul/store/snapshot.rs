@@ -11,7 +11,7 @@ use crate::consul::catalog::reading;
 use crate::consul::unsupported;
 use crate::log::Log;
 use crate::store::backup::archive::{self, ArchiveError};
-use crate::store::backup::{RestoreReport, offload};
+use crate::store::backup::{RestoreReport, last, offload};
 use crate::store::{StoreBackend, StoreError};
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
@@ -32,7 +32,9 @@ async fn save(api: &ConsulApi) -> Result<Response, Response> {
     let (index, datacenter) = (backup.index, api.registry.datacenter.clone());
     let (file, _working) =
         offload(move || (archive::write(&backup, &datacenter, Utc::now()), working)).await?;
-    Ok(reading::state(index, Body::Other(GZIP, file?.into())))
+    let file = file?;
+    last::record(api.control.node(), api.control.log()).await;
+    Ok(reading::state(index, Body::Other(GZIP, file.into())))
 }
 
 async fn restore(api: &ConsulApi, request: &Request) -> Result<Response, Response> {

@@ -4,6 +4,7 @@
 //! released a lock, a second holder could start before the first one has noticed.
 
 pub(crate) mod archive;
+pub(crate) mod last;
 pub(crate) mod offline;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -62,6 +62,7 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
         as_text: false,
         as_metrics: false,
         forwarded_by: Some(from.to_owned()),
+        forwarded_for: None,
         credentials: Credentials::default(),
         caller: Caller::default(),
     };
@@ -156,6 +157,7 @@ mod tests {
             as_text: true,
             as_metrics: false,
             forwarded_by: None,
+            forwarded_for: None,
             credentials: Credentials {
                 identity: Identity::Proof(Proof::of("secret")),
                 from: Some([10, 0, 0, 7].into()),

@@ -5,6 +5,7 @@
 
 mod backup;
 mod holders;
+mod metrics;
 mod pending;
 mod watchers;
 mod writer;
@@ -24,6 +25,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::holders::HolderIndex;
+use self::metrics::DiskStats;
 use self::pending::{CommitWait, NextWrite};
 use self::watchers::Watchers;
 use super::disk::{Disk, LogError, OpenedLog};
@@ -63,6 +65,7 @@ struct State {
     watchers: Watchers,
     nodes: Nodes,
     holders: HolderIndex,
+    disk: DiskStats,
 }
 
 impl Local {
@@ -92,8 +95,9 @@ impl Local {
     fn start(origin: Instant, working: Store, durable: Option<Store>) -> Local {
         let (nodes, pending, watchers) = (Nodes::of(&working), NextWrite::default(), Watchers::default());
         let holders = HolderIndex::of(&working);
+        let disk = DiskStats::default();
         // No blocking query uses index 0.
-        let state = State { working, durable, skipped: 0..=0, pending, watchers, nodes, holders };
+        let state = State { working, durable, skipped: 0..=0, pending, watchers, nodes, holders, disk };
         let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
         let shared = Arc::new(shared);
         let timer = tokio::spawn(expire_sessions(Arc::clone(&shared)));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::Instant;
 
 use super::Shared;
 use super::pending::Batch;
@@ -25,6 +26,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
     // Set after a failed write: deletions free space only through compaction.
     let mut is_full = false;
     loop {
+        shared.lock().disk.log_bytes = disk.len();
         let mut is_outdated = false;
         tokio::select! {
             () = shared.work.notified() => {
@@ -76,13 +78,14 @@ async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool
         Ok(())
     } else {
         // A disk may be slow, and the agent must not wait for it.
-        let log = log.clone();
+        let (log, start) = (log.clone(), Instant::now());
         let task = spawn_blocking(move || {
             let written = restore(&mut disk, &log).and_then(|()| disk.append(&bytes));
             (disk, written)
         });
         let written;
         (disk, written) = task.await.ok()?;
+        shared.lock().disk.writes.record(start.elapsed());
         written
     };
     let is_written = written.is_ok();

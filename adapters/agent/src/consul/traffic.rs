@@ -1,0 +1,52 @@
+//! Counts the requests of HTTP clients (`adapters/agent/docs/monitoring.md#http`).
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use super::routes;
+use crate::counters::family::{Family, Reading};
+use crate::counters::histogram::Histogram;
+use crate::store::forward::upload::SNAPSHOT;
+use crate::util::mutex::lock;
+use crate::web::access::reads;
+use crate::web::request::Served;
+
+#[derive(Default)]
+pub(super) struct Traffic(Mutex<Counts>);
+
+#[derive(Default)]
+struct Counts {
+    /// By route and status. Routes come from the route table, so clients cannot add labels.
+    requests: BTreeMap<(&'static str, u16), u64>,
+    store_reads: Histogram,
+    store_writes: Histogram,
+}
+
+impl Traffic {
+    pub(super) fn record(&self, served: &Served<'_>) {
+        let endpoint = routes::find(served.path).map(|(endpoint, _)| endpoint);
+        let route = endpoint.map_or("other", |endpoint| endpoint.path);
+        let mut counts = lock(&self.0);
+        *counts.requests.entry((route, served.status.as_u16())).or_default() += 1;
+        if let Some(time) = served.time
+            && endpoint.is_some_and(|endpoint| endpoint.stored && route != SNAPSHOT)
+        {
+            let histogram =
+                if reads(served.method) { &mut counts.store_reads } else { &mut counts.store_writes };
+            histogram.record(time);
+        }
+    }
+
+    pub(super) fn metrics(&self) -> [Family; 2] {
+        let counts = lock(&self.0);
+        let requests = counts.requests.iter().map(|((route, status), count)| {
+            (vec![("route", (*route).to_owned()), ("status", status.to_string())], Reading::counter(*count))
+        });
+        let latencies = [("read", counts.store_reads), ("write", counts.store_writes)]
+            .map(|(op, histogram)| (vec![("op", op.to_owned())], Reading::Histogram(histogram)));
+        [
+            Family { name: "http.requests", series: requests.collect() },
+            Family { name: "store.request.seconds", series: latencies.into() },
+        ]
+    }
+}
