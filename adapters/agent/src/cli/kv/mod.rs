@@ -8,6 +8,6 @@ pub(super) mod list;
 pub(super) mod put;
 
 /// Strips one leading slash, as Consul's command does. A key that begins with a slash is written with two.
-fn key(word: &str) -> &str {
+pub(super) fn key(word: &str) -> &str {
     word.strip_prefix('/').unwrap_or(word)
 }
