@@ -384,13 +384,10 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
     let file = r#"{"services":[{"name":"good"},{"name":"bad","port":"80"}]}"#;
     std::fs::write(dir.path().join("half.json"), file).unwrap();
 
-    std::fs::write(dir.path().join("more.json"), r#"{"service":{"name":"a"},"check":{"name":"b"}}"#).unwrap();
+    std::fs::write(dir.path().join("more.json"), r#"{"service":{"name":"a"},"node":{"name":"b"}}"#).unwrap();
 
     for (words, expected) in [
-        (
-            &["register", "more.json"][..],
-            "unexpected key 'check'; remove it, because a file with a 'service'",
-        ),
+        (&["register", "more.json"][..], "unexpected key 'node'; remove it, because a file with a 'service'"),
         (&["register"], "Specify either a file or -name."),
         (&["register", "s.json", "-name=x"], "Specify either a file or -name."),
         (

@@ -9,7 +9,7 @@ use tidings_core::Config;
 
 use super::discovery::StoreFlag;
 use super::keep;
-use crate::catalog::{Allowed, SCRIPTS_OFF};
+use crate::catalog::{Allowed, SCRIPTS_OFF, warning_of, warnings};
 use crate::cli::connection::web::{HttpClient, HttpFlags};
 use crate::cli::flags::{self, FlagStyle, Order, Switch as _, port};
 use crate::cli::tag;
@@ -17,13 +17,14 @@ use crate::cli::terminal::{Context as _, Failure, Terminal};
 use crate::config::{Defined, Definition, DefinitionKind, parse_as};
 use crate::store::announce::RESERVED;
 use crate::util::listen::NOWHERE;
-use crate::util::quote::EscapedText;
+use crate::util::quote::{EscapedText, Quoted};
 use crate::util::{duration, text};
 
 #[derive(Debug, Parser)]
 #[command(
     about = "Registers service instances with the agent, from flags or from a JSON or HCL file. The file\n  \
-             contains either one service definition or an object with a \"service\" or \"services\" key.\n  \
+             contains either one service definition, or the \"service\", \"services\", \"check\" and \"checks\"\n  \
+             keys of an agent's configuration file.\n\n  \
              `tidings register -keep -name=NAME [options] COMMAND...` runs a command and registers it as a\n  \
              service instance, with the agent or with the discovery backend given by -store. The instance\n  \
              stays registered until the command exits or tidings receives a termination signal. tidings\n  \
@@ -42,8 +43,8 @@ pub(crate) struct Flags {
     /// ID of the instance; defaults to the service name, or to a random ID with -keep
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     id: String,
-    /// Address of the instance; defaults to the node's address. If the discovery backend is not an agent, the default
-    /// is $EXTERNAL_IP, $HOST or this host's address
+    /// IP address or hostname of the instance, without a port; defaults to $EXTERNAL_IP, or else to the node's address.
+    /// If the discovery backend is not an agent, the default is $EXTERNAL_IP, $HOST or this host's address
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     address: String,
     /// Port of the instance
@@ -93,6 +94,12 @@ impl Flags {
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    if has_port(&flags.address) {
+        return Err(Failure::Line(format!(
+            "Error: -address {} includes a port; pass only the host to -address, and the port to -port",
+            Quoted(&flags.address)
+        )));
+    }
     if flags.keep {
         let service = registration(&flags)?;
         let discovery = flags.store.open(&flags.web, terminal)?;
@@ -105,39 +112,77 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         )));
     }
     let client = flags.web.client(terminal)?;
-    let services = match (flags.words.as_slice(), flags.name.is_empty()) {
-        ([file], true) if flags.describe_nothing() => read(&file.to_string_lossy(), &client).await?,
+    let definitions = match (flags.words.as_slice(), flags.name.is_empty()) {
+        ([file], true) if flags.describe_nothing() => {
+            read(&file.to_string_lossy(), &client, terminal).await?
+        }
         ([_], true) => {
             return Err(Failure::Usage(Some("Define the service either in a file or with flags, not both.")));
         }
-        ([], false) => vec![(String::new(), described(&flags)?)],
+        ([], false) => {
+            let body = described(&flags)?;
+            warning_of(&flags.address).into_iter().for_each(|warning| terminal.warn(warning));
+            vec![Pending { kind: DefinitionKind::Service, place: None, body }]
+        }
         _ => return Err(Failure::Usage(Some("Specify either a file or -name."))),
     };
-    for (place, service) in services {
-        let name =
-            service.as_object().into_iter().flatten().find(|(key, _)| key.eq_ignore_ascii_case("name"));
-        let name = name.map(|(_, name)| name.as_str().unwrap_or_default().to_owned()).unwrap_or_default();
-        let registered = client.put("/v1/agent/service/register", service.to_string()).await;
-        registered.map_err(|failure| match failure {
-            Failure::Line(why) if !place.is_empty() => {
-                Failure::Line(format!("Error in {place}: service '{}': {why}", EscapedText(&name)))
-            }
-            other => other,
-        })?;
-        terminal.line(format_args!("Registered service: {}", EscapedText(&name)))?;
+    for definition in definitions {
+        definition.register(&client, terminal).await?;
     }
     Ok(0)
 }
 
-/// The instances of a file with their locations, if all of them can be registered.
-async fn read(file: &str, client: &HttpClient) -> Result<Vec<(String, Value)>, Failure> {
-    let services: Vec<Definition> = stanzas(file)?
-        .into_iter()
-        .map(|(key, value)| Definition { kind: DefinitionKind::Service, file: file.into(), key, value })
-        .collect();
-    let defined = Defined::read(&services, Allowed::ALL).map_err(|error| Failure::Line(error.to_string()))?;
+/// Whether an address has the form `HOST:PORT` or `[IPV6]:PORT`. A bare IPv6 address, a URL or a socket path does not.
+fn has_port(address: &str) -> bool {
+    let is_host = |host: &str| !host.contains(':') || host.ends_with(']');
+    !address.contains('/') && address.rsplit_once(':').is_some_and(|(host, _)| is_host(host))
+}
+
+/// A service or a standalone check that is ready to be sent to the agent.
+struct Pending {
+    kind: DefinitionKind,
+    /// Its file and key, for errors. `None` if it comes from flags.
+    place: Option<String>,
+    body: Value,
+}
+
+impl Pending {
+    async fn register(mut self, client: &HttpClient, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
+        let kind = if self.kind == DefinitionKind::Service { "service" } else { "check" };
+        if self.kind == DefinitionKind::Service {
+            set_default_address(&mut self.body, &terminal.variable(&["EXTERNAL_IP"]).unwrap_or_default());
+        }
+        let name =
+            self.body.as_object().into_iter().flatten().find(|(key, _)| key.eq_ignore_ascii_case("name"));
+        let name = EscapedText(name.and_then(|(_, name)| name.as_str()).unwrap_or_default());
+        let registered = client.put(&format!("/v1/agent/{kind}/register"), self.body.to_string()).await;
+        registered.map_err(|failure| match (failure, &self.place) {
+            (Failure::Line(why), Some(place)) => {
+                Failure::Line(format!("Error in {place}: {kind} '{name}': {why}"))
+            }
+            (other, _) => other,
+        })?;
+        terminal.line(format_args!("Registered {kind}: {name}"))
+    }
+}
+
+/// Sets the address of a service definition that has none. An empty `address` changes nothing.
+fn set_default_address(service: &mut Value, address: &str) {
+    let Some(fields) = service.as_object_mut().filter(|_| !address.is_empty()) else { return };
+    let key = fields.keys().find(|key| key.eq_ignore_ascii_case("address")).cloned();
+    let field = fields.entry(key.unwrap_or_else(|| "Address".to_owned())).or_insert(Value::Null);
+    if field.is_null() || *field == "" {
+        *field = address.into();
+    }
+}
+
+/// The definitions in a file, if all of them can be registered.
+async fn read(file: &str, client: &HttpClient, terminal: &mut Terminal<'_>) -> Result<Vec<Pending>, Failure> {
+    let definitions = stanzas(file)?;
+    let defined =
+        Defined::read(&definitions, Allowed::ALL).map_err(|error| Failure::Line(error.to_string()))?;
     // A single registration is atomic anyway.
-    if services.len() > 1
+    if definitions.len() > 1
         && let Some(why) = find_refusal(&defined, client).await
     {
         return Err(Failure::Line(format!(
@@ -145,7 +190,9 @@ async fn read(file: &str, client: &HttpClient) -> Result<Vec<(String, Value)>, F
             EscapedText(&why)
         )));
     }
-    Ok(services.into_iter().map(|it| (it.place(), it.value)).collect())
+    defined.services.values().flat_map(warnings).for_each(|warning| terminal.warn(warning));
+    let pending = |it: Definition| Pending { kind: it.kind, place: Some(it.place()), body: it.value };
+    Ok(definitions.into_iter().map(pending).collect())
 }
 
 /// Why the agent would refuse some of the instances, as far as it shows its limits. Consul shows none.
@@ -165,6 +212,14 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
         }
     }
     let services = client.get("/v1/agent/services").await.ok()?;
+    let is_known =
+        |id: &str| id.is_empty() || defined.services.contains_key(id) || services.get(id).is_some();
+    if let Some(check) = defined.checks.values().find(|check| !is_known(&check.service_id)) {
+        return Some(format!(
+            "check \"{}\": the agent has no service with the ID \"{}\"",
+            check.id, check.service_id
+        ));
+    }
     let checks = client.get("/v1/agent/checks").await.ok()?;
     let new = defined.services.keys().filter(|id| services.get(&***id).is_none()).count()
         + defined.checks.keys().filter(|id| checks.get(&***id).is_none()).count();
@@ -176,8 +231,8 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
     })
 }
 
-/// The service objects of a file, with their keys.
-fn stanzas(file: &str) -> Result<Vec<(String, Value)>, Failure> {
+/// The definitions in a file. Services come first, because a check may refer to one.
+fn stanzas(file: &str) -> Result<Vec<Definition>, Failure> {
     let bytes = std::fs::read(file).map_err(|error| {
         Failure::Line(format!("Error reading '{file}': open {file}: {}", crate::util::errors::reason(&error)))
     })?;
@@ -188,27 +243,36 @@ fn stanzas(file: &str) -> Result<Vec<(String, Value)>, Failure> {
     }
     let value = parse_as(file.as_ref(), &text).map_err(|error| failed(&error))?;
     let Value::Object(mut object) = value else { return Err(failed(&"expected an object")) };
-    let named = ["service", "services"].map(|key| (key, object.remove(key)));
-    if named.iter().all(|(_, value)| value.is_none()) {
-        return Ok(vec![("service".to_owned(), object.into())]);
-    }
-    if let Some(other) = object.keys().next() {
-        let why = format!(
-            "unexpected key '{other}'; remove it, because a file with a 'service' or 'services' key \
-                           cannot have other top-level keys"
-        );
-        return Err(failed(&why));
+    let definition = |kind, key, value| Definition { kind, file: file.into(), key, value };
+    let is_check = |key: &str| key.eq_ignore_ascii_case("check") || key.eq_ignore_ascii_case("checks");
+    // Next to other keys, such as `name`, a check belongs to the one service that the file defines.
+    let has_only_checks = !object.is_empty() && object.keys().all(|key| is_check(key));
+    if !has_only_checks && !object.contains_key("service") && !object.contains_key("services") {
+        return Ok(vec![definition(DefinitionKind::Service, "service".to_owned(), object.into())]);
     }
     let mut found = Vec::new();
-    for (key, value) in named {
-        match value {
+    for (key, kind) in [
+        ("service", DefinitionKind::Service),
+        ("services", DefinitionKind::Service),
+        ("check", DefinitionKind::Check),
+        ("checks", DefinitionKind::Check),
+    ] {
+        let written = object.keys().find(|written| written.eq_ignore_ascii_case(key)).cloned();
+        match written.and_then(|written| object.remove(&written)) {
             Some(Value::Array(list)) => {
-                found.extend(list.into_iter().enumerate().map(|(index, it)| (format!("{key}[{index}]"), it)));
+                let items = list.into_iter().enumerate();
+                found.extend(items.map(|(index, it)| definition(kind, format!("{key}[{index}]"), it)));
             }
-            one => found.extend(one.map(|one| (key.to_owned(), one))),
+            one => found.extend(one.map(|one| definition(kind, key.to_owned(), one))),
         }
     }
-    Ok(found)
+    match object.keys().next() {
+        None => Ok(found),
+        Some(other) => Err(failed(&format_args!(
+            "unexpected key '{other}'; remove it, because a file with a 'service' or 'services' key can have only \
+             'check' and 'checks' as other top-level keys"
+        ))),
+    }
 }
 
 fn described(flags: &Flags) -> Result<Value, Failure> {
