@@ -43,7 +43,7 @@ pub(crate) struct BackupFlags {
 #[command(
     about = "Replaces the contents of the KV store with the backup in FILE. If FILE is a dash (-), the backup\n  \
              is read from standard input. Keys that are not in the backup are deleted. Existing sessions and\n  \
-             the locks they hold are kept. If the file is damaged, nothing changes.\n  \
+             the locks they hold are kept. If the file is damaged, nothing changes.\n\n  \
              With -data-dir, the backup is restored into the data directory of a stopped agent, instead of\n  \
              through a running agent. A restore into a data directory either succeeds completely or changes\n  \
              nothing.",
@@ -70,6 +70,7 @@ pub(crate) struct RestoreFlags {
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Summary {
+    /// Number of KV keys, without the records that agents keep in the store.
     keys: usize,
     index: u64,
     created: String,
@@ -92,7 +93,7 @@ struct Restored {
 impl Summary {
     fn of(backup: &Backup, origin: &Origin) -> Summary {
         let Origin { created, datacenter } = origin.clone();
-        Summary { keys: backup.entries.len(), index: backup.index, created, datacenter, report: None }
+        Summary { keys: backup.key_count(), index: backup.index, created, datacenter, report: None }
     }
 
     fn contents(&self) -> String {
@@ -124,7 +125,7 @@ pub(crate) async fn backup(flags: BackupFlags, terminal: &mut Terminal<'_>) -> R
     }
     // A bare name has no directory to sync.
     let absolute = std::path::absolute(path).map_err(failed).context(NOT_SAVED)?;
-    files::replace_now(&absolute, &file).context(NOT_SAVED)?;
+    files::replace_now(&absolute, &file).map_err(escaped).context(NOT_SAVED)?;
     format.print(terminal, &summary, || format!("Saved {} to {}", summary.contents(), shown(path)))
 }
 
@@ -186,7 +187,7 @@ fn restore_offline(
         return Err(Failure::Usage(Some("-data-dir must name a directory.")));
     }
     let done = offline_restore::restore(dir, backup, origin.datacenter.as_deref());
-    let done = done.context("Error restoring (nothing has changed)")?;
+    let done = done.map_err(escaped).context("Error restoring (nothing has changed)")?;
     if let Some(damage) = done.damage {
         terminal.warn(damage);
     }
@@ -207,6 +208,11 @@ fn failed(
 
 fn shown(path: &Path) -> String {
     EscapedText(&path.to_string_lossy()).to_string()
+}
+
+/// Keeps an error on one line, whatever file name it quotes.
+fn escaped(error: impl std::fmt::Display) -> String {
+    EscapedText(&error.to_string()).to_string()
 }
 
 fn load(path: &Path) -> io::Result<Vec<u8>> {

@@ -41,7 +41,7 @@ pub(crate) struct Backup {
     pub(crate) entries: Vec<Entry>,
 }
 
-/// What a restore has done.
+/// What a restore has done to KV keys. Reserved entries, such as prepared queries, are restored but not counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct RestoreReport {
@@ -62,6 +62,11 @@ impl Backup {
     ) -> Backup {
         let lasting = entries.filter(|entry| entry.session.and_then(&behavior) != Some(Behavior::Delete));
         Backup { index, entries: lasting.map(|entry| Entry { session: None, ..entry }).collect() }
+    }
+
+    /// The number of KV keys that clients can see.
+    pub(crate) fn key_count(&self) -> usize {
+        self.entries.iter().filter(|entry| is_client_key(&entry.key)).count()
     }
 
     /// Keeps the `current` version of the prepared queries, because agents give their own queries back to a store that has
@@ -99,20 +104,26 @@ impl Backup {
         let keys = held.flat_map(|entry| [entry.key.clone(), holders_beside(&entry.key)]);
         let locked: BTreeSet<Bytes> = keys.filter(|key| current.contains_key(&key[..])).collect();
         let mut changes = Vec::new();
+        let mut report = RestoreReport { locked: locked.len(), ..RestoreReport::default() };
         for saved in self.entries {
             let found = current.remove(&saved.key[..]);
             let is_same = |found: &Entry| (&found.value, found.flags) == (&saved.value, saved.flags);
             if !locked.contains(&saved.key) && !found.is_some_and(is_same) {
                 let lock_index = saved.lock_index.max(found.map_or(0, |found| found.lock_index));
+                report.written += usize::from(is_client_key(&saved.key));
                 changes.push(Change::Put(Entry { lock_index, modify_index: index, ..saved }));
             }
         }
-        let written = changes.len();
-        let obsolete = current.into_values().filter(|entry| !locked.contains(&entry.key));
-        changes.extend(obsolete.map(|entry| Change::Delete { key: entry.key.clone(), index }));
-        let report = RestoreReport { written, deleted: changes.len() - written, locked: locked.len() };
+        for obsolete in current.into_values().filter(|entry| !locked.contains(&entry.key)) {
+            report.deleted += usize::from(is_client_key(&obsolete.key));
+            changes.push(Change::Delete { key: obsolete.key.clone(), index });
+        }
         (changes, report)
     }
+}
+
+fn is_client_key(key: &[u8]) -> bool {
+    !key.starts_with(RESERVED)
 }
 
 /// The key that lists the holders, if this one belongs to a contender for a lock with several holders. No session holds it.
