@@ -1,15 +1,16 @@
 //! The flags of client commands: Go's syntax, with values parsed by clap.
 //!
 //! In Serf's commands, the first positional argument ends the flags. Arguments are normalized to `--x=v ... -- word ...`,
-//! which clap cannot misread; clap then parses the values and renders the help.
+//! which clap cannot misread; clap then parses the values.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
-use crate::util::flag_syntax::{self, Argument, SyntaxError, is_dash};
+use crate::util::flag_syntax::{self, Argument, SyntaxError, with_plain_dash};
 use crate::util::go::{self, NoInteger};
+use crate::util::help_text;
 use crate::util::quote::Quoted;
 use crate::util::spelling::did_you_mean;
 
@@ -25,18 +26,16 @@ pub(crate) enum Order {
     Any,
 }
 
-/// The flags that are treated as positional arguments because they follow one.
-pub(crate) fn late(command: Command, words: &[OsString]) -> Vec<String> {
+/// The flags that are treated as positional arguments because they follow one. Only the first `count` arguments after
+/// that one are examined.
+pub(crate) fn late(command: Command, words: &[OsString], count: usize) -> Vec<String> {
     let Ok(normal) = normalise(&command, words, Order::First) else { return Vec::new() };
     if words.iter().any(|word| word == "--") {
         // The user marked them as positional.
         return Vec::new();
     }
-    let rest = normal.iter().skip_while(|word| *word != "--").skip(2);
-    let is_flag = |word: &String| {
-        let argument = flag_syntax::read(word, |name| find(&command, name), || Some(""));
-        matches!(argument, Ok(Argument::Flag(..)))
-    };
+    let rest = normal.iter().skip_while(|word| *word != "--").skip(2).take(count);
+    let is_flag = |word: &String| names_flag(&command, with_plain_dash(word).as_ref().unwrap_or(word));
     rest.map(|word| word.to_string_lossy().into_owned()).filter(is_flag).collect()
 }
 
@@ -60,20 +59,31 @@ pub(crate) fn usage<F: Parser>() -> String {
 }
 
 fn render_usage(command: Command) -> String {
-    let mut text = configure(command).render_help().to_string();
-    text.truncate(text.trim_end().len());
-    text + "\n"
+    let mut command = configure(command);
+    command.build();
+    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    let mut text = help_text::introduction(&command.render_usage().to_string(), &about);
+    text += "\nOptions (accepted with one or two dashes):\n\n";
+    text.extend(documented(&command).map(|arg| help_text::flag(&arg.to_string(), &description(arg))));
+    text
+}
+
+/// The flags that the help lists.
+fn documented(command: &Command) -> impl Iterator<Item = &Arg> {
+    command.get_arguments().filter(|arg| arg.get_long().is_some() && !arg.is_hide_set())
+}
+
+/// A flag's help, followed by its default value.
+fn description(arg: &Arg) -> String {
+    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    match arg.get_default_values() {
+        [default] if !arg.is_hide_default_value_set() => format!("{help} [default: {}]", default.display()),
+        _ => help,
+    }
 }
 
 fn configure(command: Command) -> Command {
-    command
-        .disable_help_flag(true)
-        .disable_version_flag(true)
-        .args_override_self(true)
-        .help_template(
-            "Usage: {usage}\n\n  {about}\n\nOptions (accepted with one or two dashes):\n\n{options}",
-        )
-        .term_width(100)
+    command.disable_help_flag(true).disable_version_flag(true).args_override_self(true)
 }
 
 /// Brings the words into the form `--x=v ... -- word ...`.
@@ -97,10 +107,9 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
             }
             Argument::EndOfFlags => break,
             Argument::Positional => {
-                if let Some(meant) = mistyped(command, word) {
-                    return Err(error(format!(
-                        "{text:?} begins with a typographic dash; retype it with a plain hyphen: {meant}"
-                    )));
+                let is_flag = |meant: &String| names_flag(command, meant) || is_help_or_version(meant);
+                if let Some(meant) = with_plain_dash(&text).filter(is_flag) {
+                    return Err(error(typographic_dash_error(&text, &meant)));
                 }
                 rest.push(word.clone());
                 if order == Order::First {
@@ -115,13 +124,21 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
     Ok(normal)
 }
 
-/// The intended flag, if an argument was pasted with typographic dashes.
-fn mistyped(command: &Command, word: &OsStr) -> Option<String> {
-    let text = word.to_str()?;
-    let rest = text.trim_start_matches(is_dash);
-    let name = rest.split('=').next()?;
-    let is_flag = find(command, name).is_some();
-    (is_flag && !text.starts_with('-') && rest.len() < text.len()).then(|| format!("-{rest}"))
+/// Whether a word is one of the command's flags, with or without a value.
+fn names_flag(command: &Command, word: &str) -> bool {
+    matches!(flag_syntax::read(word, |name| find(command, name), || Some("")), Ok(Argument::Flag(..)))
+}
+
+/// Whether a flag with a single dash is one of those that every command accepts.
+pub(super) fn is_help_or_version(flag: &str) -> bool {
+    matches!(flag, "-h" | "-help" | "-v" | "-version")
+}
+
+/// The error for a pasted `word` that was meant to be the flag `meant`.
+pub(super) fn typographic_dash_error(word: &str, meant: &str) -> String {
+    // Unlike other flags, this one needs both dashes.
+    let meant = if meant == "-version" { "--version" } else { meant };
+    format!("{word:?} begins with a typographic dash; retype it with a plain hyphen: {meant}")
 }
 
 /// The flag with this name, and whether it is a switch.
@@ -219,7 +236,7 @@ pub(crate) fn of_agent() -> Vec<FlagHelp> {
 pub(crate) fn shown<F: Parser>() -> Vec<FlagHelp> {
     let mut command = configure(F::command());
     command.build();
-    let mut flags: Vec<FlagHelp> = command.get_arguments().filter_map(shown_flag).collect();
+    let mut flags: Vec<FlagHelp> = documented(&command).filter_map(shown_flag).collect();
     flags.sort_by(|a, b| a.name.cmp(&b.name));
     flags
 }
@@ -229,13 +246,7 @@ fn shown_flag(arg: &Arg) -> Option<FlagHelp> {
     let name = arg.get_long()?.to_owned();
     let is_switch = arg.get_value_parser().type_id() == std::any::TypeId::of::<bool>();
     let value = arg.get_value_names().and_then(|names| names.first()).map(ToString::to_string);
-    let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
-    if let [default] = arg.get_default_values()
-        && !arg.is_hide_default_value_set()
-    {
-        help.push_str(&format!(" [default: {}]", default.display()));
-    }
-    Some(FlagHelp { name, value: value.filter(|_| !is_switch), help })
+    Some(FlagHelp { name, value: value.filter(|_| !is_switch), help: description(arg) })
 }
 
 /// How a client command parses flags and reports errors.
@@ -247,6 +258,8 @@ pub(super) enum FlagStyle {
     Own,
     /// Like `Own`, but flags come first: the remaining arguments are a value or another program's.
     Verbatim,
+    /// Like `Verbatim`, but the first positional argument is a name, so a flag right after it is probably a mistake.
+    NameThenVerbatim,
 }
 
 #[cfg(test)]
@@ -318,6 +331,7 @@ mod tests {
             late(
                 <Try as clap::CommandFactory>::command(),
                 &words.iter().map(OsString::from).collect::<Vec<_>>(),
+                usize::MAX,
             )
         };
         assert_eq!(late(&["-count=1", "a", "-dry-run", "-nope", "--tag=b"]), ["-dry-run", "--tag=b"]);

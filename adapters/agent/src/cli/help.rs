@@ -8,7 +8,7 @@ use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
 
 use super::terminal::Terminal;
-use super::{COMMANDS, Command, find, print_stderr};
+use super::{COMMANDS, Command, consul_commands, find, print_stderr};
 use crate::util::quote::Quoted;
 use crate::util::spelling::did_you_mean;
 
@@ -16,7 +16,7 @@ use crate::util::spelling::did_you_mean;
 /// not named here is listed under [`OTHERS`].
 const GROUPS: &[(&str, &str)] = &[
     ("Cluster", "agent members join leave force-leave tags datacenters"),
-    ("Services", "services service register deregister health watch nodes pass warn fail"),
+    ("Services", "services service register deregister health watch nodes pass warn fail maint"),
     ("Keys, locks and elections", "kv lock elect session backup restore"),
     ("Events and queries", "event query handlers"),
     ("Troubleshooting", "doctor top monitor info reachability rtt"),
@@ -26,7 +26,7 @@ const GROUPS: &[(&str, &str)] = &[
 const OTHERS: &str = "Other";
 
 /// Exit status when there is no such command, or none was given.
-const NO_COMMAND: u8 = 127;
+pub(super) const NO_COMMAND: u8 = 127;
 
 /// The stream for help that was requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +53,9 @@ pub(super) fn print(terminal: &mut Terminal<'_>, stream: Stream, text: &str) -> 
 pub(super) fn run(words: &[OsString], terminal: &mut Terminal<'_>) -> u8 {
     let names = words.iter().filter(|word| !super::starts_with_dash(word) && *word != "help");
     let names: Vec<OsString> = names.cloned().collect();
+    if let Some(advice) = consul_commands::advice(&names) {
+        return print_stderr(terminal, &advice, NO_COMMAND);
+    }
     match find(&names) {
         Some(command) => print(terminal, Stream::Stdout, &(command.usage)()),
         None => without_command(&names, Some(Stream::Stdout), terminal),

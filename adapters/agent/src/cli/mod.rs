@@ -5,6 +5,7 @@
 mod catalog;
 mod complete;
 mod connection;
+mod consul_commands;
 mod doctor;
 pub(crate) mod flags;
 mod format;
@@ -35,7 +36,7 @@ use clap::Parser;
 use tidings_client::protocol::error_text;
 
 use self::catalog::{
-    blued, check, datacenters, deregister, health, nodes, register, service, services, sync, watch,
+    blued, check, datacenters, deregister, health, maint, nodes, register, service, services, sync, watch,
 };
 use self::flags::{FlagError, FlagStyle, Order};
 use self::help::Stream;
@@ -44,7 +45,8 @@ use self::serf::{
     event, force_leave, info, join, keygen, keys, leave, members, monitor, query, reachability, rtt, tags,
 };
 use self::store::{backup, session};
-use self::terminal::{Failure, Terminal};
+use self::terminal::{Failure, Terminal, without_control_characters};
+use crate::util::flag_syntax::with_plain_dash;
 
 /// A command as the dispatcher sees it.
 struct Command {
@@ -99,10 +101,10 @@ const COMMANDS: &[Command] = &[
     client!(Own, datacenters, "datacenters", "Lists datacenters with their status and gateways"),
     client!(Own, deregister, "deregister", "Removes service instances from the agent"),
     client!(Own, doctor, "doctor", "Diagnoses cluster problems and their causes"),
-    client!(Verbatim, elect, "elect", "Runs a command only on the host that is elected leader"),
+    client!(NameThenVerbatim, elect, "elect", "Runs a command only on the host that is elected leader"),
     client!(Serf, event, "event", "Send a custom event through the cluster"),
     client!(Own, check::FailFlags, check::fail, "fail", "Marks TTL checks as critical"),
-    client!(Serf, force_leave, "force-leave", "Forces a member of the cluster to enter the \"left\" state"),
+    client!(Serf, force_leave, "force-leave", "Forces a member into the \"left\" state"),
     client!(Own, handlers::ListFlags, handlers::list, "handlers", "Lists event handlers"),
     client!(Verbatim, handlers::AddFlags, handlers::add, "handlers add", "Adds an event handler"),
     client!(Verbatim, handlers::RemoveFlags, handlers::remove, "handlers remove", "Removes event handlers"),
@@ -124,9 +126,10 @@ const COMMANDS: &[Command] = &[
     client!(Own, kv::get::Flags, kv::get::run, "kv get", "Reads values from the KV store"),
     client!(Own, kv::import::Flags, kv::import::run, "kv import", "Imports keys and values from a file"),
     client!(Own, kv::list::Flags, kv::list::run, "kv list", "Lists keys in the KV store"),
-    client!(Verbatim, kv::put::Flags, kv::put::run, "kv put", "Writes a value to the KV store"),
+    client!(NameThenVerbatim, kv::put::Flags, kv::put::run, "kv put", "Writes a value to the KV store"),
     client!(Serf, leave, "leave", "Gracefully leaves the cluster and shuts the agent down"),
-    client!(Verbatim, lock, "lock", "Runs a command under a distributed lock"),
+    client!(NameThenVerbatim, lock, "lock", "Runs a command under a distributed lock"),
+    client!(Own, maint, "maint", "Controls maintenance mode for a node or service"),
     client!(Serf, members, "members", "Lists the members of a cluster"),
     client!(Serf, monitor, "monitor", "Stream logs and events from an agent"),
     client!(Own, nodes, "nodes", "Lists the nodes in the catalog"),
@@ -186,13 +189,7 @@ const COMMANDS: &[Command] = &[
         run: version::run,
     },
     client!(Own, check::WarnFlags, check::warn, "warn", "Sets the status of TTL checks to warning"),
-    client!(
-        watch::flag_style,
-        watch::Flags,
-        watch::run,
-        "watch",
-        "Prints each change to a service, or runs a command on each change"
-    ),
+    client!(watch::flag_style, watch::Flags, watch::run, "watch", "Watches a service or keys for changes"),
 ];
 
 /// Exit status when the agent has nothing of the given name.
@@ -239,6 +236,12 @@ fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -
     if own_args.iter().any(|arg| arg == "-v" || arg == "--version") {
         return version::run(&[], terminal);
     }
+    if let Some(error) = pasted_help_flag(own_args) {
+        return print_stderr(terminal, &error, 1);
+    }
+    if let Some(advice) = position.and_then(|position| consul_commands::advice(&args[position..])) {
+        return print_stderr(terminal, &advice, help::NO_COMMAND);
+    }
     let needs_help = own_args.iter().take_while(|arg| *arg != "--").any(is_help);
     let Some((position, command)) = found else {
         let words = position.map(|position| &args[position..]).unwrap_or_default();
@@ -269,7 +272,7 @@ impl Command {
     fn own_args(&self, args: &[OsString], position: usize) -> usize {
         let behind = position + self.words();
         match (self.flag_style)(&args[behind..]) {
-            FlagStyle::Verbatim => {
+            FlagStyle::Verbatim | FlagStyle::NameThenVerbatim => {
                 behind + args[behind..].iter().take_while(|arg| starts_with_dash(arg) && *arg != "--").count()
             }
             FlagStyle::Serf | FlagStyle::Own => args.len(),
@@ -279,10 +282,23 @@ impl Command {
 
 /// The command with the longest name that matches the first arguments.
 fn find(words: &[OsString]) -> Option<&'static Command> {
-    let is_named = |command: &&Command| {
-        words.len() >= command.words() && command.name.split(' ').zip(words).all(|(name, word)| word == name)
-    };
-    COMMANDS.iter().filter(is_named).max_by_key(|command| command.words())
+    COMMANDS
+        .iter()
+        .filter(|command| starts_with_name(words, command.name))
+        .max_by_key(|command| command.words())
+}
+
+/// Whether the first arguments are the words of a command's name.
+fn starts_with_name(words: &[OsString], name: &str) -> bool {
+    name.split(' ').enumerate().all(|(at, part)| words.get(at).is_some_and(|word| word == part))
+}
+
+/// The error for `-h` or `--version` with a typographic dash, which must not run the command as if it were an argument.
+fn pasted_help_flag(args: &[OsString]) -> Option<String> {
+    args.iter().take_while(|arg| *arg != "--").filter_map(|arg| arg.to_str()).find_map(|word| {
+        let meant = with_plain_dash(word).filter(|meant| flags::is_help_or_version(meant))?;
+        Some(flags::typographic_dash_error(word, &meant))
+    })
 }
 
 fn starts_with_dash(arg: &OsString) -> bool {
@@ -309,9 +325,7 @@ fn run_client<F: Parser>(
     let order = if flag_style == FlagStyle::Own { Order::Any } else { Order::First };
     let outcome = match flags::parse::<F>(words, order) {
         Ok(flags) => {
-            if flag_style == FlagStyle::Serf {
-                warn_of_late_flags(F::command(), words, terminal);
-            }
+            warn_of_late_flags(flag_style, F::command, words, terminal);
             block_on(pin!(run(flags, terminal)))
         }
         Err(FlagError(message)) => {
@@ -323,8 +337,18 @@ fn run_client<F: Parser>(
     outcome.unwrap_or_else(|failure| report(flag_style, failure, flags::usage::<F>, terminal))
 }
 
-fn warn_of_late_flags(command: clap::Command, words: &[OsString], terminal: &mut Terminal<'_>) {
-    for flag in flags::late(command, words) {
+fn warn_of_late_flags(
+    flag_style: FlagStyle,
+    command: fn() -> clap::Command,
+    words: &[OsString],
+    terminal: &mut Terminal<'_>,
+) {
+    let count = match flag_style {
+        FlagStyle::Serf => usize::MAX,
+        FlagStyle::NameThenVerbatim => 1,
+        FlagStyle::Own | FlagStyle::Verbatim => return,
+    };
+    for flag in flags::late(command(), words, count) {
         terminal.warn(format_args!(
             "{flag} is treated as an argument, not a flag: flags must come first, before \
                                     all other arguments"
@@ -359,10 +383,13 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
         Failure::Usage(Some(message)) => format!("{}\n{message}", usage()),
         Failure::Silent | Failure::Output => return 1,
     };
+    let text = without_control_characters(&text);
     match flag_style {
         // A closed output cannot be reported.
         FlagStyle::Serf => _ = terminal.line(&text),
-        FlagStyle::Own | FlagStyle::Verbatim => _ = print_stderr(terminal, &text, status),
+        FlagStyle::Own | FlagStyle::Verbatim | FlagStyle::NameThenVerbatim => {
+            _ = print_stderr(terminal, &text, status)
+        }
     }
     match hint.or_else(|| hint_for_rpc_key(&text)) {
         Some(advice) => print_stderr(terminal, &format!("Hint: {advice}"), status),

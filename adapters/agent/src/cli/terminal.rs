@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use crate::util::quote::Quoted;
+use crate::util::quote::{EscapedText, Quoted};
 use crate::util::text;
 
 /// A command's output streams and environment.
@@ -63,7 +63,7 @@ impl Terminal<'_> {
 
     /// Prints a warning on stderr, ignoring write errors.
     pub(crate) fn warn(&mut self, text: impl std::fmt::Display) {
-        let _ = writeln!(self.stderr, "Warning: {text}");
+        let _ = writeln!(self.stderr, "Warning: {}", without_control_characters(&text.to_string()));
     }
 
     /// Warns of positional arguments to a read-only command. Serf ignores them.
@@ -78,6 +78,16 @@ impl Terminal<'_> {
         let values = names.iter().filter_map(|name| (self.env)(name));
         values.map(|value| text::trimmed(&value).to_owned()).find(|value| !value.is_empty())
     }
+}
+
+/// Escapes the control characters in a message, except for line breaks and tabs. Errors and warnings quote file names and
+/// responses, which must not be able to control the terminal.
+pub(crate) fn without_control_characters(message: &str) -> String {
+    let escape = |c: char| match c {
+        '\n' | '\t' => c.to_string(),
+        _ => EscapedText(c.encode_utf8(&mut [0; 4])).to_string(),
+    };
+    message.chars().map(escape).collect()
 }
 
 /// Rejects positional arguments to a command that changes state.

@@ -7,8 +7,8 @@ use crate::util::version::COMMIT;
 pub(crate) use crate::util::version::VERSION;
 
 pub(crate) fn usage() -> String {
-    "Usage: tidings version\n\n  Prints the Tidings version, the supported agent protocol versions, \
-     and the build commit.\n"
+    "Usage: tidings version\n\n  Prints the Tidings version, the supported agent protocol versions, and the\n  \
+     build commit.\n"
         .to_owned()
 }
 

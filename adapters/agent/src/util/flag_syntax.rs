@@ -46,7 +46,25 @@ pub(crate) fn read<'a, Flag, Value: From<&'a str>>(
     }
 }
 
-/// Whether `c` is a hyphen, or one of the typographic dashes that word processors put in its place.
+/// Whether `c` is a hyphen, or a look-alike that word processors, web pages and input methods put in its place.
 pub(crate) const fn is_dash(c: char) -> bool {
-    matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}')
+    matches!(
+        c,
+        '-'
+        // Typographic hyphens, the en and em dashes and their longer forms.
+        | '\u{ad}' | '\u{2010}'
+            ..='\u{2015}' | '\u{2043}' | '\u{2e3a}' | '\u{2e3b}'
+        // Minus signs, and the horizontal line of box drawings.
+        | '\u{2d7}' | '\u{2212}' | '\u{2796}' | '\u{2500}'
+        // Small and full-width forms, and what a Japanese input method types for the hyphen key.
+        | '\u{fe58}' | '\u{fe63}' | '\u{ff0d}' | '\u{30fc}' | '\u{ff70}'
+    )
+}
+
+/// If a word starts with dashes that are not all plain hyphens, returns the flag that was probably meant.
+pub(crate) fn with_plain_dash(word: &str) -> Option<String> {
+    let rest = word.trim_start_matches(is_dash);
+    let dashes = &word[..word.len() - rest.len()];
+    // An input method that types a full-width dash also types a full-width equals sign.
+    (!dashes.is_ascii()).then(|| format!("-{}", rest.replacen('\u{ff1d}', "=", 1)))
 }

@@ -8,6 +8,7 @@ pub mod errors;
 pub(crate) mod files;
 pub(crate) mod flag_syntax;
 pub(crate) mod go;
+pub(crate) mod help_text;
 pub(crate) mod hostname;
 pub(crate) mod listen;
 pub(crate) mod mutex;

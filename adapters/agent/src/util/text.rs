@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 use tidings_core::serf::filter;
 pub(crate) use tidings_net::text::{decode, decode_lossy, trimmed};
 
+use super::flag_syntax::is_dash;
 use super::quote::Quoted;
 use subtle::ConstantTimeEq as _;
 
@@ -79,7 +80,7 @@ pub(crate) fn meant(c: char) -> Option<String> {
         '\u{2018}'..='\u{201b}' | '\u{2032}' => ("a typographic quote", "'\"'"),
         '\u{a0}' | '\u{202f}' => ("a no-break space", "' '"),
         '\u{2000}'..='\u{200b}' | '\u{3000}' | '\u{feff}' => ("a nonstandard space", "' '"),
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "'-'"),
+        _ if c != '-' && is_dash(c) => ("a typographic dash", "'-'"),
         _ => return None,
     };
     Some(format!("character U+{:04X} is {name}; replace it with {meant}", u32::from(c)))

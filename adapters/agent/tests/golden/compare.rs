@@ -97,6 +97,7 @@ const OWN: &[&str] = &[
     "health",
     "kv",
     "lock",
+    "maint",
     "nodes",
     "pass",
     "register",

@@ -8,6 +8,7 @@ pub(crate) mod deregister;
 pub(crate) mod discovery;
 pub(crate) mod health;
 pub(crate) mod keep;
+pub(crate) mod maint;
 pub(crate) mod nodes;
 pub(crate) mod register;
 pub(crate) mod service;

@@ -32,9 +32,9 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(5);
              when the command exits. If leadership is lost, the command's process group receives SIGTERM. If\n  \
              it does not exit, it is killed before another candidate can take over. tidings then becomes a\n  \
              candidate again. Signals are forwarded to the command. Flags must come before NAME. With\n  \
-             -observe, prints the leader instead of running a command.\n  \
+             -observe, prints the leader instead of running a command.\n\n  \
              The command receives a fencing token in $TIDINGS_ELECTION_TOKEN. The token increases with each\n  \
-             new leader, so a storage system can reject writes from a former leader.\n  \
+             new leader, so a storage system can reject writes from a former leader.\n\n  \
              The exit status is normally that of the command. It is 1 on error, 4 if leadership was lost and\n  \
              -once is set, or 128+N if terminated by signal N.",
     override_usage = "tidings elect [options] NAME COMMAND..."

@@ -9,7 +9,7 @@ use crossterm::terminal::{self, Clear, ClearType, EnterAlternateScreen, LeaveAlt
 use crossterm::{cursor, execute, queue};
 use tokio::sync::{mpsc, oneshot};
 
-use super::page::{Line, Style};
+use super::page::{Line, Style, length};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Key {
@@ -42,6 +42,7 @@ impl Screen {
     /// Draws a page over the previous one.
     pub(super) fn draw(&self, lines: &[Line]) -> io::Result<()> {
         let mut out = io::BufWriter::new(io::stdout().lock());
+        let (width, _) = Screen::size();
         for (row, line) in (0..).zip(lines) {
             queue!(out, cursor::MoveTo(0, row))?;
             for (style, text) in line {
@@ -54,7 +55,10 @@ impl Screen {
                 }
                 queue!(out, Print(text), SetAttribute(Attribute::Reset), ResetColor)?;
             }
-            queue!(out, Clear(ClearType::UntilNewLine))?;
+            // After a full line, the cursor is still on the last character, which clearing would erase.
+            if length(line) < width {
+                queue!(out, Clear(ClearType::UntilNewLine))?;
+            }
         }
         out.flush()
     }

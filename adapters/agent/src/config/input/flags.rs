@@ -1,6 +1,7 @@
 //! The flags of `agent`. It takes no positional arguments.
 
-use std::fmt::Write as _;
+mod usage;
+
 use std::path::PathBuf;
 
 use super::sources::{self, Source};
@@ -238,18 +239,7 @@ impl Flags {
     /// The help text.
     #[must_use]
     pub fn usage() -> String {
-        let mut text = String::from(
-            "Usage: tidings agent [options]\n\n  Runs the agent until it is interrupted, then leaves the cluster \
-             gracefully.\n\nOptions:\n\n",
-        );
-        for flag in Flags::all() {
-            let left = match flag.value {
-                "" => format!("-{}", flag.name),
-                value => format!("-{}={value}", flag.name),
-            };
-            writeln!(text, "  {left:<28}{}", flag.help).expect("writing to a string cannot fail");
-        }
-        text
+        usage::render()
     }
 
     /// All flags, sorted by name.
