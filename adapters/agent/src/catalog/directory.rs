@@ -253,8 +253,9 @@ impl LiveCatalog {
         let parts = parts.chain(changes.nodes.iter().map(|name| Watch::node(name)));
         let parts = parts
             .chain(some(changes.any_node, Watch::Nodes))
-            .chain(some(changes.any_service, Watch::Services))
-            .chain(some(changes.any_check, Watch::Checks));
+            // Lists of services and checks can be filtered by the metadata of their nodes.
+            .chain(some(changes.any_service || changes.any_node, Watch::Services))
+            .chain(some(changes.any_check || changes.any_node, Watch::Checks));
         for part in parts {
             if let Some(sender) = waiting.get(&part) {
                 sender.send_replace(index);

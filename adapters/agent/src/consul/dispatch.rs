@@ -9,7 +9,7 @@ use super::catalog::reading;
 use super::query::execution;
 use super::routes::{self, Crossing, Endpoint};
 use super::store::{kv, store_host, txn};
-use super::{authorize, remote_dc, unsupported};
+use super::{authorize, parameters, remote_dc, unsupported};
 use crate::access::{Need, Resource};
 use crate::catalog::Watch;
 use crate::log::Log;
@@ -20,7 +20,7 @@ use crate::store::forward::upload::SNAPSHOT;
 use crate::ui;
 use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
-use crate::web::params::{self, BlockingQuery, Params, Since};
+use crate::web::params::{self, BlockingQuery, Since};
 use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Api, Head, LargeBody, Request, Served};
 use crate::web::response::{Body, Response};
@@ -80,7 +80,10 @@ impl Api for ConsulApi {
     }
 
     fn refusal(&self, head: &Head<'_>) -> Option<Response> {
-        self.refuse_head(head).map(|refusal| refusal.refused_by(self.name()))
+        let refusal = self.refuse_head(head).map(|refusal| refusal.refused_by(self.name()));
+        refusal.or_else(|| {
+            parameters::reject_headers(head.headers).filter(|_| routes::find(head.path).is_some())
+        })
     }
 
     fn large_body(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Response> {
@@ -130,7 +133,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Response {
     if let Some(refusal) = endpoint.method.as_ref().and_then(|method| refuse_method(&request, method)) {
         return refusal;
     }
-    if let Some(refusal) = refuse_params(&request.params) {
+    if let Some(refusal) = parameters::reject_params(&request.params, endpoint.unsupported) {
         return refusal;
     }
     // Keys are bytes; all other names are text.
@@ -142,7 +145,9 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Response {
     if request.forwarded_by.is_none() && request.params.has(TRANSLATE) {
         request.params = request.params.without(&[TRANSLATE]);
     }
-    if let Some(datacenter) = remote_dc::target(api, &request.params) {
+    if !endpoint.ignores_dc
+        && let Some(datacenter) = remote_dc::target(api, &request.params)
+    {
         // Boxed: it executes prepared queries, and would enlarge the future of every request.
         return Box::pin(serve_remote(api, endpoint, request, &datacenter)).await.into();
     }
@@ -280,18 +285,13 @@ fn refuse_method(request: &Request, method: &Method) -> Option<Response> {
     (request.method != method).then(|| not_allowed(request, &format!("OPTIONS,{method}")))
 }
 
-fn refuse_params(params: &Params) -> Option<Response> {
-    let message = "Bad request: Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature";
-    params.non_empty("ns").map(|_| Response::bad(message))
-}
-
 async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     request.caller = api.control.gate().identify(request.credentials);
     if let Err(denied) = request.caller.check(endpoint.need, &request.argument) {
         return denied.into();
     }
     // The order of a list would show that the node exists, and where.
-    let near = request.params.non_empty("near").filter(|near| *near != "_agent");
+    let near = request.params.non_empty("near").filter(|near| !["_agent", "_ip"].contains(near));
     if near.is_some_and(|near| !request.caller.sees(Resource::Node, near)) {
         request.params = std::mem::take(&mut request.params).without(&["near"]);
     }

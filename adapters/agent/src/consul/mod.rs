@@ -8,14 +8,16 @@
 //! | `server`, `api` | starts the server; the state that all handlers share |
 //! | `routes` | the table of endpoints: method, path, permission, handler, and the part of the catalog that a lookup depends on |
 //! | `dispatch` | finds the route, authorizes the request, and handles forwarding, caching and blocking queries |
+//! | `parameters` | the parameters and headers of Consul that are rejected by name |
 //! | `authorize` | permission checks that handlers make after they have read a request |
-//! | `agent`, `catalog`, `store`, `query`, `acl`, `events`, `status` | handlers, by feature |
+//! | `agent`, `catalog`, `store`, `query`, `acl`, `acl_blocking`, `events`, `status` | handlers, by feature |
 //! | `event_log`, `history` | recent events and changes, which only this API keeps |
 //! | `forwarded` | serves other agents' requests for the store and for remote datacenters |
 //! | `remote_dc`, `gateway_server` | sends requests to remote datacenters, and serves theirs |
 //! | `unsupported` | Consul endpoints that this agent lacks |
 
 mod acl;
+mod acl_blocking;
 mod agent;
 mod api;
 mod authorize;
@@ -27,6 +29,7 @@ mod forwarded;
 pub(crate) mod fuzz;
 mod gateway_server;
 mod history;
+mod parameters;
 mod query;
 mod remote_dc;
 mod routes;

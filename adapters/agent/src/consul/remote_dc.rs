@@ -10,26 +10,27 @@ use tidings_core::federation::{BorderError, Fetch, Mode, Read, Reading};
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::api::ConsulApi;
+use super::query::execution::is_execution;
 use crate::access::Denied;
 use crate::lookup::remote::{OVERVIEW, TRANSLATE};
 use crate::store::forward::read_answer;
 use crate::util::unix_time;
-use crate::web::params::Params;
+use crate::web::params::{MAX_AGE, Params};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
-/// Parameters that do not change a copy. Distances mean nothing across datacenters, so `near` is among them.
+/// Parameters that do not change a copy.
 const LOCAL_PARAMS: &[&str] = &[
     "index",
     "wait",
     "hash",
-    "near",
     "stale",
     "consistent",
     "cached",
     "max_stale",
     "dc",
     "pretty",
+    MAX_AGE,
     TRANSLATE,
 ];
 /// Delay for a request with another agent's index. Without it, a client behind a load balancer would busy-loop.
@@ -84,9 +85,13 @@ pub(super) async fn copied(
 ) -> Result<Response, Response> {
     let consistency = request.params.consistency().map_err(Response::bad)?;
     let waiting = request.params.waiting().map_err(Response::bad)?;
+    let mut params = request.params.clone().without(LOCAL_PARAMS);
+    // This agent and its client have no coordinate in the remote datacenter.
+    if matches!(params.get("near"), Some("" | "_agent" | "_ip")) {
+        params = params.without(&["near"]);
+    }
     // Clients with one token share the copy, wherever they are.
-    let question =
-        api.lookups.encode_for_gateway(request, request.params.clone().without(LOCAL_PARAMS), None);
+    let question = api.lookups.encode_for_gateway(request, params, None);
     let read = |read| api.federation.read(datacenter, question.clone(), read);
     let now = if consistency == "consistent" { Read::Current } else { Read::Last };
     let mut reading = read(now).await;
@@ -102,6 +107,9 @@ pub(super) async fn copied(
             _ => {}
         }
     }
+    if reading.as_ref().is_ok_and(|it| max_age(request).is_some_and(|limit| it.age > limit)) {
+        reading = read(Read::Current).await;
+    }
     let Reading { body, index, age, .. } = reading.map_err(|error| failure(api, datacenter, &error))?;
     let mut answer = decoded(api, request, datacenter, &body)?;
     if let Some(index) = index {
@@ -115,6 +123,13 @@ pub(super) async fn copied(
         answer = answer.with("x-tidings-time", unix_time::millis());
     }
     Ok(if age.is_zero() { answer } else { answer.with("age", age.as_secs()) })
+}
+
+/// The age of the oldest copy that the client accepts. As in Consul, `Cache-Control` applies only to prepared queries.
+fn max_age(request: &Request) -> Option<Duration> {
+    let seconds =
+        request.params.get(MAX_AGE).filter(|_| is_execution(request)).and_then(|it| it.parse().ok());
+    seconds.map(Duration::from_secs).into_iter().chain(request.params.max_stale()).min()
 }
 
 /// Passes a request on as it is.

@@ -9,9 +9,10 @@ use http::Method;
 use super::agent::{self, control, host, metrics, overview_feed, problems, services};
 use super::api::ConsulApi;
 use super::catalog::{self, coordinates, overview, registration};
+use super::parameters::{ACL, SEGMENT, Unsupported};
 use super::query::{self, execution};
 use super::store::{kv, session, snapshot, txn};
-use super::{acl, events, status, unsupported};
+use super::{acl, acl_blocking, events, status, unsupported};
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};
 use crate::catalog::Watch;
@@ -35,6 +36,10 @@ pub(super) struct Endpoint {
     pub(super) stored: bool,
     /// How a request for another datacenter gets there. `None`: it is refused.
     crossing: Option<Crossing>,
+    /// The endpoint reads this agent's own state, whatever `dc` says. Consul's Go client adds `dc` to every request.
+    pub(super) ignores_dc: bool,
+    /// Parameters that are rejected here, besides those that every endpoint rejects.
+    pub(super) unsupported: &'static [Unsupported],
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,32 +73,34 @@ macro_rules! route {
             watched: None,
             stored: false,
             crossing: None,
+            ignores_dc: false,
+            unsupported: &[],
         }
     };
 }
 
 /// The first match wins, so a path must come before its prefixes.
 const ROUTES: &[Endpoint] = &[
-    route!(GET "/v1/agent/self", Read(Agent), agent::itself),
-    route!(GET "/v1/agent/version", Read(Agent), agent::version),
-    route!(GET "/v1/agent/host", Read(Operator), host::host),
-    route!(GET "/v1/agent/members", Sees(&[Node]), agent::members),
+    route!(GET "/v1/agent/self", Read(Agent), agent::itself).ignoring_dc(),
+    route!(GET "/v1/agent/version", Read(Agent), agent::version).ignoring_dc(),
+    route!(GET "/v1/agent/host", Read(Operator), host::host).ignoring_dc(),
+    route!(GET "/v1/agent/members", Sees(&[Node]), agent::members).ignoring_dc().rejecting(SEGMENT),
     route!(GET "/v1/agent/overview", Sees(&[Node, Service]), overview_feed::overview).crossing(POLLED),
     route!(GET "/v1/agent/problems", Sees(&[Node]), problems::problems).crossing(Crossing::Passed),
     route!(PUT "/v1/agent/join/*", Write(Agent), agent::join),
     route!(PUT "/v1/agent/leave", Write(Agent), agent::leave),
     route!(PUT "/v1/agent/force-leave/*", Write(Operator), agent::force_leave),
     route!(PUT "/v1/agent/reload", Write(Agent), agent::reload),
-    route!(GET "/v1/agent/monitor", Read(Agent), agent::monitor),
-    route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics),
-    route!(GET "/metrics", Read(Agent), metrics::prometheus),
+    route!(GET "/v1/agent/monitor", Read(Agent), agent::monitor).ignoring_dc(),
+    route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics).ignoring_dc(),
+    route!(GET "/metrics", Read(Agent), metrics::prometheus).ignoring_dc(),
     route!(GET "/v1/control", Nothing, control::operations),
     route!(ANY "/v1/control/*", InHandler, control::operate),
     route!(PUT "/v1/agent/service/register", InHandler, services::register_service),
     route!(PUT "/v1/agent/service/deregister/*", InHandler, services::deregister_service),
     route!(PUT "/v1/agent/service/maintenance/*", InHandler, services::maintain_service),
-    route!(GET "/v1/agent/service/*", InHandler, services::service),
-    route!(GET "/v1/agent/services", Sees(&[Service]), services::services),
+    route!(GET "/v1/agent/service/*", InHandler, services::service).ignoring_dc(),
+    route!(GET "/v1/agent/services", Sees(&[Service]), services::services).ignoring_dc(),
     route!(PUT "/v1/agent/maintenance", Write(Node), services::maintain_node),
     route!(PUT "/v1/agent/check/register", InHandler, services::register_check),
     route!(PUT "/v1/agent/check/deregister/*", InHandler, services::deregister_check),
@@ -101,10 +108,10 @@ const ROUTES: &[Endpoint] = &[
     route!(PUT "/v1/agent/check/warn/*", InHandler, services::warn_check),
     route!(PUT "/v1/agent/check/fail/*", InHandler, services::fail_check),
     route!(PUT "/v1/agent/check/update/*", InHandler, services::update_check),
-    route!(GET "/v1/agent/checks", Sees(&[Service]), services::checks),
-    route!(GET "/v1/agent/health/service/id/*", InHandler, services::health_by_id),
-    route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), services::health_by_name),
-    route!(GET "/v1/catalog/datacenters", Nothing, catalog::datacenters),
+    route!(GET "/v1/agent/checks", Sees(&[Service]), services::checks).ignoring_dc(),
+    route!(GET "/v1/agent/health/service/id/*", InHandler, services::health_by_id).ignoring_dc(),
+    route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), services::health_by_name).ignoring_dc(),
+    route!(GET "/v1/catalog/datacenters", Nothing, catalog::datacenters).ignoring_dc(),
     route!(GET "/v1/catalog/nodes", Sees(&[Node]), catalog::nodes)
         .watching(|_| Watch::Nodes)
         .crossing(WATCHED),
@@ -132,21 +139,29 @@ const ROUTES: &[Endpoint] = &[
         .watching(service)
         .crossing(WATCHED),
     route!(PUT "/v1/event/fire/*", WriteNamed(Event), events::fire),
-    route!(GET "/v1/event/list", Sees(&[Event]), events::list),
+    route!(GET "/v1/event/list", Sees(&[Event]), events::list).ignoring_dc(),
     route!(GET "/v1/status/leader", Nothing, status::leader).crossing(Crossing::Passed),
     route!(GET "/v1/status/peers", Nothing, status::peers).crossing(Crossing::Passed),
     route!(ANY "/v1/status/ready", Nothing, status::ready),
-    route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes).crossing(SELDOM),
-    route!(GET "/v1/coordinate/node/*", ReadNamed(Node), coordinates::node).crossing(SELDOM),
-    route!(GET "/v1/coordinate/datacenters", Nothing, coordinates::datacenters),
+    route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes).crossing(SELDOM).rejecting(SEGMENT),
+    route!(GET "/v1/coordinate/node/*", ReadNamed(Node), coordinates::node)
+        .crossing(SELDOM)
+        .rejecting(SEGMENT),
+    route!(GET "/v1/coordinate/datacenters", Nothing, coordinates::datacenters).ignoring_dc(),
     route!(PUT "/v1/coordinate/update", InHandler, coordinates::update),
     route!(ANY "/v1/query", InHandler, query::queries),
     route!(ANY "/v1/query/*", InHandler, query::query).crossing(POLLED),
-    route!(GET "/v1/catalog/connect/*", Nothing, unsupported::mesh).crossing(WATCHED),
-    route!(GET "/v1/health/connect/*", Nothing, unsupported::mesh).crossing(WATCHED),
-    route!(GET "/v1/health/ingress/*", Nothing, unsupported::mesh).crossing(WATCHED),
+    route!(GET "/v1/catalog/connect/*", Nothing, unsupported::mesh)
+        .watching(|_| Watch::Nodes)
+        .crossing(WATCHED),
+    route!(GET "/v1/health/connect/*", Nothing, unsupported::mesh)
+        .watching(|_| Watch::Nodes)
+        .crossing(WATCHED),
+    route!(GET "/v1/health/ingress/*", Nothing, unsupported::mesh)
+        .watching(|_| Watch::Nodes)
+        .crossing(WATCHED),
     route!(ANY "/v1/agent/token/*", Write(Agent), acl::agent_token),
-    route!(ANY "/v1/acl/*", InHandler, acl::acl),
+    route!(ANY "/v1/acl/*", InHandler, acl_blocking::acl).rejecting(ACL),
     route!(ANY "/v1/internal/acl/authorize", InHandler, acl::authorize),
     route!(ANY "/v1/kv", Nothing, kv::keys),
     route!(ANY "/v1/kv/*", InHandler, kv::kv).stored().crossing(Crossing::Passed),
@@ -177,6 +192,16 @@ impl Endpoint {
 
     const fn crossing(mut self, crossing: Crossing) -> Endpoint {
         self.crossing = Some(crossing);
+        self
+    }
+
+    const fn ignoring_dc(mut self) -> Endpoint {
+        self.ignores_dc = true;
+        self
+    }
+
+    const fn rejecting(mut self, unsupported: &'static [Unsupported]) -> Endpoint {
+        self.unsupported = unsupported;
         self
     }
 

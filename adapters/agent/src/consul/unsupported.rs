@@ -1,9 +1,9 @@
 //! Parts of Consul's API that this agent does not have (`adapters/agent/docs/http.md#unsupported-endpoints`).
 
 use http::StatusCode;
-use serde_json::json;
 
 use super::api::ConsulApi;
+use super::catalog::reading;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
@@ -14,7 +14,7 @@ pub(super) fn store() -> Response {
     Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
-/// The instances of a service mesh: there are none.
-pub(super) async fn mesh(_: &ConsulApi, _: &Request) -> Response {
-    Response::json(json!([]))
+/// The instances of a service mesh: there are none. The index never changes, so a blocking query waits until it times out.
+pub(super) async fn mesh(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+    reading::read(api, &request.params, |_| (1, "[]".into()))
 }

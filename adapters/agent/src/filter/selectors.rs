@@ -16,6 +16,22 @@ pub const NODE: Fields = &[
     field("Datacenter", Text),
     field("TaggedAddresses", Map(&Text)),
     field("Meta", Map(&Text)),
+    field("PeerName", Text),
+];
+
+/// A member of a gossip pool.
+pub(crate) const MEMBER: Fields = &[
+    field("Name", Text),
+    field("Addr", Text),
+    field("Port", Number),
+    field("Tags", Map(&Text)),
+    field("Status", Number),
+    field("ProtocolMin", Number),
+    field("ProtocolMax", Number),
+    field("ProtocolCur", Number),
+    field("DelegateMin", Number),
+    field("DelegateMax", Number),
+    field("DelegateCur", Number),
 ];
 
 /// A service of an agent or of a node in the catalog.
@@ -32,6 +48,8 @@ pub const SERVICE: Fields = &[
     field("EnableTagOverride", Bool),
     field("Proxy", Object(PROXY)),
     field("Connect", Object(CONNECT)),
+    field("SocketPath", Text),
+    field("PeerName", Text),
 ];
 
 /// A check, of an agent or in the catalog.
@@ -45,6 +63,8 @@ pub const CHECK: Fields = &[
     field("ServiceID", Text),
     field("ServiceName", Text),
     field("ServiceTags", Texts),
+    field("Type", Text),
+    field("PeerName", Text),
 ];
 
 /// A service in the catalog, with its node beside it.
@@ -67,6 +87,8 @@ pub const CATALOG_SERVICE: Fields = &[
     field("ServiceEnableTagOverride", Bool),
     field("ServiceProxy", Object(PROXY)),
     field("ServiceConnect", Object(CONNECT)),
+    field("ServiceSocketPath", Text),
+    field("PeerName", Text),
 ];
 
 const SERVICE_ADDRESSES: super::schema::Kind = Map(&Object(&[field("Address", Text), field("Port", Number)]));
@@ -80,6 +102,9 @@ const PROXY: Fields = &[
     field("DestinationServiceID", Text),
     field("LocalServiceAddress", Text),
     field("LocalServicePort", Number),
+    field("LocalServiceSocketPath", Text),
+    field("Mode", Text),
+    field("TransparentProxy", Object(&[field("OutboundListenerPort", Number)])),
     field("Upstreams", Objects(UPSTREAM)),
     field("MeshGateway", Object(MESH_GATEWAY)),
     field("Expose", Object(EXPOSE)),
@@ -88,6 +113,8 @@ const PROXY: Fields = &[
 const UPSTREAM: Fields = &[
     field("DestinationType", Text),
     field("DestinationNamespace", Text),
+    field("DestinationPartition", Text),
+    field("DestinationPeer", Text),
     field("DestinationName", Text),
     field("Datacenter", Text),
     field("LocalBindAddress", Text),

@@ -46,7 +46,7 @@ pub(super) async fn respond<A: Api>(
 ) -> Option<Sent> {
     stream.set_endless(false);
     let (head, body) = request.into_parts();
-    let params = Params::parse(head.uri.query().unwrap_or_default());
+    let params = Params::parse(head.uri.query().unwrap_or_default()).with_cache_control(&head.headers);
     let pretty = style.pretty || params.has("pretty");
     let gzip = accepts_gzip(line(&head.headers, &ACCEPT_ENCODING));
     let ResponseFormat { as_text, as_metrics } =

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use http::HeaderMap;
+use http::header::CACHE_CONTROL;
 use tokio::time::Instant;
 
 use crate::util::duration;
@@ -15,6 +17,9 @@ pub(crate) struct Params(Vec<(String, String)>);
 const WAIT: Duration = Duration::from_secs(5 * 60);
 /// The maximum `wait`.
 const WAIT_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// The parameter that carries the limit from a `Cache-Control` header, in seconds.
+pub(crate) const MAX_AGE: &str = "cache-max-age";
 
 /// What a client waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +57,21 @@ impl Params {
     /// Parses a query string.
     pub(crate) fn parse(query: &str) -> Self {
         Params(form_urlencoded::parse(query.as_bytes()).into_owned().collect())
+    }
+
+    /// Adds [`MAX_AGE`] if the request accepts a cached response from another datacenter and limits its age.
+    pub(crate) fn with_cache_control(self, headers: &HeaderMap) -> Params {
+        let header = headers.get(CACHE_CONTROL).filter(|_| self.has("cached") && self.has("dc"));
+        match header.and_then(|it| max_age(it.to_str().ok()?)) {
+            Some(seconds) => self.with(MAX_AGE, seconds),
+            None => self,
+        }
+    }
+
+    /// The limit that `max_stale` sets on the age of a response. Zero sets none.
+    pub(crate) fn max_stale(&self) -> Option<Duration> {
+        let nanos = duration::parse_nanos(self.non_empty("max_stale")?).ok()?;
+        u64::try_from(nanos).ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos)
     }
 
     /// The first value of a parameter.
@@ -159,6 +179,15 @@ impl Params {
     }
 }
 
+/// The age in seconds up to which a `Cache-Control` header accepts a response that cannot be refreshed.
+fn max_age(header: &str) -> Option<u64> {
+    let header = header.to_ascii_lowercase();
+    let directives = || header.split([',', ' ']);
+    let seconds = |prefix: &str| directives().find_map(|it| it.strip_prefix(prefix)?.parse::<u64>().ok());
+    let limit = if directives().any(|it| it == "must-revalidate") { 0 } else { seconds("max-age=")? };
+    Some(limit.max(seconds("stale-if-error=").unwrap_or(0)))
+}
+
 /// Whether a part of a URL is UTF-8 once it is decoded.
 pub(crate) fn is_utf8(part: &str) -> bool {
     percent_encoding::percent_decode_str(part).decode_utf8().is_ok()
@@ -212,6 +241,21 @@ mod tests {
         }
         let hash = Params::parse("hash=abc&wait=1s").waiting().unwrap().unwrap();
         assert_eq!(hash.since, Since::Hash("abc".into()));
+    }
+
+    #[test]
+    fn cache_control_limits_the_age() {
+        for (header, expected) in [
+            ("max-age=30", Some(30)),
+            ("Max-Age=30, stale-if-error=259200", Some(259_200)),
+            ("max-age=30 stale-if-error=5", Some(30)),
+            ("max-age=30, must-revalidate", Some(0)),
+            ("must-revalidate,stale-if-error=5", Some(5)),
+            ("stale-if-error=5", None),
+            ("no-transform", None),
+        ] {
+            assert_eq!(max_age(header), expected, "{header}");
+        }
     }
 
     #[test]

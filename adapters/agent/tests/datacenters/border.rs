@@ -109,7 +109,7 @@ async fn nothing_that_changes_something_crosses() {
         ("POST", "/v1/query", "{}"),
         ("DELETE", "/v1/query/x/execute", ""),
         ("POST", "/v1/control/leave", ""),
-        ("GET", "/v1/agent/self", ""),
+        ("GET", "/v1/control/stats", ""),
     ] {
         let answer = send(one.http(), method, &format!("{path}?dc=dc2"), &[], body).await;
         let expected = format!(

@@ -9,6 +9,8 @@ pub(crate) mod overview_feed;
 pub(crate) mod problems;
 pub(crate) mod services;
 
+use std::net::SocketAddr;
+
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 use tidings_core::federation::datacenter_of;
@@ -16,8 +18,10 @@ use tidings_core::{Member, Status};
 
 use super::api::ConsulApi;
 use super::authorize;
+use super::catalog::reading::ListFilter;
 use crate::access::{Need, Resource};
 use crate::catalog::json;
+use crate::filter::selectors;
 use crate::log::Level;
 use crate::operations::stats;
 use crate::util::quote::redacted;
@@ -67,6 +71,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
             "ConnectEnabled": false,
             "GRPCPort": -1,
             "Datacenter": api.registry.datacenter,
+            "DNSAddrs": dns_addrs(api),
             "DNSPort": api.dns_port.map_or(-1, i32::from),
             "EnableRemoteScriptChecks": api.registry.allowed.scripts,
             "NodeID": id,
@@ -89,6 +94,13 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
         },
         "Meta": meta,
     }))
+}
+
+/// The DNS server's addresses, as in `udp://127.0.0.1:8600`. Nomad needs a list even if DNS is off.
+fn dns_addrs(api: &ConsulApi) -> Vec<String> {
+    let Some((dns, port)) = api.registry.dns.as_ref().zip(api.dns_port) else { return Vec::new() };
+    let addr = SocketAddr::new(dns.addr.ip(), port);
+    vec![format!("tcp://{addr}"), format!("udp://{addr}")]
 }
 
 pub(super) async fn version(_: &ConsulApi, _: &Request) -> Response {
@@ -144,10 +156,11 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
     })
 }
 
-pub(super) async fn members(api: &ConsulApi, request: &Request) -> Response {
+pub(super) async fn members(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+    let filter = ListFilter::of(&request.params, selectors::MEMBER)?;
     if request.params.non_empty("wan").is_some() {
         // Only gateways are in the WAN pool, as only Consul's servers are.
-        let Some(gateway) = api.federation.gateway() else { return Response::json(Value::Null) };
+        let Some(gateway) = api.federation.gateway() else { return Ok(Response::json(Value::Null)) };
         let in_pool = |it: &Member| {
             let mut entry = member(api, it);
             entry["Tags"]["dc"] = json!(datacenter_of(it.name()).unwrap_or_default());
@@ -155,11 +168,11 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Response {
         };
         let view = gateway.node().view();
         let visible = view.iter().filter(|it| request.caller.sees_gateway(it.name()));
-        return Response::json(visible.map(in_pool).collect());
+        return Ok(Response::json(visible.map(in_pool).filter(|it| filter.passes(it)).collect()));
     }
     let view = api.control.node().view();
     let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
-    Response::json(visible.map(|it| member(api, it)).collect())
+    Ok(Response::json(visible.map(|it| member(api, it)).filter(|it| filter.passes(it)).collect()))
 }
 
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Response {
@@ -189,7 +202,14 @@ pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Response {
 
 pub(super) async fn force_leave(api: &ConsulApi, request: &Request) -> Response {
     let Request { params, argument: name, .. } = request;
-    let control = api.federation.control_of(&api.control, name);
+    let control = if params.has("wan") {
+        match api.federation.control(&api.control, true, &request.caller) {
+            Ok(control) => control,
+            Err(error) => return Response::refused(error),
+        }
+    } else {
+        api.federation.control_of(&api.control, name)
+    };
     if control.node().view().get(name).is_none() {
         return Response::refused(format!("agent: No node found with name '{name}'"));
     }

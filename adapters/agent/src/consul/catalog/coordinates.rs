@@ -49,6 +49,14 @@ pub(crate) async fn update(api: &ConsulApi, request: &Request) -> Result<Respons
 pub(crate) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationError> {
     let mut fields = Fields::parse(body)?;
     let node = fields.text(&["Node"])?;
+    for (names, feature) in [(&["Segment"], "Network segments"), (&["Partition"], "Partitions")] {
+        if !matches!(&*fields.text(names)?, "" | "default") {
+            let name = names[0];
+            return Err(RegistrationError::Invalid(format!(
+                "Bad request: Invalid field: {name:?} - {feature} are a Consul Enterprise feature"
+            )));
+        }
+    }
     let mut reported = fields.object(&["Coord"])?.unwrap_or_default();
     let number = |value: Option<Value>| value.as_ref().map_or(Some(0.0), Value::as_f64);
     let vec = reported.take(&["Vec"]).unwrap_or_default();

@@ -7,8 +7,9 @@ pub(crate) mod overview;
 pub(crate) mod reading;
 pub(crate) mod registration;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use serde::Serialize;
 use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::check::Health;
@@ -59,34 +60,34 @@ pub(super) fn is_shown(service: &str) -> bool {
     !is_reserved(service)
 }
 
+/// The names of all services with their tags. A filter selects instances, and only their names and tags are listed.
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let params = &request.params;
-    let filter = ListFilter::of(&params.clone().without(&["filter"]), selectors::NODE)?;
+    let filter = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
     read(api, params, |catalog| {
-        let index = catalog.services_index();
-        let is_shown = |name: &str| is_shown(name) && request.caller.sees(Resource::Service, name);
-        if !params.has("node-meta") {
-            let all = catalog.services();
-            let all = all.iter().filter(|(name, _)| is_shown(name));
-            let all: BTreeMap<&str, Vec<&str>> =
-                all.map(|(name, tags)| (&***name, words(tags.iter().copied()))).collect();
-            return (index, response::written(&all));
+        let mut all = catalog.services();
+        all.retain(|name, _| is_shown(name) && request.caller.sees(Resource::Service, &***name));
+        if !filter.depends_on_nodes() {
+            return (catalog.services_index(), written_tags(all));
         }
-        // Only services on nodes with the requested meta data.
-        let mut found = BTreeMap::new();
-        for name in catalog.services().into_keys().filter(|name| is_shown(name)) {
-            let mut tags: Vec<&Text> = instances(catalog, &request.caller, name)
-                .filter(|it| filter.node(it.node))
-                .flat_map(|it| &it.service.tags)
-                .collect();
-            tags.sort();
-            tags.dedup();
-            if instances(catalog, &request.caller, name).any(|it| filter.node(it.node)) {
-                found.insert(&**name, words(tags.into_iter()));
+        // A lookup ignores case, so one lookup serves all spellings of a name.
+        let names: BTreeSet<String> = all.into_keys().map(|name| name.to_lowercase()).collect();
+        let mut found = TagsByService::new();
+        for it in names.iter().flat_map(|name| instances(catalog, &request.caller, name)) {
+            if filter.node(it.node) && filter.passes(&json::catalog_service(&it, &api.registry.datacenter)) {
+                found.entry(&it.service.name).or_default().extend(&it.service.tags);
             }
         }
-        (index, response::written(&found))
+        (catalog.services_index().max(catalog.nodes_index()), written_tags(found))
     })
+}
+
+type TagsByService<'a> = BTreeMap<&'a Text, BTreeSet<&'a Text>>;
+
+fn written_tags(services: TagsByService<'_>) -> Bytes {
+    let texts: BTreeMap<&str, Vec<&str>> =
+        services.into_iter().map(|(name, tags)| (&**name, words(tags.into_iter()))).collect();
+    response::written(&texts)
 }
 
 pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
@@ -166,6 +167,7 @@ pub(super) async fn health_node(api: &ConsulApi, request: &Request) -> Result<Re
         let index = catalog.node_index(node.map_or(name, |node| node.name()));
         (index, node.map(json::all_checks).unwrap_or_default())
     })
+    .await
 }
 
 pub(super) async fn health_of_service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
@@ -177,6 +179,7 @@ pub(super) async fn health_of_service(api: &ConsulApi, request: &Request) -> Res
             if is_visible { json::checks_of_service(catalog, name) } else { Vec::new() },
         )
     })
+    .await
 }
 
 pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
@@ -187,24 +190,29 @@ pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<R
             (_, Some(health)) => json::checks_with_status(catalog, Some(health)),
             _ => Vec::new(),
         };
-        (catalog.checks_index(), checks)
+        let nodes_index = if request.params.has("node-meta") { catalog.nodes_index() } else { 0 };
+        (catalog.checks_index().max(nodes_index), checks)
     })
+    .await
 }
 
-fn health_checks(
+async fn health_checks(
     api: &ConsulApi,
     request: &Request,
     checks: impl for<'a> Fn(&'a Catalog) -> (u64, Vec<CheckEntry<'a>>),
 ) -> Result<Response, Response> {
     let params = &request.params;
     let filter = ListFilter::of(params, selectors::CHECK)?;
+    let near = Near::to(&api.lookups, params.get("near").unwrap_or_default()).await;
     read(api, params, |catalog| {
         let (index, checks) = checks(catalog);
-        let on_matching_node =
-            |check: &CheckEntry<'_>| catalog.node(check.node).is_some_and(|node| filter.node(node));
         let visible =
             checks.into_iter().filter(|check| request.caller.sees_on(check.node, check.service_name));
-        (index, filter.list(visible.filter(on_matching_node)))
+        let mut found: Vec<_> = visible
+            .filter_map(|check| Some((catalog.node(check.node).filter(|node| filter.node(node))?, check)))
+            .collect();
+        near.sort(&mut found, |(node, _)| node.name());
+        (index, filter.list(found.into_iter().map(|(_, check)| check)))
     })
 }
 

@@ -18,7 +18,7 @@ use crate::web::params::Params;
 use crate::web::response::{Body, Response, WRITABLE};
 
 /// The header with the index of the last change to the result.
-const INDEX: &str = "x-consul-index";
+pub(crate) const INDEX: &str = "x-consul-index";
 
 /// Delay for a request with another agent's index. Without it, a client behind a load balancer would busy-loop.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -163,6 +163,11 @@ impl ListFilter {
             entry.use_wan_addresses();
         }
         entry
+    }
+
+    /// Whether a change to a node alone, such as its metadata, can change which entries pass.
+    pub(crate) fn depends_on_nodes(&self) -> bool {
+        self.has_filter() || !self.node_meta.is_empty()
     }
 
     pub(crate) fn has_filter(&self) -> bool {
