@@ -210,6 +210,8 @@ pub(crate) struct Reply {
     refused_by: Option<String>,
     /// The store host, if the request was for its response.
     pub(crate) store_host: Option<String>,
+    /// The ACLs hide every KV key that the request could have listed.
+    pub(crate) hides_all_keys: bool,
     pub(crate) body: Bytes,
 }
 
@@ -413,6 +415,7 @@ impl HttpClient {
             next_page,
             refused_by,
             store_host,
+            hides_all_keys: reply.headers.get("x-tidings-hidden").is_some_and(|value| value == "key=all"),
             index: index.unwrap_or(0),
             body: reply.body,
         })
