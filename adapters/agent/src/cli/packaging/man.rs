@@ -16,8 +16,15 @@ const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value
 pub(super) const ENVIRONMENT: [(&str, &str); 9] = [
     ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "RPC address of the agent. Overridden by -rpc-addr."),
     ("TIDINGS_RPC_AUTH, SERF_RPC_AUTH", "RPC auth key of the agent. Overridden by -rpc-auth."),
-    ("TIDINGS_HTTP_ADDR, CONSUL_HTTP_ADDR", "Address of the agent's HTTP API. Overridden by -http-addr."),
-    ("TIDINGS_HTTP_TOKEN, CONSUL_HTTP_TOKEN", "ACL token for the agent's HTTP API. Overridden by -token."),
+    (
+        "TIDINGS_HTTP_ADDR, CONSUL_HTTP_ADDR",
+        "Address of the agent's HTTP API. Overridden by -http-addr. Commands that default to RPC also use this \
+         address, unless an RPC flag or variable is set.",
+    ),
+    (
+        "TIDINGS_HTTP_TOKEN, CONSUL_HTTP_TOKEN",
+        "ACL token for the agent's HTTP API, and for RPC to an agent on this host. Overridden by -token.",
+    ),
     (
         "TIDINGS_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE",
         "File containing an ACL token for HTTP and RPC. Used only if no flag or other variable provides a token.",
