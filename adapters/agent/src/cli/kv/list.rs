@@ -12,7 +12,8 @@ use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
 #[derive(Debug, Parser)]
 #[command(
     about = "Lists the keys in a folder, or the keys that start with a prefix. Subfolders are listed without\n  \
-             their contents, unless -recurse is set.",
+             their contents, unless -recurse is set. If ACLs hide every key with the prefix, the exit status\n  \
+             is 1.",
     override_usage = "tidings kv list [options] [PREFIX]"
 )]
 pub(crate) struct Flags {

@@ -185,6 +185,7 @@ impl Store {
     /// Reads a path that includes its query string.
     async fn read(&self, path: &str) -> Result<Page, RequestError> {
         let reply = self.request(Method::GET, &format!("/v1/kv/{path}"), "", BULK_TIMEOUT).await?;
+        require_read_permission(&reply)?;
         let (index, next) = (reply.index, reply.next_page.clone());
         // An agent without a store returns 501, and a 404 for an unknown path has a body.
         let is_empty = reply.status == StatusCode::NOT_FOUND && reply.body.is_empty();
@@ -206,6 +207,7 @@ impl Store {
         };
         let path = format!("/v1/kv/{path}?keys=&separator={}", part(separator));
         let reply = self.request(Method::GET, &path, "", BULK_TIMEOUT).await?;
+        require_read_permission(&reply)?;
         if reply.status == StatusCode::NOT_FOUND && reply.body.is_empty() {
             return Ok(Vec::new());
         }
@@ -329,6 +331,18 @@ impl Store {
         let found: Option<Vec<Value>> = self.session(method, path, String::new()).await?.success()?.json()?;
         Ok(found.unwrap_or_default())
     }
+}
+
+/// Fails if ACLs hide every key that a request lists. The API reports an empty list, which a script would take to mean
+/// that there are no keys.
+fn require_read_permission(reply: &Reply) -> Result<(), RequestError> {
+    if reply.hides_all_keys {
+        return Err(RequestError::Refused(
+            "permission denied: cannot read any of these keys; pass a token that has key:read with -token-file"
+                .to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 /// An operation that writes a value, given in base64.
