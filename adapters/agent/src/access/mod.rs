@@ -7,6 +7,7 @@
 //! | file | purpose |
 //! |---|---|
 //! | `rules` | rules, read from JSON and written as text |
+//! | `lint` | finds `deny` rules that probably miss their target |
 //! | `rights` | the decisions of a set of rules; pure |
 //! | `secret` | secrets, their proofs and hashes; what a client has shown |
 //! | `tokens` | the policies and tokens of a configuration |
@@ -17,6 +18,7 @@
 mod caller;
 mod digest;
 mod gate;
+mod lint;
 mod rights;
 pub(crate) mod rules;
 mod secret;
@@ -25,6 +27,7 @@ mod tokens;
 pub(crate) use self::caller::{Caller, Denied, Need};
 pub(crate) use self::digest::{RuleGroup, announce_rules, announces_rules, hosts_by_rules};
 pub(crate) use self::gate::{Gate, Mode};
+pub(crate) use self::lint::deny_mistake;
 pub(crate) use self::rights::Rights;
 pub(crate) use self::rules::{Level, Resource, Rule};
 pub(crate) use self::secret::{Credentials, Hash, Identity, Proof, ProofCache, SECRET_MAX, sha256};

@@ -1,5 +1,7 @@
 //! The `access` blocks of configuration files (`adapters/agent/docs/access-reference.md#configuration`).
 
+mod source;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -7,16 +9,17 @@ use chrono::DateTime;
 use serde_json::Value;
 use tidings_client::socket_path;
 
+use self::source::Source;
 use super::error::ConfigError;
 use super::input::hcl;
 use super::settings::sections::{AccessSettings, Block};
 use super::settings::values::Settings;
 use crate::access::rules::{self, Fault, entries};
 use crate::access::{
-    GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name,
+    GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name, deny_mistake,
 };
 use crate::util::listen::is_off;
-use crate::util::quote::redacted;
+use crate::util::quote::{EscapedText, redacted};
 
 /// Bytes of the rules of one policy.
 const POLICY_BYTES_MAX: usize = 64 << 10;
@@ -38,11 +41,13 @@ pub struct AccessConfig {
     pub(crate) hosts: Vec<String>,
     /// The names of the tokens that have expired, each with its file and line.
     expired: Vec<(String, String)>,
+    /// Warnings about `deny` rules that probably miss their target.
+    rule_warnings: Vec<String>,
 }
 
 /// A policy or a token in a file.
 struct Stanza<'a> {
-    block: &'a Block,
+    source: &'a Source<'a>,
     kind: &'a str,
     name: &'a str,
     body: &'a Value,
@@ -61,14 +66,16 @@ impl AccessConfig {
                 access: remove one of the two settings";
             return Err(ConfigError::Setting { key: "http_open", reason: reason.to_owned() });
         }
+        let sources: Vec<Source<'_>> = settings.access.blocks.iter().map(Source::new).collect();
         let (mut tokens, mut stanzas) = (Tokens::default(), Vec::new());
-        for block in &settings.access.blocks {
-            block.read(&mut tokens.enforce, &mut stanzas)?;
+        for source in &sources {
+            source.read(&mut tokens.enforce, &mut stanzas)?;
         }
         add_http_token(&mut tokens, &settings.http_token)?;
         for stanza in stanzas.iter().filter(|stanza| stanza.kind == "policy") {
             let added = read_policy(stanza.body).and_then(|rules| tokens.add_policy(stanza.name, rules));
             added.map_err(|fault| stanza.error(&fault))?;
+            config.rule_warnings.extend(tokens.policies[stanza.name].iter().filter_map(|rule| stanza.warning(rule)));
         }
         for stanza in stanzas.iter().filter(|stanza| stanza.kind == "token") {
             let added = read_token(stanza.name, stanza.body).and_then(|spec| tokens.add_token(spec));
@@ -88,6 +95,7 @@ impl AccessConfig {
         for (name, place) in &self.expired {
             notice(&format!("Warning: token {name:?} has expired ({place})"));
         }
+        self.rule_warnings.iter().for_each(|warning| notice(warning));
         let has_port = !is_off(&settings.rpc_addr) && socket_path(&settings.rpc_addr).is_none();
         if self.tokens.is_some() && has_port && settings.rpc_auth.is_empty() {
             notice(
@@ -169,14 +177,16 @@ impl Block {
     pub(super) fn new(value: Value) -> Block {
         Block { value, file: PathBuf::new(), text: String::new() }
     }
+}
 
+impl Source<'_> {
     fn read<'a>(&'a self, enforce: &mut bool, stanzas: &mut Vec<Stanza<'a>>) -> Result<(), ConfigError> {
         let wrong = |word: &str, reason: String| ConfigError::Definition {
             place: self.place(None, &["access".to_owned(), word.to_owned()]),
             reason,
         };
         let no_block = || wrong("", "'access' must be a block: access { ... }".to_owned());
-        for (kind, value) in entries(&self.value).ok_or_else(no_block)? {
+        for (kind, value) in entries(&self.block.value).ok_or_else(no_block)? {
             match (kind, value) {
                 ("enforce", Value::Bool(on)) => *enforce = *on,
                 ("enforce", _) => return Err(wrong(kind, "'enforce' must be true or false".to_owned())),
@@ -185,7 +195,7 @@ impl Block {
                     for (name, body) in entries(value).ok_or_else(no_name)? {
                         entries(body).ok_or_else(no_name)?;
                         check_name(name).map_err(|reason| wrong(name, format!("{kind}: {reason}")))?;
-                        stanzas.push(Stanza { block: self, kind, name, body });
+                        stanzas.push(Stanza { source: self, kind, name, body });
                     }
                 }
                 _ => {
@@ -197,53 +207,21 @@ impl Block {
         }
         Ok(())
     }
-
-    /// The file, and the line to which `path` leads from the beginning of a stanza or of the file. Values have no
-    /// positions, so the words are looked up in the text.
-    fn place(&self, stanza: Option<(&str, &str)>, path: &[String]) -> String {
-        let words = words(&self.text);
-        let (mut last_kind, mut at) = ("", 0);
-        for (index, word) in words.iter().enumerate() {
-            if word.opens && stanza == Some((last_kind, word.text)) {
-                at = index;
-            }
-            if matches!(word.text, "policy" | "token") {
-                last_kind = word.text;
-            }
-        }
-        for next in path {
-            at += words.iter().skip(at).position(|word| word.text == next).unwrap_or(0);
-        }
-        format!("'{}', line {}", self.file.display(), words.get(at).map_or(1, |word| word.line))
-    }
-}
-
-struct Word<'a> {
-    text: &'a str,
-    line: usize,
-    /// An object or a list follows.
-    opens: bool,
-}
-
-fn words(text: &str) -> Vec<Word<'_>> {
-    let is_gap = |c: char| c.is_whitespace() || "\"\\=:,{}[]".contains(c);
-    let mut words: Vec<Word<'_>> = Vec::new();
-    let is_comment = |line: &str| line.trim_start().starts_with('#') || line.trim_start().starts_with("//");
-    for (index, line) in text.lines().enumerate().filter(|(_, line)| !is_comment(line)) {
-        for piece in line.split_inclusive(is_gap) {
-            let text = piece.trim_end_matches(is_gap);
-            words.extend((!text.is_empty()).then_some(Word { text, line: index + 1, opens: false }));
-            if let Some(last) = words.last_mut() {
-                last.opens |= piece.ends_with(['{', '[']);
-            }
-        }
-    }
-    words
 }
 
 impl Stanza<'_> {
     fn place(&self, path: &[String]) -> String {
-        self.block.place(Some((self.kind, self.name)), path)
+        self.source.place(Some((self.kind, self.name)), path)
+    }
+
+    fn warning(&self, rule: &Rule) -> Option<String> {
+        let mistake = deny_mistake(rule)?;
+        Some(format!(
+            "Warning: policy {:?}: the rule {} probably does not deny what you meant: {mistake} ({})",
+            self.name,
+            EscapedText(&rule.to_string()),
+            self.place(&[rule.name.trim().to_owned()])
+        ))
     }
 
     fn error(&self, fault: &Fault) -> ConfigError {
@@ -302,9 +280,10 @@ fn read_token(name: &str, body: &Value) -> Result<TokenSpec, Fault> {
                 spec.hashes.append(&mut hashes.ok_or_else(|| wrong(NO_HASH))?);
             }
             "policies" => {
-                spec.policies.append(&mut names()?);
-                let checked = spec.policies.iter().try_for_each(|name| check_name(name));
+                let mut policies = names()?;
+                let checked = policies.iter().try_for_each(|name| check_name(name));
                 checked.map_err(|reason| wrong(&format!("'policies': {reason}")))?;
+                spec.policies.append(&mut policies);
             }
             "services" => spec.services.append(&mut names()?),
             "nodes" => spec.nodes.append(&mut names()?),

@@ -133,6 +133,56 @@ fn rules_that_mean_nothing_here_are_taken() {
     assert_eq!(Rights::new(parse_rules(text).unwrap()), Rights::new(expected));
 }
 
+#[test]
+fn a_deny_rule_that_misses_its_target_gets_a_warning() {
+    for (rule, expected) in [
+        (r#"key_prefix "secret/*""#, Some("'*' is not a wildcard; use key_prefix")),
+        (r#"service "*""#, Some("'*' is not a wildcard; use service_prefix")),
+        (r#"key_prefix "/secret/""#, Some("remove the extra slash")),
+        (r#"key "app//secret""#, Some("remove the extra slash")),
+        (r#"key_prefix "/v1/kv/secret/""#, Some("the URL path /v1/kv/")),
+        (r#"key "secret/""#, Some("use key_prefix to match the keys under it")),
+        (r#"node """#, Some("use node_prefix to match all names")),
+        (r#"service "vault ""#, Some("whitespace")),
+        (r#"key_prefix "$${team}/secret/""#, Some("not expanded")),
+        (r#"key_prefix "secret/""#, None),
+        (r#"key_prefix """#, None),
+        (r#"key "app/my secret""#, None),
+        (r#"event "/deploy/""#, None),
+    ] {
+        let warnings = |level: &str| {
+            let text = format!("access {{\npolicy \"p\" {{ {rule} {{ policy = \"{level}\" }} acl = \"deny\" }} }}");
+            read(&[("a.hcl", &text)]).unwrap().rule_warnings
+        };
+        let found = warnings("deny");
+        assert_eq!(found.len(), usize::from(expected.is_some()), "{rule}: {found:?}");
+        for (warning, expected) in found.iter().zip(expected) {
+            assert!(warning.contains(expected) && warning.ends_with("a.hcl', line 2)"), "{warning}");
+        }
+        assert!(warnings("read").is_empty(), "{rule}");
+    }
+}
+
+#[test]
+fn expired_tokens_cost_about_as_much_as_valid_ones() {
+    let load = |expires: &str| {
+        let token = |n| format!("token \"t{n}\" {{ hash = \"v1:{n:064x}\"\nexpires = \"{expires}\" }}\n");
+        let text = format!("access {{\n{}}}", (0..1000).map(token).collect::<String>());
+        // The fastest of several runs is the one least disturbed by other processes.
+        let runs = (0..3).map(|_| {
+            let start = std::time::Instant::now();
+            let config = read(&[("a.hcl", &text)]).unwrap();
+            (start.elapsed(), config.expired)
+        });
+        runs.min().unwrap()
+    };
+    let tomorrow = chrono::Utc::now() + std::time::Duration::from_secs(24 * 3600);
+    let ((valid_time, _), (expired_time, expired)) = (load(&tomorrow.to_rfc3339()), load("2020-01-01T00:00:00Z"));
+    assert_eq!(expired.len(), 1000);
+    assert!(expired[999].1.ends_with("line 2001"), "{:?}", expired[999]);
+    assert!(expired_time < 20 * valid_time, "{expired_time:?}, against {valid_time:?}");
+}
+
 quickcheck! {
     fn text_and_json_say_the_same(seeds: Vec<(u8, u8, String)>) -> bool {
         let (mut all, mut listed) = (Vec::new(), serde_json::Map::new());

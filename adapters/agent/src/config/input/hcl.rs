@@ -3,12 +3,12 @@
 //! Consul reads HCL 1, which allows `service { name = "web" port = 80 }` on one line, and quoted keys. Plain values
 //! mean the same in HCL 2, so one parser serves both. Expressions are not evaluated.
 
-use serde_json::{Map, Number, Value, json};
+use serde_json::{Map, Number, Value};
 
 use crate::config::settings::row::is_secret;
 use crate::util::text;
 
-/// Maximum nesting of objects and lists.
+/// Maximum nesting of objects and lists. Each label of a block counts as a level, because it becomes an object.
 const DEPTH_MAX: usize = 64;
 
 /// The JSON value of a text in HCL, or in JSON. Blocks are objects, and several of one name a list of them.
@@ -117,14 +117,18 @@ impl<'a> Parser<'a> {
                 };
             }
             if self.peek() == Some('{') {
+                self.depth += labels.len();
                 let body = self.object()?;
-                let block =
-                    labels.into_iter().rev().fold(body, |inner, label: String| json!({ label: inner }));
-                add(map, name, block);
+                self.depth -= labels.len();
+                let wrap = |inner, label| Value::Object(Map::from_iter([(label, inner)]));
+                add(map, name, labels.into_iter().rev().fold(body, wrap));
                 return Ok(());
             }
             if self.peek().is_none_or(|c| !is_key_start(c)) {
                 return self.wrong(format!("expected '=' or '{{' after '{key}'"));
+            }
+            if labels.len() == DEPTH_MAX {
+                return self.wrong(format!("the block '{key}' has more than {DEPTH_MAX} labels"));
             }
             labels.push(self.key()?);
         }
@@ -329,7 +333,7 @@ fn add(map: &mut Map<String, Value>, name: String, block: Value) {
             list.push(block);
             list.into()
         }
-        Some(first) => json!([first, block]),
+        Some(first) => Value::Array(vec![first, block]),
     };
     map.insert(name, all);
 }
@@ -344,6 +348,7 @@ fn computed(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use quickcheck::quickcheck;
+    use serde_json::json;
 
     use super::*;
 
@@ -424,6 +429,17 @@ mod tests {
             assert!(error.contains(expected), "{text}: {error}");
         }
         assert!(parse(&"a = [".repeat(100_000)).is_err());
+    }
+
+    #[test]
+    fn labels_count_toward_the_nesting_limit() {
+        let block = |labels: usize, body: &str| format!("a {}{{ {body} }}", "b ".repeat(labels));
+        assert!(parse(&block(63, "").repeat(3)).is_ok());
+        assert!(parse(&block(64, "")).unwrap_err().contains("nested more than 64 levels"));
+        assert!(parse(&block(40, &block(40, ""))).unwrap_err().contains("nested more than 64 levels"));
+        // The column shows that the parser stopped at the first label over the limit.
+        let error = parse(&block(6000, "")).unwrap_err();
+        assert_eq!(error, "the block 'a' has more than 64 labels at line 1 column 131");
     }
 
     quickcheck! {
