@@ -4,6 +4,7 @@
 //! what they would have done. `may…` only look at the rules.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -128,6 +129,11 @@ impl Caller {
     pub(crate) fn is_authenticated(&self) -> bool {
         self.token()
             .is_some_and(|token| token.spec.name != ANONYMOUS && self.credentials.identity != Identity::Dns)
+    }
+
+    /// The address that the request came from.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.credentials.from.map(|from| from.to_canonical())
     }
 
     /// Whether anything can be refused or left out.

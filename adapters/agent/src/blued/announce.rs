@@ -61,6 +61,9 @@ pub(crate) fn reread(payload: &[u8]) {
 impl Blued {
     /// Announces an app to Blued agents. Tidings agents use the registry, so a failure does not fail the registration.
     pub(super) async fn announce(&self, app: &App) {
+        if self.0.apps.is_read_only(&app.addr) {
+            return;
+        }
         let services = app.providers.clone();
         let announcement = Announcement { node: self.name().to_owned(), addr: app.addr.clone(), services };
         self.send_event(REGISTER, announcement.encode(), &app.addr).await;

@@ -1,6 +1,7 @@
 //! An app as it registers, and the instances of services it becomes.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -44,6 +45,24 @@ impl App {
         let providers = each_once("providers", providers)?;
         let consumers = each_once("consumers", consumers)?;
         Ok(App { addr, providers, consumers })
+    }
+}
+
+/// The client that registered an app under ACLs.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(super) struct Owner {
+    /// The name of the client's token.
+    pub(super) token: String,
+    /// Set for a client without a secret, because only its address tells it apart from other such clients.
+    pub(super) address: Option<IpAddr>,
+    /// The registration needed only read access. Such an app counts toward a separate limit. It is never announced or
+    /// withdrawn, because other agents would then drop the app that they have at the same address.
+    pub(super) read_only: bool,
+}
+
+impl Owner {
+    pub(super) fn is_same_client(&self, other: &Owner) -> bool {
+        self.token == other.token && self.address == other.address
     }
 }
 

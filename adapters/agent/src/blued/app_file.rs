@@ -5,13 +5,24 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::app::App;
+use super::app::{App, Owner};
 use super::apps::Apps;
 use crate::util::errors::FileError;
 use crate::util::files;
+
+/// An element of the file's list. `A` is an [`App`] or a reference to one.
+#[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(super) struct Saved<A = App> {
+    #[serde(flatten)]
+    pub(super) app: A,
+    /// Version 0.2.0 and earlier neither write nor read this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) owner: Option<Owner>,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct AppFile {
@@ -27,7 +38,7 @@ impl AppFile {
     ///
     /// # Errors
     /// The file is unreadable. It stays for inspection until the next change.
-    pub(super) fn open(&self, path: PathBuf) -> Result<Vec<App>, FileError> {
+    pub(super) fn open(&self, path: PathBuf) -> Result<Vec<Saved>, FileError> {
         let found = read(&path);
         // It is opened once.
         let _ = self.path.set(path);
@@ -47,7 +58,7 @@ impl AppFile {
         }
         let so_far = self.changes.load(Ordering::Relaxed);
         let apps: Vec<_> = apps.list(Instant::now());
-        let apps: Vec<&App> = apps.iter().map(|app| &**app).collect();
+        let apps: Vec<Saved<&App>> = apps.iter().map(|(app, owner)| Saved { app: &**app, owner: owner.clone() }).collect();
         // Serialising strings cannot fail.
         let text = serde_json::to_string(&apps).unwrap_or_default();
         files::replace(path.clone(), text).await?;
@@ -56,7 +67,7 @@ impl AppFile {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<App>, FileError> {
+fn read(path: &Path) -> Result<Vec<Saved>, FileError> {
     let failed = |error| FileError::new("open", path, error);
     match std::fs::read(path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| failed(error.into())),
@@ -80,10 +91,13 @@ mod tests {
         file.write(&apps).await.unwrap();
         assert_eq!(file.open(path.clone()).unwrap(), []);
         let app = App { addr: "a".into(), providers: vec!["x".into()], consumers: vec!["y".into()] };
-        apps.put(Arc::new(app.clone()), Instant::now() + Duration::from_secs(60), 0);
+        let owner = Some(Owner { token: "anonymous".into(), address: Some([192, 0, 2, 1].into()), read_only: true });
+        apps.put(Arc::new(app.clone()), owner.clone(), Instant::now() + Duration::from_secs(60), 0);
         let (first, second) = tokio::join!(file.write(&apps), file.write(&apps));
         first.and(second).unwrap();
-        assert_eq!(AppFile::default().open(path.clone()).unwrap(), [app]);
+        assert_eq!(AppFile::default().open(path.clone()).unwrap(), [Saved { app: app.clone(), owner }]);
+        std::fs::write(&path, r#"[{"addr":"a","providers":["x"],"consumers":["y"]}]"#).unwrap();
+        assert_eq!(AppFile::default().open(path.clone()).unwrap(), [Saved { app, owner: None }]);
         std::fs::write(&path, "[{").unwrap();
         assert!(AppFile::default().open(path).is_err());
     }

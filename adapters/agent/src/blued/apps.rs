@@ -6,11 +6,13 @@ use std::sync::{Arc, Mutex};
 use tidings_core::LamportTime;
 use tokio::time::Instant;
 
-use super::app::App;
+use super::app::{App, Owner};
 use crate::util::mutex::lock;
 
-/// Apps at one agent; further ones are refused.
-pub(super) const APPS_MAX: usize = 16_384;
+/// Maximum number of apps at one agent, not counting those registered with only read access.
+const APPS_MAX: usize = 16_384;
+/// Maximum number of apps that one token can register at one agent with only read access.
+const READ_ONLY_APPS_MAX: usize = 1024;
 
 /// The apps by address. All operations except listing take O(log n).
 #[derive(Debug, Default)]
@@ -21,11 +23,39 @@ struct Table {
     by_addr: BTreeMap<Arc<str>, Entry>,
     /// The deadline of each app, which has exactly one.
     by_deadline: BTreeSet<(Instant, Arc<str>)>,
+    /// The number of apps in each [`quota`].
+    counts: BTreeMap<Option<String>, usize>,
+}
+
+/// The limit that an app counts toward: that of its token if it has only read access, or else `None` for the agent's.
+fn quota(owner: Option<&Owner>) -> Option<String> {
+    owner.filter(|owner| owner.read_only).map(|owner| owner.token.clone())
+}
+
+impl Table {
+    /// Returns whether the entry's deadline is the earliest.
+    fn insert(&mut self, entry: Entry) -> bool {
+        let addr: Arc<str> = entry.app.addr.as_str().into();
+        self.remove(&addr);
+        *self.counts.entry(quota(entry.owner.as_ref())).or_default() += 1;
+        self.by_deadline.insert((entry.deadline, Arc::clone(&addr)));
+        self.by_addr.insert(Arc::clone(&addr), entry);
+        self.by_deadline.first().is_some_and(|(_, first)| *first == addr)
+    }
+
+    fn remove(&mut self, addr: &str) -> Option<Entry> {
+        let (addr, entry) = self.by_addr.remove_entry(addr)?;
+        self.by_deadline.remove(&(entry.deadline, addr));
+        self.counts.entry(quota(entry.owner.as_ref())).and_modify(|count| *count -= 1);
+        Some(entry)
+    }
 }
 
 #[derive(Clone, Debug)]
 struct Entry {
     app: Arc<App>,
+    /// `None`: the app was registered without ACLs, or by version 0.2.0 or earlier.
+    owner: Option<Owner>,
     deadline: Instant,
     incarnation: u64,
     /// The Lamport time of its last announcement; `None`: in progress.
@@ -52,24 +82,44 @@ impl Apps {
         lock(&self.0).by_addr.get(addr).map(|entry| Arc::clone(&entry.app))
     }
 
-    /// Whether there is room for this one.
-    pub(super) fn has_room(&self, addr: &str) -> bool {
-        let table = lock(&self.0);
-        table.by_addr.len() < APPS_MAX || table.by_addr.contains_key(addr)
+    pub(super) fn owner(&self, addr: &str) -> Option<Owner> {
+        lock(&self.0).by_addr.get(addr)?.owner.clone()
+    }
+
+    /// Whether the app at this address was registered with only read access.
+    pub(super) fn is_read_only(&self, addr: &str) -> bool {
+        self.owner(addr).is_some_and(|owner| owner.read_only)
+    }
+
+    /// # Errors
+    /// The app would exceed a limit, which the message names.
+    pub(super) fn check_room(&self, addr: &str, owner: Option<&Owner>) -> Result<(), String> {
+        let (table, wanted) = (lock(&self.0), quota(owner));
+        if table.by_addr.get(addr).is_some_and(|entry| quota(entry.owner.as_ref()) == wanted) {
+            return Ok(());
+        }
+        let count = table.counts.get(&wanted).copied().unwrap_or(0);
+        match wanted {
+            None if count >= APPS_MAX => Err(format!("this agent has reached its limit of {APPS_MAX} apps")),
+            Some(token) if count >= READ_ONLY_APPS_MAX => Err(format!(
+                "token {token:?} has reached its limit of {READ_ONLY_APPS_MAX} apps without providers on this agent; \
+                 use another token, or wait until unused apps expire"
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Inserts or replaces an app. Returns whether its deadline is the earliest.
-    pub(super) fn put(&self, app: Arc<App>, deadline: Instant, incarnation: u64) -> bool {
+    pub(super) fn put(&self, app: Arc<App>, owner: Option<Owner>, deadline: Instant, incarnation: u64) -> bool {
+        lock(&self.0).insert(Entry { app, owner, deadline, incarnation, announced: None })
+    }
+
+    /// Moves an app's deadline after a heartbeat.
+    pub(super) fn renew(&self, addr: &str, deadline: Instant, incarnation: u64) {
         let mut table = lock(&self.0);
-        let addr: Arc<str> = app.addr.as_str().into();
-        let before = table.by_addr.get(&addr).filter(|entry| Arc::ptr_eq(&entry.app, &app));
-        let announced = before.and_then(|entry| entry.announced);
-        let entry = Entry { app, deadline, incarnation, announced };
-        if let Some(old) = table.by_addr.insert(Arc::clone(&addr), entry) {
-            table.by_deadline.remove(&(old.deadline, Arc::clone(&addr)));
+        if let Some(entry) = table.remove(addr) {
+            table.insert(Entry { deadline, incarnation, ..entry });
         }
-        table.by_deadline.insert((deadline, Arc::clone(&addr)));
-        table.by_deadline.first().is_some_and(|(_, first)| *first == addr)
     }
 
     /// Records this agent's announcement of an app.
@@ -86,10 +136,7 @@ impl Apps {
     }
 
     pub(super) fn remove(&self, addr: &str) -> Option<Arc<App>> {
-        let mut table = lock(&self.0);
-        let (addr, entry) = table.by_addr.remove_entry(addr)?;
-        table.by_deadline.remove(&(entry.deadline, addr));
-        Some(entry.app)
+        lock(&self.0).remove(addr).map(|entry| entry.app)
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
@@ -103,10 +150,10 @@ impl Apps {
     }
 
     /// All that are live now, by address.
-    pub(super) fn list(&self, now: Instant) -> Vec<Arc<App>> {
+    pub(super) fn list(&self, now: Instant) -> Vec<(Arc<App>, Option<Owner>)> {
         let table = lock(&self.0);
         let live = table.by_addr.values().filter(|entry| entry.deadline > now);
-        live.map(|entry| Arc::clone(&entry.app)).collect()
+        live.map(|entry| (Arc::clone(&entry.app), entry.owner.clone())).collect()
     }
 }
 
@@ -124,16 +171,16 @@ mod tests {
     fn an_app_is_there_until_its_deadline_and_no_longer() {
         let (apps, start) = (Apps::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        assert!(apps.put(app("b"), at(2), 0));
-        assert!(!apps.put(app("c"), at(3), 0));
-        assert!(apps.put(app("a"), at(1), 0));
-        assert!(!apps.put(app("b"), at(1), 7), "a tie goes by address");
-        apps.put(app("b"), at(4), 7);
+        assert!(apps.put(app("b"), None, at(2), 0));
+        assert!(!apps.put(app("c"), None, at(3), 0));
+        assert!(apps.put(app("a"), None, at(1), 0));
+        assert!(!apps.put(app("b"), None, at(1), 7), "a tie goes by address");
+        apps.put(app("b"), None, at(4), 7);
         assert_eq!(apps.next_deadline(), Some(at(1)));
         assert_eq!(apps.live("b", at(3)).map(|live| live.incarnation), Some(7));
         assert!(apps.live("a", at(1)).is_none());
         assert!(apps.known("a").is_some());
-        let addrs = |now| apps.list(now).iter().map(|app| app.addr.clone()).collect::<Vec<_>>();
+        let addrs = |now| apps.list(now).iter().map(|(app, _)| app.addr.clone()).collect::<Vec<_>>();
         assert_eq!(addrs(at(0)), ["a", "b", "c"]);
         assert_eq!(addrs(at(3)), ["b"]);
         assert_eq!(apps.expired(at(0)), None);
@@ -149,25 +196,33 @@ mod tests {
     fn an_app_is_older_than_a_later_announcement_once_its_own_is_through() {
         let (apps, now) = (Apps::default(), Instant::now());
         let (early, late) = (LamportTime::default(), LamportTime(7));
-        let a = app("a");
-        apps.put(Arc::clone(&a), now, 0);
+        apps.put(app("a"), None, now, 0);
         assert!(!apps.has_older("a", late), "its own is under way");
         apps.announced("a", early);
         assert!(apps.has_older("a", late) && !apps.has_older("a", early));
-        apps.put(a, now, 0);
+        apps.renew("a", now, 0);
         assert!(apps.has_older("a", late), "a heartbeat is no announcement");
-        apps.put(app("a"), now, 0);
+        apps.put(app("a"), None, now, 0);
         assert!(!apps.has_older("a", late), "it registered again");
     }
 
     #[test]
-    fn there_is_room_for_so_many() {
+    fn read_only_apps_have_a_separate_limit_for_each_token() {
         let (apps, now) = (Apps::default(), Instant::now());
-        for n in 0..APPS_MAX {
-            assert!(apps.has_room(&n.to_string()));
-            apps.put(app(&n.to_string()), now, 0);
+        let reader = |token: &str| Some(Owner { token: token.into(), address: None, read_only: true });
+        for (prefix, owner, limit) in [("r", reader("anonymous"), 1024), ("w", None, 16_384)] {
+            let has_room = |addr: &str| apps.check_room(addr, owner.as_ref()).is_ok();
+            for addr in (0..limit).map(|n| format!("{prefix}{n}")) {
+                assert!(has_room(&addr));
+                apps.put(app(&addr), owner.clone(), now, 0);
+                apps.renew(&addr, now, 0);
+            }
+            assert!(!has_room("x"));
+            assert!(has_room(&format!("{prefix}7")), "it replaces itself");
         }
-        assert!(!apps.has_room("x"));
-        assert!(apps.has_room("7"), "it replaces itself");
+        assert!(apps.check_room("x", reader("other").as_ref()).is_ok());
+        assert!(apps.check_room("r7", None).is_err(), "it would move to the other limit");
+        apps.remove("r7");
+        assert!(apps.check_room("x", reader("anonymous").as_ref()).is_ok());
     }
 }

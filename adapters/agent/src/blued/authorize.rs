@@ -2,6 +2,7 @@
 
 use tidings_client::protocol::Router;
 
+use super::app::Owner;
 use super::routers::{Checksum, sum_of};
 use super::{App, Blued};
 use crate::access::{Caller, Denied, Level, Need, Resource};
@@ -11,22 +12,40 @@ fn sees_all(caller: &Caller) -> bool {
 }
 
 impl Blued {
-    /// Authorizes the registration of an app, which replaces the one at its address at any agent.
+    /// Authorizes the registration of an app, which replaces the one at its address at any agent. Returns the app's
+    /// owner, or `None` without ACLs. The caller holds the address lock.
     ///
     /// # Errors
-    /// The client may not write one of their services. An app without any must be able to read some.
-    pub(super) fn require_registration(&self, caller: &Caller, app: &App) -> Result<(), Denied> {
+    /// The client may not write a service of either app. An app without providers must be able to read some service,
+    /// and must not replace another client's app.
+    pub(super) fn require_registration(&self, caller: &Caller, app: &App) -> Result<Option<Owner>, Denied> {
+        let owner = caller.token().map(|token| Owner {
+            token: token.spec.name.clone(),
+            address: caller.address().filter(|_| !caller.is_authenticated()),
+            read_only: false,
+        });
         if caller.may_all(Level::Write, Resource::Service, "") {
-            return Ok(());
+            return Ok(owner);
         }
         app.providers.iter().try_for_each(|name| caller.require(Level::Write, Resource::Service, name))?;
         caller.check_command(Need::Sees(&[Resource::Service]), "")?;
         self.require_renewal(caller, &app.addr)?;
-        let routers = self.routers();
-        let mut replaced = routers.iter().filter(|router| router.addrs.iter().any(|it| it.addr == app.addr));
-        replaced.try_for_each(|it| {
+        let mut replaced = self.routers();
+        replaced.retain(|router| router.addrs.iter().any(|it| it.addr == app.addr));
+        replaced.iter().try_for_each(|it| {
             caller.require_by_id(Level::Write, Resource::Service, Some(&it.service), &app.addr)
-        })
+        })?;
+        // A provider may replace any consumer. Otherwise a reader could block its address by registering first.
+        let had_providers = self.0.apps.known(&app.addr).is_some_and(|before| !before.providers.is_empty());
+        if !app.providers.is_empty() || had_providers || !replaced.is_empty() {
+            return Ok(owner);
+        }
+        if let (Some(before), Some(owner)) = (self.0.apps.owner(&app.addr), &owner)
+            && !before.is_same_client(owner)
+        {
+            caller.refuse(format_args!("permission to replace another client's app at {:?}", app.addr))?;
+        }
+        Ok(owner.map(|owner| Owner { read_only: caller.is_enforced(), ..owner }))
     }
 
     /// # Errors

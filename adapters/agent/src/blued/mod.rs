@@ -44,11 +44,12 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 pub use self::app::App;
-use self::app_file::AppFile;
+use self::app_file::{AppFile, Saved};
 use self::apps::Apps;
 pub(crate) use self::names::{EVENTS, RPC_ADDR};
 pub(crate) use self::routers::RouterJson;
 use self::routers::{Checksum, Routers};
+use crate::access::{Caller, Denied};
 use crate::catalog::LiveCatalog;
 use crate::config::{RegistryConfig, RestConfig};
 use crate::control::Control;
@@ -99,6 +100,8 @@ struct Inner {
 /// Why an app is not registered.
 #[derive(Debug)]
 enum Refusal {
+    /// ACLs do not allow the registration.
+    Denied(Denied),
     /// This agent holds as many apps as it may.
     Full(String),
     /// Its registration is larger than a record of the registry may be.
@@ -156,10 +159,10 @@ impl Blued {
             self.0.control.node().inspect(|node| node.checks().map(|it| it.spec.id.clone()).collect());
         let checks: BTreeSet<Text> = checks.await.unwrap_or_default();
         let deadline = Instant::now() + self.0.config.ttl;
-        for app in apps {
+        for Saved { app, owner } in apps {
             if app.providers.iter().all(|provider| checks.contains(&app::check_id(&app.addr, provider))) {
                 let addr = app.addr.clone();
-                self.0.apps.put(Arc::new(app), deadline, self.incarnation());
+                self.0.apps.put(Arc::new(app), owner, deadline, self.incarnation());
                 // Any further announcement counts as newer.
                 self.0.apps.announced(&addr, LamportTime::default());
             }
@@ -175,7 +178,7 @@ impl Blued {
     /// The apps registered here, by address.
     #[must_use]
     pub fn apps(&self) -> Vec<Arc<App>> {
-        self.0.apps.list(Instant::now())
+        self.0.apps.list(Instant::now()).into_iter().map(|(app, _)| app).collect()
     }
 
     /// All routers, by service.
@@ -219,13 +222,11 @@ impl Blued {
     }
 
     /// Registers an app with all its services or none, replacing the app at its address.
-    async fn register(&self, app: App) -> Result<(), Refusal> {
+    async fn register(&self, caller: &Caller, app: App) -> Result<(), Refusal> {
         let Inner { control, directory, config, apps, sooner, .. } = &*self.0;
         let _guard = self.address_lock(&app.addr).lock().await;
-        if !apps.has_room(&app.addr) {
-            let max = apps::APPS_MAX;
-            return Err(Refusal::Full(format!("this agent has reached its limit of {max} apps")));
-        }
+        let owner = self.require_registration(caller, &app).map_err(Refusal::Denied)?;
+        apps.check_room(&app.addr, owner.as_ref()).map_err(Refusal::Full)?;
         let before = apps.known(&app.addr);
         let had: BTreeSet<&String> = before.iter().flat_map(|app| &app.providers).collect();
         let now = Instant::now();
@@ -241,7 +242,7 @@ impl Blued {
         let has: BTreeSet<&String> = app.providers.iter().collect();
         self.deregister(&app.addr, had.difference(&has).copied()).await;
         let app = Arc::new(app);
-        if apps.put(Arc::clone(&app), now + config.ttl, self.incarnation()) {
+        if apps.put(Arc::clone(&app), owner, now + config.ttl, self.incarnation()) {
             sooner.notify_one();
         }
         self.persist().await;
@@ -281,7 +282,7 @@ impl Blued {
             }
         }
         let incarnation = self.incarnation();
-        self.0.apps.put(Arc::clone(&live.app), now + self.0.config.ttl, incarnation);
+        self.0.apps.renew(addr, now + self.0.config.ttl, incarnation);
         if incarnation != live.incarnation {
             self.announce(&live.app).await;
         }
@@ -303,9 +304,10 @@ impl Blued {
 
     /// Removes an app here and at Blued agents. The caller holds its address lock.
     async fn withdraw(&self, addr: &str) {
+        let was_announced = !self.0.apps.is_read_only(addr);
         let Some(app) = self.remove(addr).await else { return };
         // Blued agents drop the address, even if another agent has announced it since.
-        if !app.providers.iter().any(|service| self.0.routers.is_at(service, addr)) {
+        if was_announced && !app.providers.iter().any(|service| self.0.routers.is_at(service, addr)) {
             self.withdraw_address(addr).await;
         }
     }

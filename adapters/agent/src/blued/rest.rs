@@ -99,11 +99,9 @@ async fn register(blued: &Blued, caller: &Caller, body: &[u8]) -> Response {
         Ok(app) => app,
         Err(words) => return problem(StatusCode::BAD_REQUEST, &words),
     };
-    if let Err(denied) = blued.require_registration(caller, &app) {
-        return denied.into();
-    }
-    match blued.register(app).await {
+    match blued.register(caller, app).await {
         Ok(()) => json(StatusCode::CREATED, &()),
+        Err(Refusal::Denied(denied)) => denied.into(),
         Err(Refusal::Full(words)) => problem(StatusCode::SERVICE_UNAVAILABLE, &words),
         Err(Refusal::TooLarge(words)) => problem(StatusCode::PAYLOAD_TOO_LARGE, &words),
         Err(Refusal::Failed(words)) => problem(StatusCode::INTERNAL_SERVER_ERROR, &words),
