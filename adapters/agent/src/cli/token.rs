@@ -110,12 +110,29 @@ fn read_secret() -> Result<String, String> {
     let mut input = String::new();
     io::stdin().take(4096).read_to_string(&mut input).map_err(|error| error.to_string())?;
     let secret = crate::util::text::trimmed(&input);
+    if let Some(mistake) = wrapping(secret) {
+        return Err(mistake.to_owned());
+    }
     if secret.chars().count() < SECRET_MIN || secret.len() > SECRET_MAX || secret.contains(char::is_control) {
         return Err(format!(
             "it must be a single line of at least {SECRET_MIN} characters and at most {SECRET_MAX} bytes"
         ));
     }
     Ok(secret.to_owned())
+}
+
+/// Detects text around a secret. That text would be hashed too, and clients that send the secret would be rejected.
+fn wrapping(input: &str) -> Option<&'static str> {
+    const QUOTES: [char; 7] = ['"', '\'', '`', '\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}'];
+    if input.starts_with(QUOTES) && input.trim_end_matches(',').ends_with(QUOTES) {
+        Some("it is enclosed in quotes, which would become part of the secret; remove them (with jq, use -r)")
+    } else if matches!(serde_json::from_str(input), Ok(Value::Object(_) | Value::Array(_))) {
+        Some("it is a JSON document; extract the secret first, for example with `jq -r .SecretID`")
+    } else if input.starts_with("Secret: ") || input.starts_with("SecretID: ") {
+        Some("it starts with a label, which would become part of the secret; pass only the text after the colon")
+    } else {
+        None
+    }
 }
 
 /// An existing file is not replaced: it may have the only copy of another secret.
@@ -276,6 +293,7 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
         )));
     };
     let name = match (&flags.words[1..], resource.has_names()) {
+        ([name], true) if resource == Resource::Key => super::kv::key(name),
         ([name], true) => name,
         ([], false) => "",
         (_, true) => return Err(Failure::Usage(Some("This permission requires exactly one resource name."))),
