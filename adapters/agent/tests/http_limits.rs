@@ -239,7 +239,7 @@ async fn names_that_are_not_utf8_are_refused() {
         let answer = send_bytes(addr, "PUT", path, &[], body).await;
         assert!(answer.status == 400 && answer.text().contains("UTF-8"), "{path}: {}", answer.text());
     }
-    assert_eq!(get(addr, "/v1/kv/?keys").await.status, 404);
+    assert_eq!(get(addr, "/v1/kv/?keys").await.json(), serde_json::json!([]));
     assert_eq!(put(addr, REGISTER, "{\"Name\":\"\u{fffd}\"}").await.status, 200, "it is a character itself");
 }
 

@@ -102,6 +102,11 @@ impl Gate {
         Mode::of(lock(&self.0.current).as_ref().map(|(tokens, _)| &**tokens))
     }
 
+    /// The agent's log.
+    pub(crate) fn log(&self) -> &Log {
+        &self.0.log
+    }
+
     pub(super) fn node(&self) -> &str {
         &self.0.node
     }

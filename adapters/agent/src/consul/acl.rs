@@ -11,11 +11,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::api::ConsulApi;
+use super::store::tenancy;
 use crate::access::{
-    ANONYMOUS, Denied, GLOBAL_MANAGEMENT, Level, Resource, Rule, Token, Tokens, rules, sha256,
+    ANONYMOUS, Caller, Denied, GLOBAL_MANAGEMENT, Level, Resource, Rule, Token, Tokens, rules, sha256,
 };
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
+use crate::web::params::Params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
@@ -38,7 +40,25 @@ fn in_configuration() -> Response {
     Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
+/// Explains that nobody can log in. The status is that of any other ACL write by this client, and the body starts with the
+/// words that Consul's clients look for.
+fn reject_login(api: &ConsulApi, caller: &Caller) -> Response {
+    let advice = "Tidings does not offer auth methods or workload identities. Use a static token from `tidings token \
+        create` instead. For Nomad, set CONSUL_HTTP_TOKEN in the Nomad client's environment, and do not configure \
+        workload identities for Consul";
+    if tokens(api).is_err() {
+        Response::error(StatusCode::UNAUTHORIZED, format!("ACL support disabled: {advice}"))
+    } else if caller.require(Level::Write, Resource::Acl, "").is_err() {
+        Denied::Lacks(advice.to_owned()).into()
+    } else {
+        Response::error(StatusCode::NOT_IMPLEMENTED, advice)
+    }
+}
+
 pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+    if request.method == Method::POST && request.argument == "login" {
+        return Err(reject_login(api, &request.caller));
+    }
     let (tokens, caller, path) = (tokens(api)?, &request.caller, &*request.argument);
     match (&request.method, path) {
         (&Method::OPTIONS, _) => return Ok(not_allowed(request, "OPTIONS,GET")),
@@ -66,7 +86,10 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, 
     let all_tokens = || tokens.by_name.values().map(|token| token_json(api, token));
     let policies = || tokens.policies.iter().map(|(name, rules)| policy_json(name, rules));
     let found = match path.split_once('/').unwrap_or((path, "")) {
-        ("tokens", "") => Some(json!(all_tokens().collect::<Vec<_>>())),
+        ("tokens", "") => {
+            let selected = tokens.by_name.values().filter(|token| is_selected(token, &request.params));
+            Some(json!(selected.map(|token| token_json(api, token)).collect::<Vec<_>>()))
+        }
         ("policies", "") => Some(policies().collect()),
         ("roles" | "auth-methods" | "binding-rules", "") => Some(json!([])),
         ("token", id) => all_tokens().find(|token| token.object.id == id).map(|token| json!(token)),
@@ -81,6 +104,15 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, 
         _ => return Err(in_configuration()),
     };
     Ok(Response::json(found.ok_or(Denied::Unknown)?).with("x-consul-index", 1))
+}
+
+/// Whether a token passes the filters of the token list. No token has a role or an auth method.
+fn is_selected(token: &Token, params: &Params) -> bool {
+    let has_policy = |wanted: &str| token.spec.policies.iter().any(|name| id("policy", name) == wanted);
+    let has_service = |wanted: &str| token.spec.services.iter().any(|name| name == wanted);
+    params.non_empty("policy").is_none_or(has_policy)
+        && params.non_empty("servicename").is_none_or(has_service)
+        && ["role", "authmethod"].iter().all(|name| params.non_empty(name).is_none())
 }
 
 /// Agents need no tokens of their own. Scripts that set one go on.
@@ -131,6 +163,7 @@ pub(crate) struct Permission {
 
 fn decide(token: &Token, question: Value) -> Result<Value, Response> {
     let mut fields = Fields::of(question, &[]).map_err(RegistrationError::Body)?;
+    tenancy::require_default(&mut fields).map_err(RegistrationError::Body)?;
     let mut text = |names| fields.text(names).map_err(RegistrationError::Body);
     let (kind, name, access) = (text(&["Resource"])?, text(&["Segment"])?, text(&["Access"])?);
     let invalid =

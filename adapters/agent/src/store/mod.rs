@@ -6,6 +6,7 @@
 //! | `local` | the backend in memory or on this host's disk |
 //! | `disk` | its log |
 //! | `etcd` | the etcd backend |
+//! | `or_empty` | the `get-or-empty` verb of transactions |
 //! | `holders` | which host holds each lock, and since when |
 //! | `backup` | backups of any backend, and their file |
 //! | `session_invalidation`, `nodes` | invalidates sessions whose checks or nodes fail |
@@ -20,6 +21,7 @@ pub(crate) mod forward;
 pub(crate) mod holders;
 pub(crate) mod local;
 mod nodes;
+mod or_empty;
 pub(crate) mod session_invalidation;
 pub(crate) mod tracker;
 mod types;
@@ -73,9 +75,22 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
+        self.transact_or_empty(operations, &[]).await
+    }
+
+    /// Like [`transact`](Self::transact), except that a `Get` at one of the `or_empty` positions returns an empty entry
+    /// for a missing key.
+    ///
+    /// # Errors
+    /// The store is unavailable or read-only.
+    pub(crate) async fn transact_or_empty(
+        &self,
+        operations: Vec<Operation>,
+        or_empty: &[usize],
+    ) -> Result<Outcome, StoreError> {
         match self {
-            StoreBackend::Local(it) => it.transact(operations).await,
-            StoreBackend::Etcd(it) => it.transact(operations).await,
+            StoreBackend::Local(it) => it.transact(operations, or_empty).await,
+            StoreBackend::Etcd(it) => it.transact(operations, or_empty).await,
         }
     }
 

@@ -47,6 +47,8 @@ pub(crate) enum ReadTarget {
         prefix: Bytes,
         from: Bytes,
     },
+    /// The locked keys. Only the key and the session of each entry are guaranteed to be set.
+    Locks,
     Session(SessionId),
     Sessions,
 }

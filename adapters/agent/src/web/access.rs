@@ -6,7 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use super::params::Params;
 use super::request::Head;
 use super::response::Response;
-use crate::access::{Credentials, Gate, HTTP_TOKEN, Identity, Mode};
+use crate::access::{ANONYMOUS, Credentials, Gate, HTTP_TOKEN, Identity, Mode};
 use crate::util::text::constant_time_eq;
 
 /// The credentials that a server requires.
@@ -83,8 +83,8 @@ impl Access<'_> {
         };
         match presented_token(head.headers, head.params) {
             Some(shown) if constant_time_eq(shown, token) => None,
+            None | Some(ANONYMOUS) => denied("Permission denied"),
             Some(_) => denied("ACL not found"),
-            None => denied("Permission denied"),
         }
     }
 }
@@ -97,7 +97,8 @@ pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
 
 /// What a client has shown. A secret counts before a certificate.
 pub(crate) fn credentials(head: &Head<'_>) -> Credentials {
-    let identity = match presented_token(head.headers, head.params) {
+    // In Consul, `anonymous` is the well-known secret of the anonymous token.
+    let identity = match presented_token(head.headers, head.params).filter(|secret| *secret != ANONYMOUS) {
         Some(secret) => Identity::Proof(head.from.proofs.proof_of(secret)),
         None if head.from.certified => Identity::Certificate,
         None => Identity::Anonymous,

@@ -130,6 +130,8 @@ install-key | {"key":"?"} | keyring:write | 500
 join | {} | agent:write | 200
 leave | {} | agent:write | 200
 list-keys | {} | keyring:read | 200
+list-microapps | {} | service:read | 200
+list-routers | {} | service:read | 200
 members | {} | node:read | 200
 monitor | {} | agent:read | 200
 query | {"name":"load"} | event:write | 200
@@ -140,6 +142,7 @@ remove-handler | {} | agent:write | 500
 remove-key | {"key":"?"} | keyring:write | 500
 respond | {"id":"1-1"} | event:write | 500
 stats | {} | agent:read | 200
+sync-routers | {} | agent:write | 500
 stream | {} | event/node:read | 200
 tags | {} | agent:write | 200
 traffic | {} | agent:read | 200

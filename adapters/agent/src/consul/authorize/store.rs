@@ -3,12 +3,15 @@
 //! Whether a list of keys counts as filtered depends on the rules alone. Otherwise a client could spell out a hidden key
 //! by listing longer and longer prefixes.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use tidings_core::store::{Entry, Operation, Session, SessionId};
 
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::consul::api::ConsulApi;
-use crate::store::ReadTarget;
+use crate::consul::store::kv::read_store;
+use crate::store::{ReadResult, ReadTarget};
 use crate::web::request::Request;
 use crate::web::response::Response;
 
@@ -109,21 +112,28 @@ pub(in crate::consul) async fn change_session(
     Ok(id)
 }
 
-/// Leaves out the entries whose key, or whose session, the client may not see.
+/// Whether the rules hide every session from the client.
+pub(in crate::consul) fn hides_all_sessions(caller: &Caller) -> bool {
+    !caller.may_any(Level::Read, Resource::Session, "") && caller.hide()
+}
+
+/// Reads the locks whose key and session the client may see. If the rules hide all of them, none are read.
 ///
 /// # Errors
-/// The store is unavailable.
-pub(in crate::consul) async fn retain_locks(
+/// The parameters are invalid, or the store is unavailable.
+pub(in crate::consul) async fn visible_locks(
     api: &ConsulApi,
-    caller: &Caller,
-    entries: &mut Vec<Entry>,
-) -> Result<(), Response> {
-    Visible::below(caller, b"").retain(caller, entries);
-    if !caller.may_all(Level::Read, Resource::Session, "") && caller.hide() {
+    request: &Request,
+) -> Result<ReadResult, Response> {
+    let caller = &request.caller;
+    let visible = if hides_all_sessions(caller) { Visible::Nothing } else { Visible::below(caller, b"") };
+    let mut found = read_store(api, &request.params, visible.target(ReadTarget::Locks)).await?;
+    visible.retain(caller, &mut found.entries);
+    if !caller.may_all(Level::Read, Resource::Session, "") && caller.hide() && !found.entries.is_empty() {
         let sessions = api.store_backend()?.read(ReadTarget::Sessions, None, false).await?.sessions;
-        let visible = sessions.iter().filter(|it| caller.may(Level::Read, Resource::Session, &it.node));
-        let visible: std::collections::BTreeSet<SessionId> = visible.map(|it| it.id).collect();
-        entries.retain(|entry| entry.session.is_some_and(|id| visible.contains(&id)));
+        let readable = sessions.iter().filter(|it| caller.may(Level::Read, Resource::Session, &it.node));
+        let readable: BTreeSet<SessionId> = readable.map(|it| it.id).collect();
+        found.entries.retain(|entry| entry.session.is_some_and(|id| readable.contains(&id)));
     }
-    Ok(())
+    Ok(found)
 }

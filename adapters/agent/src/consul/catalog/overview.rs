@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use chrono::SecondsFormat;
 use serde::{Deserialize, Serialize};
 use tidings_core::registry::catalog::Instance;
@@ -15,7 +14,6 @@ use crate::access::Resource;
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize;
 use crate::consul::store::kv;
-use crate::store::ReadTarget;
 use crate::store::holders::{Holder, Since};
 use crate::web::request::Request;
 use crate::web::response::{self, Response};
@@ -86,9 +84,8 @@ impl LockInfo {
 
 /// The keys that sessions hold, by session; those without any are not named. `?detailed` adds each lock's holder.
 pub(crate) async fn locks(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let mut found = kv::read_store(api, &request.params, ReadTarget::Prefix(Bytes::new())).await?;
-    authorize::store::retain_locks(api, &request.caller, &mut found.entries).await?;
-    let answer = if request.params.has("detailed") {
+    let found = authorize::store::visible_locks(api, request).await?;
+    let answer = if request.params.has("detailed") && !found.entries.is_empty() {
         let mut holders = api.store_backend()?.holders().await?;
         let held = by_session(&found.entries, |session, entry| {
             LockInfo::new(entry, holders.remove(&(session, entry.key.clone())).unwrap_or_default())

@@ -127,7 +127,8 @@ pub(crate) async fn read_store(
     params: &Params,
     what: ReadTarget,
 ) -> Result<ReadResult, Response> {
-    let stale = params.consistency().map_err(Response::bad)? == "stale";
+    // A stale read from etcd has no bound on its age, so it cannot honor `max_stale`.
+    let stale = params.consistency().map_err(Response::bad)? == "stale" && params.non_empty("max_stale").is_none();
     let waiting = params.waiting().map_err(Response::bad)?;
     let since = waiting.and_then(|waiting| Some(WaitOptions { index: waiting.index()?, end: waiting.end() }));
     Ok(api.store_backend()?.read(what, since, stale).await?)
@@ -150,14 +151,18 @@ async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response,
     };
     let what = match params.get("page") {
         _ if keys => ReadTarget::Names(key.clone()),
-        Some(cursor) if recurse => return page(api, request, visible, key, cursor).await,
+        Some(cursor) if recurse => {
+            let answer = page(api, request, visible, key.clone(), cursor).await?;
+            return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
+        }
         _ if recurse => ReadTarget::Prefix(key.clone()),
         _ => ReadTarget::Key(key.clone()),
     };
     let ReadResult { index, mut entries, .. } = read_store(api, params, visible.target(what)).await?;
     entries.retain(is_shown);
     visible.retain(caller, &mut entries);
-    if entries.is_empty() && !(keys && visible == Visible::Nothing) {
+    // As in Consul, the root always exists for `?keys`.
+    if entries.is_empty() && !(keys && key.is_empty()) {
         let answer = Response { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) };
         return Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer });
     }

@@ -7,3 +7,4 @@ pub(crate) mod snapshot_slots;
 pub(crate) mod store_host;
 pub(crate) mod txn;
 pub(crate) mod txn_registry;
+pub(super) mod tenancy;

@@ -10,13 +10,14 @@ use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
 use super::kv::{NO_UUID, read_store, with_index};
+use super::tenancy;
 use crate::access::{Level, Resource};
 use crate::catalog::SERF_HEALTH;
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::RegistrationError;
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::mark_hidden;
-use crate::consul::authorize::store::{change_session, node_of};
+use crate::consul::authorize::store::{change_session, hides_all_sessions, node_of};
 use crate::lookup::node_named;
 use crate::store::ReadTarget;
 use crate::store::session_invalidation::health;
@@ -96,6 +97,9 @@ async fn list(
     let sees = |it: &Session| {
         request.caller.sees(Resource::Session, if is_by_id { node_of(api, request, it) } else { &it.node })
     };
+    // A client that may see no session gets only an index. No session has the nil ID.
+    let is_hidden = !is_by_id && hides_all_sessions(&request.caller);
+    let what = if is_hidden { ReadTarget::Session(SessionId::from_bytes([0; 16])) } else { what };
     let found = read_store(api, &request.params, what).await?;
     let sessions: Vec<_> =
         found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(session_json).collect();
@@ -206,6 +210,7 @@ fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
 /// The request is invalid. Messages are those that Consul clients expect.
 pub(crate) fn read(body: &[u8]) -> Result<New, RegistrationError> {
     let mut fields = if body.is_empty() { Fields::default() } else { Fields::parse(body)? };
+    tenancy::require_default(&mut fields)?;
     let (name, node) = (fields.text(&["Name"])?, fields.text(&["Node"])?);
     let lock_delay = lock_delay(&mut fields)?;
     let behavior = match &*fields.text(&["Behavior"])? {
@@ -275,20 +280,20 @@ fn ttl(text: &str) -> Result<Duration, RegistrationError> {
 /// IDs of checks of the node, of services, and of both as older clients name them.
 type Checks = (Vec<String>, Vec<String>, Vec<String>);
 
-/// The default is `serfHealth`; an empty or `null` list disables it. If either the node list or the legacy list is
-/// empty, so is the other.
+/// The default is `serfHealth`. An empty or `null` list, in `NodeChecks` or in the legacy `Checks`, removes that default.
+/// Unlike in Consul, it never removes a check that the other list names.
 fn checks(fields: &mut Fields) -> Result<Checks, DecodeError> {
-    let by_default = || vec![SERF_HEALTH.to_owned()];
-    let mut list = |names: decode::Names| {
-        if fields.has(names) { fields.texts(names) } else { Ok(by_default()) }
-    };
-    let (of_node, of_both) = (list(&["NodeChecks", "node_checks"])?, list(&["Checks"])?);
-    let of_services = fields.objects(&["ServiceChecks", "service_checks"])?;
-    let of_services = of_services.into_iter().map(|mut it| it.text(&["ID"])).collect::<Result<_, _>>()?;
-    Ok(match (of_node, of_both) {
-        (_, both) if both.is_empty() => (Vec::new(), of_services, both),
-        (node, _) if node.is_empty() => (node, of_services, Vec::new()),
-        (node, both) if both == by_default() => (node, of_services, Vec::new()),
-        (node, both) => (node, of_services, both),
-    })
+    let mut list = |names: decode::Names| fields.has(names).then(|| fields.texts(names)).transpose();
+    let (of_node, legacy) = (list(&["NodeChecks", "node_checks"])?, list(&["Checks"])?);
+    let mut of_services = Vec::new();
+    for mut check in fields.objects(&["ServiceChecks", "service_checks"])? {
+        tenancy::require_default(&mut check)?;
+        of_services.push(check.text(&["ID"])?);
+    }
+    let has_default = legacy.as_ref().is_none_or(|legacy| !legacy.is_empty());
+    let of_node = of_node.unwrap_or_else(|| has_default.then(|| SERF_HEALTH.to_owned()).into_iter().collect());
+    // Consul does not list `serfHealth` twice.
+    let is_redundant = |legacy: &Vec<String>| *legacy == [SERF_HEALTH] && of_node.contains(&legacy[0]);
+    let legacy = legacy.filter(|legacy| !is_redundant(legacy)).unwrap_or_default();
+    Ok((of_node, of_services, legacy))
 }

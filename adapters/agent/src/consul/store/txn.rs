@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tidings_core::store::{Condition, Operation, RESERVED};
 
 use super::kv::{NO_UUID, entry_json, number};
+use super::tenancy;
 use super::txn_registry::{self, Step};
 use crate::access::{Caller, Resource};
 use crate::catalog::decode::{self, DecodeError, Fields, Names};
@@ -22,16 +23,28 @@ use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
-const OPERATIONS_MAX: usize = 64;
+/// The same limit as in current Consul.
+const OPERATIONS_MAX: usize = 128;
+/// The fields of a step, of which only one may have an operation.
+const KINDS: [&str; 4] = ["KV", "Node", "Service", "Check"];
 
 /// A parsed transaction.
 #[derive(Default)]
 pub(crate) struct TransactionRequest {
-    keys: Vec<Operation>,
-    /// The position of each operation in the request.
-    key_positions: Vec<usize>,
+    keys: Vec<KeyStep>,
     registry: Vec<(usize, Step)>,
     /// At least one operation writes.
+    writes: bool,
+}
+
+/// An operation on KV keys.
+struct KeyStep {
+    /// The position in the request.
+    at: usize,
+    operation: Operation,
+    /// The verb is `get-or-empty`, and the operation is a `Get` that must not fail for a missing key.
+    or_empty: bool,
+    /// The verb is one that writes, even if the operation is invalid.
     writes: bool,
 }
 
@@ -41,11 +54,11 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     }
     request.params.consistency().map_err(Response::bad)?;
     let parsed = read(&request.body)?;
-    let TransactionRequest { mut keys, mut key_positions, mut registry, writes } = parsed;
+    let TransactionRequest { mut keys, mut registry, writes } = parsed;
     let caller = &request.caller;
     // Keys are authorized where the store is.
     let mut refused = if api.store_backend.is_some() {
-        authorize_keys(caller, &mut keys, &mut key_positions)
+        authorize_keys(caller, &mut keys)
     } else {
         Vec::new()
     };
@@ -77,11 +90,14 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
             return Err(Response::bad(format!("above={above} is too large; the maximum is {INDEX_MAX}")));
         }
     };
+    let key_positions: Vec<usize> = keys.iter().map(|step| step.at).collect();
     let mut results = Vec::new();
     if !keys.is_empty() && api.store_backend.is_none() {
         results = forward_keys(api, request, &key_positions).await?;
     } else if !keys.is_empty() || !has_registry {
-        match api.store_backend()?.transact(keys).await? {
+        let or_empty: Vec<usize> = (0..keys.len()).filter(|index| keys[*index].or_empty).collect();
+        let operations = keys.into_iter().map(|step| step.operation).collect();
+        match api.store_backend()?.transact_or_empty(operations, &or_empty).await? {
             Ok(entries) => {
                 let visible = entries.iter().filter(|entry| caller.sees(Resource::Key, &entry.key));
                 results.extend(visible.map(|entry| json!({ "KV": entry_json(entry) })))
@@ -101,22 +117,14 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
 }
 
 /// Leaves out the reads of hidden keys. Returns the position and reason of each operation that is refused.
-fn authorize_keys(
-    caller: &Caller,
-    keys: &mut Vec<Operation>,
-    positions: &mut Vec<usize>,
-) -> Vec<(usize, String)> {
+fn authorize_keys(caller: &Caller, keys: &mut Vec<KeyStep>) -> Vec<(usize, String)> {
     let mut refused = Vec::new();
-    for (operation, at) in std::mem::take(keys).into_iter().zip(std::mem::take(positions)) {
-        match authorize::store::operation(caller, &operation) {
-            Ok(true) => {
-                keys.push(operation);
-                positions.push(at);
-            }
-            Ok(false) => {}
-            Err(denied) => refused.push((at, denied.to_string())),
-        }
-    }
+    keys.retain(|step| {
+        authorize::store::operation(caller, &step.operation).unwrap_or_else(|denied| {
+            refused.push((step.at, denied.to_string()));
+            false
+        })
+    });
     refused
 }
 
@@ -197,27 +205,30 @@ pub(crate) fn read(body: &[u8]) -> Result<TransactionRequest, Response> {
     };
     let mut parsed = TransactionRequest::default();
     let count = list.len();
-    for (at, value) in list.into_iter().enumerate() {
-        step(at, value, &mut parsed).map_err(wrong)?;
-    }
     if count > OPERATIONS_MAX {
         let message = format!("Transaction contains too many operations ({count} > {OPERATIONS_MAX})");
         return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
+    for (at, value) in list.into_iter().enumerate() {
+        step(at, value, &mut parsed).map_err(wrong)?;
+    }
     Ok(parsed)
 }
 
-/// Of several kinds in one step, the first counts.
 fn step(at: usize, value: Value, parsed: &mut TransactionRequest) -> Result<(), DecodeError> {
+    reject_several_operations(at, &value)?;
     let mut fields = Fields::of(value, &[])?;
+    // Consul's Go client defines session operations, but its HTTP API rejects them in the same way.
+    if fields.take(&["Session"]).is_some() {
+        return Err(DecodeError::Unknown { field: "Session".to_owned(), known: Vec::new() });
+    }
     let key = fields.object(&["KV"])?;
     let others = txn_registry::read(&mut fields)?;
     fields.done(&[])?;
     if let Some(fields) = key {
-        let (operation, writes) = operation(fields)?;
-        parsed.keys.push(operation);
-        parsed.key_positions.push(at);
-        parsed.writes |= writes;
+        let step = key_step(at, fields)?;
+        parsed.writes |= step.writes;
+        parsed.keys.push(step);
     } else if let Some(step) = others {
         parsed.writes |= step.writes();
         parsed.registry.push((at, step));
@@ -225,15 +236,32 @@ fn step(at: usize, value: Value, parsed: &mut TransactionRequest) -> Result<(), 
     Ok(())
 }
 
-/// An operation on keys, and whether its verb is one that writes.
-fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
+/// Consul runs only the first of several operations in one step, and reports success.
+fn reject_several_operations(at: usize, step: &Value) -> Result<(), DecodeError> {
+    let is_verb = |(name, verb): (&String, &Value)| {
+        name.eq_ignore_ascii_case("Verb") && verb.as_str().is_some_and(|verb| !verb.is_empty())
+    };
+    let mut given = step.as_object().into_iter().flatten().filter(|(name, operation)| {
+        KINDS.iter().any(|kind| kind.eq_ignore_ascii_case(name))
+            && operation.as_object().is_some_and(|fields| fields.iter().any(is_verb))
+    });
+    match (given.next(), given.next()) {
+        (Some((first, _)), Some((second, _))) => Err(DecodeError::Json(format!(
+            "operation {at} has both {first:?} and {second:?}; put each in a separate element of the list"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+fn key_step(at: usize, mut fields: Fields) -> Result<KeyStep, DecodeError> {
     let (verb, text) = (fields.text(&["Verb"])?, fields.text(&["Key"])?);
     let key = Bytes::from(text.clone());
     let value = value(&fields.text(&["Value"])?)?;
     let flags = unsigned(&mut fields, &["Flags"])?;
     let index = unsigned(&mut fields, &["Index"])?;
     let session = fields.text(&["Session"])?;
-    fields.done(&["Namespace", "Partition", "LockIndex", "CreateIndex", "ModifyIndex"])?;
+    tenancy::require_default(&mut fields)?;
+    fields.done(&["LockIndex", "CreateIndex", "ModifyIndex"])?;
     let put = |key, condition| Operation::Put { key, value, flags, condition };
     let holder = session.parse();
     let no_uuid = |_| Operation::Invalid(NO_UUID.into());
@@ -244,7 +272,7 @@ fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
         "lock" | "unlock" if session.is_empty() => Operation::Invalid("missing session".into()),
         "lock" => holder.map_or_else(no_uuid, |session| put(key, Condition::Lock(session))),
         "unlock" => holder.map_or_else(no_uuid, |session| put(key, Condition::Unlock(session))),
-        "get" => Operation::Get { key },
+        "get" | "get-or-empty" => Operation::Get { key },
         "get-tree" => Operation::GetTree { prefix: key },
         "check-index" => Operation::CheckIndex { key, index },
         "check-session" => holder.map_or_else(no_uuid, |session| Operation::CheckSession { key, session }),
@@ -256,7 +284,7 @@ fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
     };
     let writes =
         matches!(&*verb, "set" | "cas" | "lock" | "unlock" | "delete" | "delete-cas" | "delete-tree");
-    Ok((operation, writes))
+    Ok(KeyStep { at, operation, or_empty: verb == "get-or-empty", writes })
 }
 
 fn value(text: &str) -> Result<Bytes, DecodeError> {

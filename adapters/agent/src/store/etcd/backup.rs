@@ -94,7 +94,7 @@ impl Etcd {
 
     /// Applies operations that have no conditions.
     async fn apply(&self, operations: Vec<Operation>) -> Result<(), StoreError> {
-        let failed = self.transact(operations).await?.err().and_then(|failed| failed.into_iter().next());
+        let failed = self.transact(operations, &[]).await?.err().and_then(|failed| failed.into_iter().next());
         failed.map_or(Ok(()), |failed| Err(StoreError::Refused(failed.failure)))
     }
 

@@ -112,12 +112,12 @@ impl Etcd {
         Ok(self.backend.read(&target, since, stale).await?)
     }
 
-    /// Applies all operations or none.
+    /// Applies all operations or none. A `Get` at one of the `or_empty` positions does not fail for a missing key.
     ///
     /// # Errors
     /// Only [`StoreError::Unknown`] may have changed something.
-    pub(crate) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
-        Ok(self.backend.transact(&operations).await?)
+    pub(crate) async fn transact(&self, operations: Vec<Operation>, or_empty: &[usize]) -> Result<Outcome, StoreError> {
+        Ok(self.backend.transact(&operations, or_empty).await?)
     }
 
     /// The revision that etcd has reached.

@@ -8,7 +8,7 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Backend;
-use super::records::{read_entry, read_name, read_session};
+use super::records::{read_entry, read_lock, read_name, read_session};
 use crate::store::types::{PAGE_BYTES, ReadResult, ReadTarget, WaitOptions, page_size};
 
 /// Maximum pause before a broken watch is reopened.
@@ -80,6 +80,7 @@ impl Backend {
             ReadTarget::Page { prefix: start, from } => {
                 RangeRequest { key: self.layout.key(start.max(from)), ..prefix(self.layout.key(start)) }
             }
+            ReadTarget::Locks => RangeRequest { keys_only: true, ..prefix(self.layout.holds()) },
             ReadTarget::Session(id) => one(self.layout.session(*id)),
             ReadTarget::Sessions => prefix(self.layout.sessions()),
         }
@@ -102,6 +103,7 @@ impl Backend {
         for kv in found.ranges.iter().flatten() {
             match target {
                 ReadTarget::Names(_) => entries.push(read_name(&self.layout, kv)),
+                ReadTarget::Locks => entries.extend(read_lock(&self.layout, kv)),
                 ReadTarget::Key(_) | ReadTarget::Prefix(_) | ReadTarget::Page { .. } => {
                     entries.push(read_entry(&self.layout, kv)?)
                 }
@@ -109,6 +111,10 @@ impl Backend {
                     sessions.push(read_session(&self.layout, kv)?.session)
                 }
             }
+        }
+        if *target == ReadTarget::Locks {
+            // etcd sorts these records by session first.
+            entries.sort_by(|a, b| a.key.cmp(&b.key));
         }
         let own = match target {
             ReadTarget::Key(_) => entries.first().map(|entry| entry.modify_index),

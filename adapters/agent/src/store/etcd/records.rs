@@ -23,6 +23,7 @@ use tidings_net::etcd::EtcdError;
 use tidings_net::etcd::messages::KeyValue;
 
 use crate::store::holders::{Holder, Since};
+use crate::store::or_empty::empty_entry;
 
 /// The format version that is written. Earlier ones can be read too.
 const FORMAT: u8 = 1;
@@ -254,15 +255,12 @@ pub(super) fn read_entry(layout: &KeyLayout, kv: &KeyValue) -> Result<Entry, Etc
 /// An entry that was read without its value: only the key is set.
 pub(super) fn read_name(layout: &KeyLayout, kv: &KeyValue) -> Entry {
     let key = layout.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
-    Entry {
-        key,
-        value: Bytes::new(),
-        flags: 0,
-        lock_index: 0,
-        session: None,
-        create_index: 0,
-        modify_index: 0,
-    }
+    empty_entry(key)
+}
+
+/// The entry that an `h/` record refers to: only the key and the session are set.
+pub(super) fn read_lock(layout: &KeyLayout, kv: &KeyValue) -> Option<Entry> {
+    layout.hold_at(&kv.key).map(|(session, key)| Entry { session: Some(session), ..empty_entry(key) })
 }
 
 pub(super) fn write_session(session: &Session, node_revision: i64) -> Bytes {

@@ -20,6 +20,7 @@ use super::Backend;
 use super::cleanup::Cleanup;
 use super::read_set::{Dependency, ReadSet};
 use super::records::{is_lease, write_entry, write_hold, write_mark};
+use crate::store::or_empty;
 
 /// How long a transaction is retried under contention.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(7);
@@ -31,7 +32,7 @@ impl Backend {
     ///
     /// # Errors
     /// Only [`EtcdError::Unknown`] may have changed something.
-    pub(super) async fn transact(&self, operations: &[Operation]) -> Result<Outcome, EtcdError> {
+    pub(super) async fn transact(&self, operations: &[Operation], or_empty: &[usize]) -> Result<Outcome, EtcdError> {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let mut pause = Duration::from_millis(1);
         let mut key_lock = self.key_locks.next(operations, false, deadline).await;
@@ -47,10 +48,11 @@ impl Backend {
             }
             if destroyed.is_empty() {
                 let mut store = found.store();
-                let (outcome, commit) = store.transact(Time::ZERO, &fail_checks_of(&lingering, operations));
+                let checked = fail_checks_of(&lingering, operations);
+                let (outcome, commit) = or_empty::transact(&mut store, Time::ZERO, &checked, or_empty);
                 let Some(commit) = commit else { return Ok(outcome) };
                 let change = self.change(operations, &found, &store, &commit, &lingering);
-                let answer = self.client.txn(&change, RetryPolicy::Once).await?;
+                let answer = self.client.txn(&change, RetryPolicy::Once).await.map_err(|error| explain_size(error, &change))?;
                 if answer.succeeded {
                     return Ok(outcome.map(|results| settled(results, &commit, answer.revision())));
                 }
@@ -203,6 +205,19 @@ impl Backend {
         }
         let ranges = [(tree.clone(), reserved.clone()), (end_of(&reserved), end_of(&tree))];
         ranges.map(|(key, range_end)| Request::Delete(DeleteRangeRequest { key, range_end })).into()
+    }
+}
+
+/// Adds the counts and the remedy to etcd's rejection of a transaction with too many operations. The agent does not
+/// enforce that limit itself, because the operator may have raised it.
+fn explain_size(error: EtcdError, request: &TxnRequest) -> EtcdError {
+    let (writes, comparisons) = (request.success.len(), request.compare.len());
+    match error {
+        EtcdError::TooLarge(reason) if writes.max(comparisons) > TXN_MAX => EtcdError::TooLarge(format!(
+            "{reason}. The request needs {writes} writes and {comparisons} comparisons in etcd, which allows \
+             {TXN_MAX} of each by default. Split the request, or raise etcd's --max-txn-ops"
+        )),
+        error => error,
     }
 }
 

@@ -25,6 +25,11 @@ impl HolderIndex {
         HolderIndex { locks: locks.collect(), agents: HashMap::new() }
     }
 
+    /// The locked keys, in byte order.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.locks.keys()
+    }
+
     pub(super) fn follow(&mut self, commit: &Commit) {
         for change in &commit.changes {
             match change {

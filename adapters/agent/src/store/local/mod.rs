@@ -30,6 +30,7 @@ use self::pending::{CommitWait, NextWrite};
 use self::watchers::Watchers;
 use super::disk::{Disk, LogError, OpenedLog};
 use super::nodes::Nodes;
+use super::or_empty;
 use super::types::{
     PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index, page_size,
 };
@@ -126,10 +127,10 @@ impl Local {
         }
     }
 
-    pub(super) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
+    pub(super) async fn transact(&self, operations: Vec<Operation>, or_empty: &[usize]) -> Result<Outcome, StoreError> {
         let (outcome, wait) = {
             let mut state = self.shared.lock();
-            let (outcome, commit) = state.working.transact(self.shared.now(), &operations);
+            let (outcome, commit) = or_empty::transact(&mut state.working, self.shared.now(), &operations, or_empty);
             (outcome, self.shared.settle(&mut state, commit))
         };
         wait.durable().await?;
@@ -303,6 +304,8 @@ impl State {
             ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. } => {
                 self.visible().prefix_index(prefix)
             }
+            // The empty key never exists, so this is the index of the last change to any key.
+            ReadTarget::Locks => self.visible().index_of(b""),
             ReadTarget::Session(_) | ReadTarget::Sessions => self.visible().sessions_index(),
         }
     }
@@ -324,6 +327,7 @@ impl State {
                     entries.push(entry.clone());
                 }
             }
+            ReadTarget::Locks => entries.extend(self.holders.keys().filter_map(|key| store.get(key)).cloned()),
             ReadTarget::Session(id) => sessions.extend(store.session(*id).cloned()),
             ReadTarget::Sessions => sessions.extend(store.sessions().cloned()),
         }

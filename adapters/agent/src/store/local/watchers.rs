@@ -27,6 +27,7 @@ impl Watchers {
             ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. } => {
                 self.prefixes.entry(prefix.clone()).or_default()
             }
+            ReadTarget::Locks => self.prefixes.entry(Bytes::new()).or_default(),
             ReadTarget::Session(id) => self.session.entry(*id).or_default(),
             ReadTarget::Sessions => &self.sessions,
         };
@@ -43,6 +44,7 @@ impl Watchers {
             {
                 self.prefixes.remove(prefix);
             }
+            ReadTarget::Locks => self.leave(&ReadTarget::Prefix(Bytes::new())),
             ReadTarget::Session(id) if self.session.get(id).is_some_and(deserted) => {
                 drop(self.session.remove(id))
             }

@@ -8,6 +8,7 @@ mod proxy;
 mod recorded;
 mod same;
 pub(crate) mod server;
+mod sizes;
 mod stored;
 mod tls;
 mod trouble;
