@@ -17,7 +17,8 @@
 #cluster_name = "shop-prod"
 
 # The address to listen on for gossip (TCP and UDP). By default the agent listens on all addresses and tells other
-# members to use one of the host's private addresses.
+# members to use one of the host's private addresses. To use the same file on every host, write a template such as
+# "{{ GetInterfaceIP `eth0` }}" in place of the IP address.
 #bind = "10.0.0.1:7946"
 
 # Cluster members to join. You can use the same list on every host, even if it includes the host itself.
@@ -39,9 +40,18 @@ rejoin_after_leave = true
 http_addr = "127.0.0.1:8500"
 dns_addr = "127.0.0.1:8600"
 
+# Serve the same API over TLS to other hosts, such as a Prometheus server. Enable the access block below as well,
+# because without it, any host that can connect can read everything.
+#https_addr = "0.0.0.0:8501"
+#http_cert_file = "/etc/tidings/tls/server.pem"
+#http_key_file = "/etc/tidings/tls/server.key"
+
+# Write the log as JSON, one record per line.
+#log_json = true
+
 # Access control (ACLs). This example lets clients without a token look up nodes and services. Create tokens with
-# `tidings token create`. To serve HTTP to other hosts, such as a Prometheus server, enable this block and change
-# http_addr. If you enable this block, also set rpc_auth, which `systemctl reload` uses to authenticate to the agent.
+# `tidings token create`. If you enable this block, also set rpc_auth, which `systemctl reload` uses to authenticate to
+# the agent.
 #access {
 #  policy "lookup" {
 #    node_prefix "" { policy = "read" }
@@ -51,7 +61,7 @@ dns_addr = "127.0.0.1:8600"
 #}
 #rpc_auth = "SECRET"
 
-# Serve the web UI at /ui/ on the HTTP address.
+# Serve the web UI at /ui/ on the HTTP and HTTPS addresses.
 #ui = true
 
 # Host the cluster's KV store, sessions and locks in /var/lib/tidings. Enable this on exactly one host.

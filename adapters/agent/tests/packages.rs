@@ -21,6 +21,8 @@ fn the_sample_configuration_is_valid_with_all_its_examples() {
     let lines = sample.map(|line| line.strip_prefix('#').filter(is_example).unwrap_or(line));
     let text = lines.collect::<Vec<_>>().join("\n").replace("/var/lib/tidings/", "");
     assert!(text.contains("\nencrypt_key = ") && text.contains("\n    interval = "), "{text}");
+    crate::tls::make(dir.path(), "server");
+    let text = text.replace("/etc/tidings/tls/server.pem", "server.crt").replace("/etc/tidings/tls/", "");
     let text = text.replace("WAN KEY", "MDEyMzQ1Njc4OWFiY2RlZg==");
     fs::write(dir.path().join("a.hcl"), text.replace("\"KEY\"", "\"ZWlnaHQgYW5kIGVpZ2h0IQ==\"")).unwrap();
     // The sample's addresses are not those of this host.

@@ -5,6 +5,7 @@ mod cluster_name;
 mod host;
 mod ipv6;
 mod secrets;
+mod templates;
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -43,7 +44,7 @@ impl Case {
             own,
             words: words.map(|word| moved(word.as_str().unwrap())).collect(),
             status: json["exit"].as_i64().map(|status| i32::try_from(status).unwrap()),
-            stdout: moved(json["stdout"].as_str().unwrap()),
+            stdout: with_version(&moved(json["stdout"].as_str().unwrap())),
             dir,
         }
     }
@@ -51,6 +52,16 @@ impl Case {
     fn start(&self) -> Process {
         start_tidings(self.dir.path(), &self.words)
     }
+}
+
+/// Serf's output with the one line that Tidings adds to the banner.
+fn with_version(recorded: &str) -> String {
+    const RUNNING: &str = "==> Serf agent running!\n";
+    let version = match (env!("CARGO_PKG_VERSION"), env!("TIDINGS_COMMIT")) {
+        (version, "") => version.to_owned(),
+        (version, commit) => format!("{version} ({commit})"),
+    };
+    recorded.replace(RUNNING, &format!("{RUNNING}{:>31}: 'Tidings {version}'\n", "Version"))
 }
 
 /// Output without times and clients, which differ from run to run.

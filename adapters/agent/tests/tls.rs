@@ -12,14 +12,14 @@ use serde_json::json;
 use crate::support::{Process, is_here, start_alpha};
 
 /// Writes a new self-signed certificate for the loopback, and its key.
-fn make(dir: &Path, name: &str) {
+pub(crate) fn make(dir: &Path, name: &str) {
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
     fs::write(dir.join(format!("{name}.crt")), made.cert.pem()).unwrap();
     fs::write(dir.join(format!("{name}.key")), made.signing_key.serialize_pem()).unwrap();
 }
 
 /// Takes a certificate into use.
-fn install(dir: &Path, name: &str) {
+pub(crate) fn install(dir: &Path, name: &str) {
     for kind in ["crt", "key"] {
         fs::copy(dir.join(format!("{name}.{kind}")), dir.join(format!("server.{kind}"))).unwrap();
     }
@@ -138,7 +138,7 @@ fn a_check_may_require_a_certificate_of_another_name() {
 }
 
 /// Writes an authority of this name, and a certificate that it vouches for.
-fn make_client(dir: &Path, name: &str) {
+pub(crate) fn make_client(dir: &Path, name: &str) {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = KeyPair::generate().unwrap();

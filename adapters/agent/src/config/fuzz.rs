@@ -1,11 +1,14 @@
 //! The fuzz target for configuration files.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use super::definitions::Defined;
 use super::input::{file, hcl};
 use super::keys::decode_key;
+use super::net::resolve_with_port;
 use super::resolve::ReloadableConfig;
+use super::template::{HostAddress, Template};
 use super::{AccessConfig, access};
 use crate::access::{Rights, rules};
 use crate::catalog::Allowed;
@@ -21,7 +24,11 @@ pub fn configuration(bytes: &[u8]) {
     }
     drop(decode_key(text));
     drop(hcl::parse(text));
+    address_template(text);
     let Ok(settings) = file::decode(text) else { return };
+    for address in [&settings.bind, &settings.advertise, &settings.http_addr] {
+        address_template(address);
+    }
     let mut merged = settings.clone();
     merged.merge(settings.clone());
     let _ = (ReloadableConfig::new(&settings), AccessConfig::new(&settings));
@@ -36,6 +43,25 @@ pub fn configuration(bytes: &[u8]) {
         (defined.services, defined.checks),
         "stanzas are not read as they are written"
     );
+}
+
+/// Evaluates an address template on a made-up host. The result must be one of the host's addresses.
+fn address_template(text: &str) {
+    // The second form reaches the argument's parser without the fuzzer having to guess the function's name.
+    for text in [text, &format!("{{{{ GetInterfaceIP {text} }}}}")] {
+        let Ok(template) = Template::parse(text) else { continue };
+        let host = [IpAddr::from([10, 0, 0, 1]), IpAddr::from([0x2600, 0, 0, 0, 0, 0, 0, 1_u16])].map(|ip| HostAddress {
+            interface: "eth0".to_owned(),
+            ip,
+            prefix_len: 24,
+            is_up: true,
+            has_default_route: true,
+        });
+        if let Ok(address) = template.evaluate(&host) {
+            let ip = resolve_with_port(&address, 1).map(|addr| addr.ip());
+            assert!(host.iter().any(|it| Ok(it.ip) == ip), "a template expands to {address}");
+        }
+    }
 }
 
 /// Parses rules, and round-trips them. The text is also read as an `access` block, whose faults are looked up in it.

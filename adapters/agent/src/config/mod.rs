@@ -11,6 +11,7 @@ pub(crate) mod fuzz;
 mod http;
 mod input;
 mod keys;
+mod listeners;
 mod load;
 mod mdns;
 mod net;
@@ -20,6 +21,7 @@ mod salvage;
 mod seeds;
 mod settings;
 mod tags;
+mod template;
 mod wan;
 
 pub use self::access::AccessConfig;
@@ -30,14 +32,17 @@ pub use self::error::ConfigError;
 pub(crate) use self::input::file::parse_as;
 pub(crate) use self::input::flags::RejectedFlags;
 pub use self::input::flags::{FlagError, Flags};
+pub(crate) use self::input::log_format::LogFormatArguments;
 pub use self::keys::{decode_key, render_keyring};
+pub use self::listeners::{HttpConfig, RestConfig};
 pub use self::mdns::MdnsConfig;
 pub(crate) use self::net::resolve_with_port;
-pub use self::registry::{HttpConfig, RegistryConfig, RestConfig, StoreConfig};
+pub use self::registry::{RegistryConfig, StoreConfig};
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use self::resolve::Live;
 pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
+pub(crate) use self::resolve::resolve_with_levels;
 pub(crate) use self::seeds::{SeedHost, SeedList, seed_host};
 pub use self::settings::dns_settings::DnsSettings;
 pub use self::settings::sections::{
@@ -46,5 +51,6 @@ pub use self::settings::sections::{
 pub use self::settings::timings::TimingSettings;
 pub use self::settings::values::Settings;
 pub use self::tags::render_tags;
+pub(crate) use self::template::expand as expand_address_template;
 pub(crate) use self::wan::GatewayConfig;
 pub use self::wan::WanConfig;

@@ -5,12 +5,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use if_addrs::Interface;
 use tidings_net::text::is_numeric;
 
+use super::template;
 use crate::util::quote::may_hold_secret;
 
 /// The gossip port where none is given.
 pub(super) const GOSSIP_PORT: u16 = 7946;
 
-/// A gossip address given as `host`, `host:port`, `[v6]`, `[v6]:port` or a bare IPv6 literal.
+/// A gossip address given as `host`, `host:port`, `[v6]`, `[v6]:port`, a bare IPv6 literal or an address template.
 ///
 /// # Errors
 /// The address is invalid; the text is Serf's.
@@ -26,6 +27,7 @@ pub(crate) fn resolve_with_port(text: &str, default: u16) -> Result<SocketAddr, 
     if text.starts_with("unix:/") {
         return Err(format!("address {text}: only -http-addr and -rpc-addr accept a Unix socket"));
     }
+    let text = &*template::expand(text).map_err(|error| error.to_string())?;
     reject_secret(text)?;
     let (host, port) = split_host_port(text, default)?;
     if host.is_empty() {

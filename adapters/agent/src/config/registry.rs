@@ -1,18 +1,16 @@
 //! Configuration of the registry, its servers and its storage.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
-use tidings_client::socket_path;
 use tidings_core::Config;
 use tidings_core::registry::node::NodeInfo;
 
 use super::access::AccessConfig;
 use super::dns::{DnsConfig, domain_name};
 use super::error::ConfigError;
-use super::net;
+use super::listeners::{self, HttpConfig, RestConfig};
 use super::settings::row;
 use super::settings::values::Settings;
 use super::wan::WanConfig;
@@ -20,54 +18,10 @@ use crate::catalog::{Allowed, check_meta, pairs};
 use crate::store::EtcdConfig;
 use crate::store::announce::RESERVED;
 use crate::util::go;
-use crate::web::{Limits, Rules};
+use crate::web::Limits;
 
-const HTTP_PORT: u16 = 8500;
-const REST_PORT: u16 = 8341;
 /// The name is used as a DNS label.
 const DATACENTER_MAX: usize = 63;
-
-/// Configuration of the HTTP server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpConfig {
-    /// Where it listens; port 0 of the loopback if that is a socket file.
-    pub addr: SocketAddr,
-    /// The token that every request needs; `None`: none.
-    pub token: Option<String>,
-    /// PEM files with a certificate and its key, to serve over TLS.
-    pub tls: Option<(PathBuf, PathBuf)>,
-    /// Always indents JSON, as in Consul's development mode.
-    pub pretty: bool,
-    /// Serves the web page at `/ui/`.
-    pub ui: bool,
-    /// Response headers and access rules.
-    pub rules: Rules,
-}
-
-impl HttpConfig {
-    /// A placeholder for an agent without an HTTP server.
-    pub(crate) fn unserved() -> HttpConfig {
-        HttpConfig {
-            addr: SocketAddr::from(([0; 4], 0)),
-            token: None,
-            tls: None,
-            pretty: false,
-            ui: false,
-            rules: Rules::default(),
-        }
-    }
-}
-
-/// Configuration of Blued's REST API.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RestConfig {
-    /// Where it listens.
-    pub addr: SocketAddr,
-    /// The token that every request needs; `None`: none.
-    pub token: Option<String>,
-    /// Time without a heartbeat after which an app is removed.
-    pub ttl: Duration,
-}
 
 /// Where keys, sessions and locks are stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,8 +96,8 @@ impl RegistryConfig {
         Ok(RegistryConfig {
             access: AccessConfig::new(settings)?,
             wan: WanConfig::new(settings)?,
-            http: http(settings)?,
-            rest: rest(settings)?,
+            http: listeners::http(settings)?,
+            rest: listeners::rest(settings)?,
             dns: DnsConfig::new(settings)?,
             data_dir: Some(&settings.data_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
             store: store(settings)?,
@@ -250,162 +204,9 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
     }
 }
 
-fn http(settings: &Settings) -> Result<Option<HttpConfig>, ConfigError> {
-    // Wrong rules are refused even where HTTP is off.
-    let rules = settings.http.rules()?;
-    let text = match (settings.http_addr.as_str(), settings.dev) {
-        ("", false) => return Ok(None),
-        ("", true) => "127.0.0.1",
-        (text, _) => text,
-    };
-    let tls = match (settings.http_cert_file.as_str(), settings.http_key_file.as_str()) {
-        ("", "") => None,
-        (cert, key) if !cert.is_empty() && !key.is_empty() => Some((PathBuf::from(cert), PathBuf::from(key))),
-        (_, "") => {
-            let reason = "-http-cert-file requires a private key: set -http-key-file as well".to_owned();
-            return Err(ConfigError::Setting { key: "http_key_file", reason });
-        }
-        _ => {
-            let reason = "-http-key-file requires a certificate: set -http-cert-file as well".to_owned();
-            return Err(ConfigError::Setting { key: "http_cert_file", reason });
-        }
-    };
-    let client_ca = Some(&settings.http_client_ca_file).filter(|file| !file.is_empty()).map(PathBuf::from);
-    if client_ca.is_some() && tls.is_none() {
-        let reason =
-            "-http-client-ca-file requires TLS: set -http-cert-file and -http-key-file as well".to_owned();
-        return Err(ConfigError::Setting { key: "http_client_ca_file", reason });
-    }
-    let socket = http_socket(settings, tls.is_some()).map_err(ConfigError::setting("http_addr"))?;
-    let text = if socket.is_some() { "127.0.0.1:0" } else { text };
-    let (addr, token) = served(settings, "HTTP", text, HTTP_PORT, tls.is_some())
-        .map_err(ConfigError::setting("http_addr"))?;
-    let ui = settings.ui || settings.dev;
-    let rules = rules.with_access(settings.http_open, client_ca).with_socket(socket);
-    let rules = rules.with_control(settings.control.http_control != Some(false));
-    Ok(Some(HttpConfig { addr, token, tls, pretty: settings.dev, ui, rules }))
-}
-
-/// The socket file on which HTTP is served, if its address names one.
-fn http_socket(settings: &Settings, tls: bool) -> Result<Option<PathBuf>, String> {
-    let Some(path) = socket_path(&settings.http_addr) else { return Ok(None) };
-    let problem = if !path.is_absolute() {
-        "the socket path must be absolute, as in unix:///run/tidings.sock"
-    } else if socket2::SockAddr::unix(path).is_err() {
-        "the path is too long for a Unix socket (the limit is about 100 bytes)"
-    } else if socket_path(&settings.rpc_addr) == Some(path) {
-        "RPC already uses this socket; choose a different path"
-    } else if tls {
-        "TLS is not supported on a Unix socket; remove -http-cert-file and -http-key-file"
-    } else {
-        return Ok(Some(path.to_owned()));
-    };
-    Err(format!("Invalid HTTP address: {}: {problem}", settings.http_addr))
-}
-
-fn rest(settings: &Settings) -> Result<Option<RestConfig>, ConfigError> {
-    let ttl = row::number("service_ttl", settings.service_ttl)?;
-    if settings.rest_addr.is_empty() {
-        return Ok(None);
-    }
-    let (addr, token) = served(settings, "REST", &settings.rest_addr, REST_PORT, false)
-        .map_err(ConfigError::setting("rest_addr"))?;
-    Ok(Some(RestConfig { addr, token, ttl: Duration::from_secs(ttl as u64) }))
-}
-
-/// A server's address, and the token that its clients must send.
-fn served(
-    settings: &Settings,
-    what: &str,
-    text: &str,
-    port: u16,
-    tls: bool,
-) -> Result<(SocketAddr, Option<String>), String> {
-    let addr =
-        net::resolve_with_port(text, port).map_err(|error| format!("Invalid {what} address: {error}"))?;
-    let token = Some(settings.http_token.clone()).filter(|token| !token.is_empty());
-    let has_rules = || AccessConfig::new(settings).is_ok_and(|access| access.is_enforced());
-    if !addr.ip().is_loopback() && token.is_none() && !tls && !settings.http_open && !has_rules() {
-        let or_tls = if what == "HTTP" { ", enable TLS with -http-cert-file and -http-key-file" } else { "" };
-        return Err(format!(
-            "{what} on {addr} can be reached from other hosts, so anyone could register and deregister services: \
-             set -http-token, configure ACLs (`access`){or_tls}, or set -http-open to accept the risk"
-        ));
-    }
-    Ok((addr, token))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn http_is_off_and_closed_to_other_hosts_by_default() {
-        let of = |addr: &str, dev, token: &str, open| {
-            let settings = Settings {
-                http_addr: addr.into(),
-                dev,
-                http_token: token.into(),
-                http_open: open,
-                ..Settings::default()
-            };
-            http(&settings).map(|http| http.map(|http| http.addr.to_string()))
-        };
-        let at = |addr: &str| Ok(Some(addr.to_owned()));
-        assert_eq!(of("", false, "", false), Ok(None));
-        assert_eq!(of("", true, "", false), at("127.0.0.1:8500"));
-        assert_eq!(of("127.0.0.1:1", true, "", false), at("127.0.0.1:1"));
-        assert_eq!(of("[::1]", false, "", false), at("[::1]:8500"));
-        assert_eq!(of(":8500", false, "t", false), at("0.0.0.0:8500"));
-        assert_eq!(of("192.0.2.1", false, "", true), at("192.0.2.1:8500"));
-        let secured = |cert: &str, key: &str| {
-            let (http_cert_file, http_key_file) = (cert.to_owned(), key.to_owned());
-            http(&Settings { http_addr: ":1".into(), http_cert_file, http_key_file, ..Settings::default() })
-        };
-        assert_eq!(secured("c", "k").unwrap().unwrap().tls, Some(("c".into(), "k".into())));
-        assert!(
-            !secured("c", "k").unwrap().unwrap().rules.is_open(),
-            "writes still need a token or a certificate"
-        );
-        let http_client_ca_file = "ca".to_owned();
-        let error = http(&Settings { http_addr: "[::1]".into(), http_client_ca_file, ..Settings::default() });
-        assert!(error.unwrap_err().to_string().contains("set -http-cert-file"));
-        assert!(secured("c", "").unwrap_err().to_string().contains("set -http-key-file"));
-        assert!(secured("", "k").unwrap_err().to_string().contains("set -http-cert-file"));
-        assert!(of("0.0.0.0:8500", false, "", false).unwrap_err().to_string().contains("-http-token"));
-        assert_eq!(
-            of("127.0.0.1:x", false, "", false).unwrap_err().to_string(),
-            "Invalid HTTP address: address x: invalid port"
-        );
-    }
-
-    #[test]
-    fn rest_is_off_and_closed_to_other_hosts_by_default() {
-        let of = |addr: &str, ttl, token: &str, open| {
-            let settings = Settings {
-                rest_addr: addr.into(),
-                service_ttl: ttl,
-                http_token: token.into(),
-                http_open: open,
-                ..Settings::default()
-            };
-            rest(&settings).map(|rest| rest.map(|rest| (rest.addr.to_string(), rest.ttl.as_secs())))
-        };
-        let at = |addr: &str, ttl| Ok(Some((addr.to_owned(), ttl)));
-        assert_eq!(of("", 7, "", false), Ok(None));
-        assert_eq!(of("127.0.0.1", 0, "", false), at("127.0.0.1:8341", 60));
-        assert_eq!(of(":1", 7, "t", false), at("0.0.0.0:1", 7));
-        assert_eq!(of("192.0.2.1", 0, "", true), at("192.0.2.1:8341", 60));
-        assert!(
-            of("0.0.0.0", 0, "", false)
-                .unwrap_err()
-                .to_string()
-                .starts_with("REST on 0.0.0.0:8341 can be reached")
-        );
-        assert!(
-            of("", -1, "", false).unwrap_err().to_string().starts_with("'service_ttl' is -1, but must be")
-        );
-    }
 
     #[test]
     fn settings_of_a_disabled_server_cause_warnings() {

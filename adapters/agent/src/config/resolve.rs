@@ -20,7 +20,7 @@ use super::registry::{self, RegistryConfig};
 use super::seeds::ConfiguredSeeds;
 use super::settings::row;
 use super::settings::values::Settings;
-use super::{keys, net, tags};
+use super::{keys, net, tags, template};
 use crate::handlers::EventScript;
 use crate::log::{Facility, Level};
 use crate::util::hostname::hostname;
@@ -115,7 +115,18 @@ pub type Live = ReloadableConfig;
 /// # Errors
 /// The first invalid setting.
 pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<AgentConfig, ConfigError> {
-    settings.warn_of_files(notice);
+    resolve_with_levels(settings, &mut |_, line| notice(line))
+}
+
+/// Like [`resolve`], with the log level of each notice.
+///
+/// # Errors
+/// The first invalid setting.
+pub(crate) fn resolve_with_levels(
+    settings: &Settings,
+    log: &mut dyn FnMut(Level, &str),
+) -> Result<AgentConfig, ConfigError> {
+    settings.warn_of_files(&mut |line| log(Level::Warn, line));
     let live = ReloadableConfig::new(settings)?;
     let given = if settings.bind.is_empty() { None } else { Some(net::resolve_address(&settings.bind)) };
     if !settings.interface.is_empty() {
@@ -126,10 +137,11 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
             .filter(|ip| !ip.is_unspecified());
         net::interface_address(&settings.interface, ip).map_err(no_interface(settings))?;
     }
-    let waits = Waits::new(settings, notice);
+    let waits = Waits::new(settings, &mut |line| log(Level::Warn, line));
     live.log_level.clone().map_err(ConfigError::setting("log_level"))?;
 
-    let bind = bind_address(settings, given, notice)?;
+    let bind = bind_address(settings, given, &mut |line| log(Level::Info, line))?;
+    let notice = &mut |line: &str| log(Level::Warn, line);
     let advertise = match settings.advertise.as_str() {
         "" => None,
         text => Some(
@@ -158,19 +170,20 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
     registry.warn_of_unused(settings, notice);
     registry.warn_of_store(settings, notice);
     registry.access.warn(settings, notice);
+    if let Some(http) = &registry.http {
+        http.warn_if_exposed(settings, registry.access.is_enforced(), notice);
+    }
     control::warn_if_uncontrollable(settings, registry.http.is_some(), notice);
     registry.fill_core(&mut core);
     let seeds = ConfiguredSeeds::new(settings, notice);
-    if socket_path(&settings.rpc_addr).is_none() {
-        reject_secret("rpc_addr", &settings.rpc_addr)?;
-    }
+    let rpc_addr = rpc_addr(settings)?;
 
     let path = |text: &str| if text.is_empty() { None } else { Some(PathBuf::from(text)) };
     Ok(AgentConfig {
         core,
         bind,
         advertise,
-        rpc_addr: row::text("rpc_addr", &settings.rpc_addr).to_owned(),
+        rpc_addr,
         rpc_socket_mode: settings.control.rpc_socket_mode()?,
         rpc_auth: settings.rpc_auth.clone(),
         profile: row::text("profile", &settings.profile).to_owned(),
@@ -204,10 +217,15 @@ fn syslog(settings: &Settings) -> Result<Option<Facility>, ConfigError> {
     Facility::parse(name).map(Some).ok_or_else(unknown)
 }
 
-fn reject_secret(key: &'static str, addr: &str) -> Result<(), ConfigError> {
-    net::reject_secret(addr)
-        .map_err(|advice| format!("Invalid '{key}': {advice}"))
-        .map_err(ConfigError::setting(key))
+fn rpc_addr(settings: &Settings) -> Result<String, ConfigError> {
+    let text = row::text("rpc_addr", &settings.rpc_addr);
+    if socket_path(text).is_some() {
+        return Ok(text.to_owned());
+    }
+    let invalid = |advice| ConfigError::Setting { key: "rpc_addr", reason: format!("Invalid 'rpc_addr': {advice}") };
+    let addr = template::expand(text).map_err(|error| invalid(error.to_string()))?;
+    net::reject_secret(&addr).map_err(invalid)?;
+    Ok(addr.into_owned())
 }
 
 /// Validates the address of a metrics sink. One that has a port but can never resolve only causes a warning, because

@@ -10,6 +10,7 @@ use tidings_core::JoinFailure;
 use tidings_net::text::is_numeric;
 
 use super::settings::values::Settings;
+use super::template;
 
 /// Stands in for the entries of `retry_join` if all are invalid. The node rejects it without a DNS lookup.
 const PLACEHOLDER: &str = "(invalid address)";
@@ -110,19 +111,26 @@ pub(crate) struct SeedList {
 impl SeedList {
     /// Splits the arguments of a join command.
     pub(crate) fn of_command(seeds: &[String]) -> SeedList {
-        SeedList::new(seeds, "")
+        SeedList::new(seeds, "", |seed| parse(seed).map(|_| seed.to_owned()).map_err(|error| error.to_string()))
     }
 
-    /// Splits the value of a configuration key.
+    /// Splits the value of a configuration key, and expands its address templates.
     pub(crate) fn of_setting(key: &str, seeds: &[String]) -> SeedList {
-        SeedList::new(seeds, &format!(" of '{key}'"))
+        SeedList::new(seeds, &format!(" of '{key}'"), |seed| {
+            let seed = match parse(seed) {
+                Err(InvalidSeed::Template) => template::expand(seed).map_err(|error| error.to_string())?,
+                _ => seed.into(),
+            };
+            parse(&seed).map_err(|error| error.to_string())?;
+            Ok(seed.into_owned())
+        })
     }
 
-    fn new(seeds: &[String], origin: &str) -> SeedList {
+    fn new(seeds: &[String], origin: &str, validate: impl Fn(&str) -> Result<String, String>) -> SeedList {
         let mut list = SeedList { valid: Vec::new(), invalid: Vec::new() };
         for (number, seed) in (1..).zip(seeds) {
-            match parse(seed) {
-                Ok(_) => list.valid.push(seed.clone()),
+            match validate(seed) {
+                Ok(seed) => list.valid.push(seed),
                 Err(error) => {
                     let address = format!("address {number}{origin}");
                     list.invalid

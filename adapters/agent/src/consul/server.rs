@@ -35,7 +35,7 @@ use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
 use crate::util::socket::Listener;
 use crate::util::unix_time;
-use crate::web::{Style, serve};
+use crate::web::{Style, serve, serve_with_https};
 
 /// Loads the server's TLS certificates, if it has any.
 pub(crate) fn load_certificates(config: &HttpConfig) -> Result<Option<Arc<Certificates>>, CertificateError> {
@@ -46,7 +46,10 @@ pub(crate) fn load_certificates(config: &HttpConfig) -> Result<Option<Arc<Certif
 /// The HTTP server before the node runs. The default has no socket, and only answers requests that other agents forward.
 #[derive(Default)]
 pub(crate) struct Bound {
-    listener: Option<RpcListener>,
+    /// The socket of `http_addr`.
+    http: Option<RpcListener>,
+    /// The socket of `https_addr`.
+    https: Option<RpcListener>,
     certificates: Option<Arc<Certificates>>,
 }
 
@@ -56,11 +59,16 @@ impl Bound {
         certificates: Option<Arc<Certificates>>,
         socket_mode: u32,
     ) -> Result<Bound, ListenError> {
-        let listener = match config.rules.socket() {
-            Some(path) => listen::unix(path, socket_mode)?,
-            None => RpcListener::Tcp(listen::tcp(&config.addr.to_string())?),
+        let http = match config.rules.socket() {
+            Some(path) => Some(listen::unix(path, socket_mode)?),
+            None => config.http_addr().map(bind_tcp).transpose()?,
         };
-        Ok(Bound { listener: Some(listener), certificates })
+        Ok(Bound { http, https: None, certificates })
+    }
+
+    /// Also binds `https_addr`, if it is set.
+    pub(crate) fn with_https(self, config: &HttpConfig) -> Result<Bound, ListenError> {
+        Ok(Bound { https: config.https_addr().map(bind_tcp).transpose()?, ..self })
     }
 
     pub(crate) fn serve(
@@ -85,9 +93,22 @@ impl Bound {
             reload: operator.process.reloads.clone(),
             store,
         };
-        let listener = self.listener.map(Listener::new).transpose()?;
-        Server::start_with(listener, setup, members, Some(operator.clone()), lookups)
+        let listeners = Listeners {
+            http: self.http.map(Listener::new).transpose()?,
+            https: self.https.map(Listener::new).transpose()?,
+        };
+        Server::start_with(listeners, setup, members, Some(operator.clone()), lookups)
     }
+}
+
+fn bind_tcp(addr: SocketAddr) -> Result<RpcListener, ListenError> {
+    listen::tcp(&addr.to_string()).map(RpcListener::Tcp)
+}
+
+/// The sockets of `http_addr` and `https_addr`.
+struct Listeners {
+    http: Option<Listener>,
+    https: Option<Listener>,
 }
 
 /// The requests between members that the server takes part in.
@@ -145,6 +166,7 @@ pub struct Setup {
 #[derive(Debug)]
 pub struct Server {
     addr: SocketAddr,
+    https_addr: Option<SocketAddr>,
     tasks: Vec<JoinHandle<()>>,
     process: Process,
     certificates: Option<Arc<Certificates>>,
@@ -178,21 +200,23 @@ impl Server {
             federation,
             setup.queries.clone(),
         );
-        let mut server =
-            Server::start_with(Some(Listener::Tcp(listener)), setup, members, None, Arc::new(lookups))?;
+        let listeners = Listeners { http: Some(Listener::Tcp(listener)), https: None };
+        let mut server = Server::start_with(listeners, setup, members, None, Arc::new(lookups))?;
         server.tasks.push(tokio::spawn(tracking));
         Ok(server)
     }
 
-    /// Like [`start`](Self::start), with an optional listener, other members' requests, and the agent's other parts.
+    /// Like [`start`](Self::start), with optional listeners, other members' requests, and the agent's other parts.
     fn start_with(
-        listener: Option<Listener>,
+        listeners: Listeners,
         setup: Setup,
         members: MemberRequests,
         operator: Option<Operator>,
         lookups: Arc<Lookups>,
     ) -> std::io::Result<Server> {
-        let addr = listener.as_ref().map_or(Ok(listen::NOWHERE), Listener::local_addr)?;
+        let Listeners { http, https } = listeners;
+        let https_addr = https.as_ref().map(Listener::local_addr).transpose()?;
+        let addr = http.as_ref().or(https.as_ref()).map_or(Ok(listen::NOWHERE), Listener::local_addr)?;
         let Setup {
             config,
             registry,
@@ -211,7 +235,7 @@ impl Server {
         tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
         let history = History::new(unix_time::millis());
         // Without a socket only other datacenters can read it.
-        if listener.is_some() || members.wan.is_some() {
+        if http.is_some() || https.is_some() || members.wan.is_some() {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
@@ -245,8 +269,13 @@ impl Server {
         });
         tasks.extend(members.serve(&api));
         tasks.push(tokio::spawn(replication::follow(Arc::clone(&api))));
-        tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates.clone())));
-        Ok(Server { addr, tasks, process, certificates })
+        match (http, https, certificates.clone()) {
+            (Some(http), Some(https), Some(tls)) => {
+                tasks.extend(serve_with_https(http, https, api, limits, style, tls));
+            }
+            (http, https, tls) => tasks.extend(http.or(https).map(|only| serve(only, api, limits, style, tls))),
+        }
+        Ok(Server { addr, https_addr, tasks, process, certificates })
     }
 
     /// Rereads the certificates. They take effect when the result is called, so that a reload can still be abandoned.
@@ -264,7 +293,12 @@ impl Server {
         self.process.left().await;
     }
 
-    /// The bound address; port 0 for a Unix socket.
+    /// The bound address of `https_addr`, if it is set.
+    pub(crate) const fn https_addr(&self) -> Option<SocketAddr> {
+        self.https_addr
+    }
+
+    /// The bound address; port 0 for a Unix socket. With both HTTP and HTTPS, this is the plain HTTP address.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr

@@ -54,6 +54,9 @@ pub enum StartError {
         /// The cause.
         error: ListenError,
     },
+    /// The port of `https_addr` cannot be opened.
+    #[error("Error starting HTTPS listener: {0}")]
+    ListenHttps(ListenError),
     /// The services of the configuration files cannot be registered.
     #[error(transparent)]
     Services(#[from] ServicesError),
@@ -85,6 +88,7 @@ impl StartError {
             StartError::Listen { error: ListenError::Unix { path, source }, .. } => {
                 socket_hint(&path.display().to_string(), source)
             }
+            StartError::ListenHttps(ListenError::Bind { addr, source, .. }) => bind_hint("-https-addr", *addr, source),
             StartError::Stop { start, .. } => start.hint(),
             _ => None,
         }
@@ -94,6 +98,7 @@ impl StartError {
     pub(crate) fn is_port_taken(&self) -> bool {
         match self {
             StartError::Node(SpawnError::Bind { error, .. })
+            | StartError::ListenHttps(ListenError::Bind { source: error, .. })
             | StartError::Listen { error: ListenError::Bind { source: error, .. }, .. } => {
                 error.kind() == io::ErrorKind::AddrInUse
             }

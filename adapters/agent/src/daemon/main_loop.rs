@@ -15,7 +15,7 @@ use crate::config::{
     Settings,
 };
 use crate::joining::{mdns, retry};
-use crate::log::{Console, Log};
+use crate::log::{Console, Format, Level, Log};
 
 /// Time-out of a graceful leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -33,11 +33,20 @@ pub(crate) struct Outputs {
     pub(crate) errors: Console,
 }
 
-/// Prints an error to stdout, as Serf does, and its hint to stderr.
-fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
-    outputs.out.headline(&error.to_string());
-    if let Some(hint) = hint {
-        outputs.errors.plain(&hint);
+impl Outputs {
+    /// Switches all further output to JSON.
+    pub(crate) fn use_json(&self) {
+        self.out.set_format(Format::Json);
+        self.errors.set_format(Format::Json);
+        Console::report_panics_as_json();
+    }
+
+    /// Prints an error to stdout, as Serf does. In the JSON format the hint is a field of the same record. Otherwise it
+    /// is returned, for the caller to print to stderr.
+    pub(crate) fn error(&self, error: &dyn Display, hint: Option<String>) -> Option<String> {
+        let field = hint.as_deref().map(|hint| ("hint", hint));
+        self.out.headline_with(Level::Err, &error.to_string(), field.as_slice());
+        hint.filter(|_| self.out.format() == Format::Text)
     }
 }
 
@@ -127,7 +136,7 @@ impl MainLoop<'_> {
                 return self.stop_store(agent).await;
             }
             if let Err(error) = agent.control().leave().await {
-                self.outputs.out.headline(&format!("Error: {error}"));
+                self.outputs.out.error(&format!("Error: {error}"));
                 // Another leave may be in progress: wait for it, or for the time-out.
                 agent.process.left().await;
             }
@@ -184,8 +193,10 @@ impl MainLoop<'_> {
         let (live, settings) = match done.await {
             Ok(done) => done,
             Err(error) => {
-                report_error(self.outputs, &error, error.hint());
-                self.outputs.out.headline("Failed to reload configs");
+                if let Some(hint) = self.outputs.error(&error, error.hint()) {
+ self.outputs.errors.plain(&hint);
+}
+                self.outputs.out.error("Failed to reload configs");
                 return Err(error);
             }
         };
@@ -196,7 +207,7 @@ impl MainLoop<'_> {
         }
         match &live.log_level {
             Ok(level) => self.log.set_level(*level),
-            Err(error) => self.outputs.out.headline(error),
+            Err(error) => self.outputs.out.error(error),
         }
         if live.encryption != self.live.encryption {
             encrypt(agent, &self.live.encryption, &live.encryption, &self.log).await;
@@ -271,12 +282,12 @@ async fn read_again(
 ) -> Result<(ReloadableConfig, AccessConfig, Settings), ReloadError> {
     let read = tokio::task::spawn_blocking(move || {
         let settings = flags.read()?;
-        settings.warn_of_files(&mut |notice| console.headline(notice));
+        settings.warn_of_files(&mut |notice| console.warning(notice));
         let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
         // Also validates settings that need a restart, so that the next start does not fail.
         let access = RegistryConfig::new(&settings)?.access;
-        access.warn(&settings, &mut |notice| console.headline(notice));
+        access.warn(&settings, &mut |notice| console.warning(notice));
         Ok::<_, ConfigError>((live, access, settings))
     });
     Ok(read.await??)

@@ -61,7 +61,9 @@ impl BoundParts {
         let data = registry.data_dir.as_deref().map(DataDir::open).transpose()?;
         let build_http = |http: &HttpConfig| {
             consul::Bound::build(http, consul::load_certificates(http)?, config.rpc_socket_mode)
-                .map_err(StartError::listen(Interface::Http))
+                .map_err(StartError::listen(Interface::Http))?
+                .with_https(http)
+                .map_err(StartError::ListenHttps)
         };
         let http = registry.http.as_ref().map(build_http).transpose()?;
         let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();

@@ -5,6 +5,10 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use chrono::Utc;
+
+use super::json;
+use super::logger::{Format, Level};
 use crate::util::mutex::lock;
 
 /// Bytes that may wait to be written; further lines are dropped and counted.
@@ -24,6 +28,7 @@ struct Shared {
 struct State {
     waiting: String,
     dropped: usize,
+    format: Format,
     /// The writer has taken text that it has not finished writing.
     writing: bool,
     closed: bool,
@@ -48,17 +53,49 @@ impl Console {
 
     /// `==> text`: a headline or an error.
     pub fn headline(&self, text: &str) {
-        self.push("==> ", text);
+        self.headline_with(Level::Info, text, &[]);
+    }
+
+    /// A headline that is a warning.
+    pub(crate) fn warning(&self, text: &str) {
+        self.headline_with(Level::Warn, text, &[]);
+    }
+
+    /// A headline that is an error.
+    pub(crate) fn error(&self, text: &str) {
+        self.headline_with(Level::Err, text, &[]);
+    }
+
+    /// A headline with a level and fields, which only the JSON format shows.
+    pub(crate) fn headline_with(&self, level: Level, text: &str, fields: &[(&'static str, &str)]) {
+        self.push("", &headline(self.format(), level, text, fields));
+    }
+
+    /// Sets the format of all further output.
+    pub(crate) fn set_format(&self, format: Format) {
+        lock(&self.0.state).format = format;
+    }
+
+    pub(crate) fn format(&self) -> Format {
+        lock(&self.0.state).format
+    }
+
+    /// Writes directly to stderr when a thread panics, as a JSON record instead of Rust's plain text.
+    pub(crate) fn report_panics_as_json() {
+        std::panic::set_hook(Box::new(|panic| {
+            let record = headline(Format::Json, Level::Err, &panic.to_string(), &[]);
+            let _ = writeln!(io::stderr(), "{record}");
+        }));
     }
 
     /// `    text`: a detail or a log line.
     pub fn detail(&self, text: &str) {
-        self.push("    ", text);
+        self.push_text("    ", text);
     }
 
     /// `text` as it is.
     pub fn plain(&self, text: &str) {
-        self.push("", text);
+        self.push_text("", text);
     }
 
     /// Waits until everything is written, but no longer than `timeout`.
@@ -76,7 +113,16 @@ impl Console {
         drop(waited);
     }
 
-    fn push(&self, prefix: &str, text: &str) {
+    /// In the JSON format, each line that is not blank becomes a record.
+    fn push_text(&self, prefix: &str, text: &str) {
+        match self.format() {
+            Format::Text => self.push(prefix, text),
+            Format::Json => text.lines().filter(|line| !line.trim().is_empty()).for_each(|line| self.headline(line)),
+        }
+    }
+
+    /// Queues a line that is already in the console's format.
+    pub(super) fn push(&self, prefix: &str, text: &str) {
         let mut state = lock(&self.0.state);
         if state.waiting.len() + text.len() > WAITING_BYTES_MAX {
             state.dropped += 1;
@@ -84,14 +130,21 @@ impl Console {
         }
         if state.dropped > 0 {
             let dropped = std::mem::take(&mut state.dropped);
-            state
-                .waiting
-                .push_str(&format!("==> {dropped} lines of output were dropped: the reader is too slow\n"));
+            let text = format!("{dropped} lines of output were dropped: the reader is too slow");
+            let line = headline(state.format, Level::Warn, &text, &[]) + "\n";
+            state.waiting.push_str(&line);
         }
         state.waiting.push_str(prefix);
         state.waiting.push_str(text);
         state.waiting.push('\n');
         self.0.changed.notify_all();
+    }
+}
+
+fn headline(format: Format, level: Level, text: &str, fields: &[(&'static str, &str)]) -> String {
+    match format {
+        Format::Text => format!("==> {text}"),
+        Format::Json => json::render(Utc::now(), level, "agent", text.trim_end(), fields),
     }
 }
 
@@ -141,6 +194,24 @@ mod tests {
         console.finish(Duration::from_millis(10));
         drop(allow);
         drop(result);
+    }
+
+    #[test]
+    fn the_notice_about_dropped_lines_is_json_too() {
+        let (allow, allowed) = mpsc::channel();
+        let (written, result) = mpsc::channel();
+        let console = Console::start(Stubborn(allowed, written)).unwrap();
+        console.set_format(Format::Json);
+        console.headline(&"x".repeat(WAITING_BYTES_MAX));
+        console.plain("one\n\ntwo");
+        for _ in 0..3 {
+            let _ = allow.send(());
+        }
+        console.finish(Duration::from_secs(10));
+        let text = String::from_utf8(result.try_iter().flatten().collect()).unwrap();
+        let message = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["@message"].take();
+        let messages: Vec<_> = text.lines().map(message).collect();
+        assert_eq!(messages, ["1 lines of output were dropped: the reader is too slow", "one", "two"]);
     }
 
     #[test]

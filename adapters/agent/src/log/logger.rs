@@ -5,10 +5,12 @@ use std::fmt;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 
+use chrono::{DateTime, Utc};
 use tokio::sync::mpsc;
 
 use super::clock::Clock;
 use super::console::Console;
+use super::json;
 use crate::util::mutex::lock;
 use crate::util::quote::LogText;
 
@@ -20,6 +22,19 @@ const SUBSCRIBER_LINES: usize = 512;
 
 /// Bytes of one line; longer ones are cut.
 pub(super) const LINE_BYTES_MAX: usize = 16 << 10;
+
+/// Maximum characters of a field's value; longer ones are cut.
+const FIELD_CHARS_MAX: usize = 1024;
+
+/// How lines are written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// Serf's format.
+    #[default]
+    Text,
+    /// One JSON object per line.
+    Json,
+}
 
 /// The severity of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -68,6 +83,33 @@ pub struct Line {
     pub text: Arc<str>,
 }
 
+/// A line, with what is needed to render it as JSON.
+#[derive(Clone)]
+struct Record {
+    line: Line,
+    time: DateTime<Utc>,
+    source_len: usize,
+    fields: Vec<(&'static str, String)>,
+}
+
+impl Record {
+    fn new(clock: &mut Clock, level: Level, source: &str, text: fmt::Arguments<'_>) -> Record {
+        let line = Line { level, text: clock.line(level, source, text).into() };
+        Record { line, time: Utc::now(), source_len: source.len(), fields: Vec::new() }
+    }
+
+    fn render(&self, format: Format) -> Line {
+        let Line { level, text } = &self.line;
+        if format == Format::Text {
+            return self.line.clone();
+        }
+        let rest = text.split_once("] ").map_or(&**text, |(_, rest)| rest);
+        let (source, message) = rest.split_at_checked(self.source_len).unwrap_or((rest, ""));
+        let message = message.strip_prefix(": ").unwrap_or(message);
+        Line { level: *level, text: json::render(self.time, *level, source, message, &self.fields).into() }
+    }
+}
+
 /// The log. Clones write to the same one; writing never blocks on a reader.
 #[derive(Clone)]
 pub struct Log(Arc<Inner>);
@@ -81,14 +123,15 @@ struct Inner {
 #[derive(Default)]
 pub(super) struct State {
     clock: Clock,
-    ring: VecDeque<Line>,
+    ring: VecDeque<Record>,
     subscribers: Vec<Subscriber>,
     /// Lines shown only once the start is complete; `None`: they are shown at once.
-    held: Option<VecDeque<Line>>,
+    held: Option<VecDeque<Record>>,
 }
 
 struct Subscriber {
     level: Level,
+    format: Format,
     name: String,
     lines: mpsc::Sender<Line>,
     /// The subscriber lags and was reported for it.
@@ -121,23 +164,39 @@ impl Log {
         level as u8 >= self.0.level.load(Ordering::Relaxed)
     }
 
+    /// The format of the console.
+    pub(super) fn format(&self) -> Format {
+        self.0.console.as_ref().map_or(Format::Text, Console::format)
+    }
+
     /// Shows what was held back, and from now on every line at once.
     pub fn release(&self) {
         let mut state = lock(&self.0.state);
-        for line in state.held.take().into_iter().flatten() {
-            self.show(&line);
+        for record in state.held.take().into_iter().flatten() {
+            self.show(&record);
         }
     }
 
     /// Adds a line.
     pub fn write(&self, level: Level, source: &str, text: fmt::Arguments<'_>) {
+        self.write_with(level, source, text, &[]);
+    }
+
+    /// Adds a line with key-value fields. Only the JSON format shows them, so `text` must be complete without them.
+    pub(crate) fn write_with(
+        &self,
+        level: Level,
+        source: &str,
+        text: fmt::Arguments<'_>,
+        fields: &[(&'static str, &str)],
+    ) {
         let text = text.to_string();
+        let fields = fields.iter().map(|(key, value)| (*key, value.chars().take(FIELD_CHARS_MAX).collect())).collect();
         let mut state = lock(&self.0.state);
-        let text = state.clock.line(level, source, format_args!("{}", LogText(&text)));
-        let lagging = self.add(&mut state, Line { level, text: text.into() });
-        for name in lagging {
-            let text = state.clock.line(Level::Warn, "agent.ipc", format_args!("Dropping logs to {name}"));
-            self.add(&mut state, Line { level: Level::Warn, text: text.into() });
+        let record = Record::new(&mut state.clock, level, source, format_args!("{}", LogText(&text)));
+        for name in self.add(&mut state, Record { fields, ..record }) {
+            let record = Record::new(&mut state.clock, Level::Warn, "agent.ipc", format_args!("Dropping logs to {name}"));
+            self.add(&mut state, record);
         }
     }
 
@@ -165,49 +224,57 @@ impl Log {
     /// `name` identifies a lagging subscriber in the log.
     #[must_use]
     pub fn subscribe(&self, level: Level, name: String) -> Subscription {
+        self.subscribe_as(Format::Text, level, name)
+    }
+
+    /// Like [`subscribe`](Self::subscribe), with the text of each line in this format.
+    pub(crate) fn subscribe_as(&self, format: Format, level: Level, name: String) -> Subscription {
         let (lines, live) = mpsc::channel(SUBSCRIBER_LINES);
         let mut state = lock(&self.0.state);
-        let backlog = state.ring.iter().filter(|line| line.level >= level).cloned().collect();
-        state.subscribers.push(Subscriber { level, name, lines, lagging: false });
+        let backlog = state.ring.iter().filter(|it| it.line.level >= level).map(|it| it.render(format)).collect();
+        state.subscribers.push(Subscriber { level, format, name, lines, lagging: false });
         Subscription { backlog, live }
     }
 
-    /// Stores, prints and publishes a line. Returns the subscribers that began to lag.
-    fn add(&self, state: &mut State, line: Line) -> Vec<String> {
-        if state.ring.len() == RING_LINES {
-            state.ring.pop_front();
-        }
-        state.ring.push_back(line.clone());
+    /// Prints, publishes and stores a record. Returns the subscribers that began to lag.
+    fn add(&self, state: &mut State, record: Record) -> Vec<String> {
         match &mut state.held {
             Some(held) => {
                 if held.len() == RING_LINES {
                     held.pop_front();
                 }
-                held.push_back(line.clone());
+                held.push_back(record.clone());
             }
-            None => self.show(&line),
+            None => self.show(&record),
         }
         let mut lagging = Vec::new();
-        state.subscribers.retain_mut(|subscriber| subscriber.offer(&line, &mut lagging));
+        state.subscribers.retain_mut(|subscriber| subscriber.offer(&record, &mut lagging));
+        if state.ring.len() == RING_LINES {
+            state.ring.pop_front();
+        }
+        state.ring.push_back(record);
         lagging
     }
 
-    fn show(&self, line: &Line) {
-        if self.shows(line.level)
+    fn show(&self, record: &Record) {
+        if self.shows(record.line.level)
             && let Some(console) = &self.0.console
         {
-            console.detail(&line.text);
+            match console.format() {
+                Format::Text => console.detail(&record.line.text),
+                Format::Json => console.push("", &record.render(Format::Json).text),
+            }
         }
     }
 }
 
 impl Subscriber {
     /// Sends a line, or drops it if the reader lags. Returns `false` once the channel is closed.
-    fn offer(&mut self, line: &Line, lagging: &mut Vec<String>) -> bool {
-        if line.level < self.level {
+    fn offer(&mut self, record: &Record, lagging: &mut Vec<String>) -> bool {
+        if record.line.level < self.level {
             return !self.lines.is_closed();
         }
-        match self.lines.try_send(line.clone()) {
+        match self.lines.try_send(record.render(self.format)) {
             Ok(()) => self.lagging = false,
             Err(mpsc::error::TrySendError::Closed(_)) => return false,
             Err(mpsc::error::TrySendError::Full(_)) if self.lagging => {}

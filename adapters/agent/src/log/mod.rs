@@ -1,9 +1,10 @@
-//! The agent's log: lines in Serf's format, a level that can change at run time, the last lines for monitors, bounded
-//! subscribers (`adapters/agent/docs/rpc.md#streams`).
+//! The agent's log: lines in Serf's format or in JSON, a level that can change at run time, the last lines for monitors,
+//! bounded subscribers (`adapters/agent/docs/rpc.md#streams`).
 
 mod clock;
 mod conditions;
 mod console;
+mod json;
 mod logger;
 mod rate_limited;
 mod render;
@@ -11,6 +12,7 @@ mod syslog;
 
 pub(crate) use self::conditions::ConditionLog;
 pub use self::console::Console;
+pub(crate) use self::logger::Format;
 pub use self::logger::{Level, Line, Log, Subscription};
 pub(crate) use self::rate_limited::RateLimitedLog;
 pub use self::render::Renderer;

@@ -160,13 +160,17 @@ impl Renderer {
 
     /// Logs that an event is delivered to handlers and streams.
     pub fn received(&self, event: &Event) {
+        let log = |text: Arguments<'_>, fields: &[(&'static str, &str)]| {
+            self.log.write_with(Level::Info, "agent", format_args!("Received event: {text}"), fields);
+        };
         match event {
-            Event::Members(event) => self.log.info("agent", format_args!("Received event: {}", event.kind)),
-            Event::User(event) => self
-                .log
-                .info("agent", format_args!("Received event: user-event: {}", EscapedText(&event.name))),
+            Event::Members(event) => log(format_args!("{}", event.kind), &[("event", &event.kind.to_string())]),
+            Event::User(event) => log(
+                format_args!("user-event: {}", EscapedText(&event.name)),
+                &[("event", "user"), ("name", &event.name)],
+            ),
             Event::Query(query) => {
-                self.log.info("agent", format_args!("Received event: query: {}", EscapedText(&query.name)))
+                log(format_args!("query: {}", EscapedText(&query.name)), &[("event", "query"), ("name", &query.name)]);
             }
             _ => {}
         }
@@ -190,16 +194,21 @@ impl Renderer {
 
     fn member(&self, kind: MemberEventKind, member: &Member) {
         let (name, ip) = (EscapedText(member.name()), member.addr().ip());
+        let log = |text: Arguments<'_>| {
+            let (event, address) = (kind.to_string(), member.addr().to_string());
+            let fields = [("event", event.as_str()), ("member", member.name()), ("address", address.as_str())];
+            self.log.write_with(Level::Info, "serf", text, &fields);
+        };
         match kind {
-            MemberEventKind::Join => self.log.info("serf", format_args!("EventMemberJoin: {name} {ip}")),
+            MemberEventKind::Join => log(format_args!("EventMemberJoin: {name} {ip}")),
             // A member that left by itself has left for SWIM as well; one that was forced to is dead there.
             MemberEventKind::Leave if member.state() == State::Dead => {
-                self.log.info("serf", format_args!("EventMemberLeave (forced): {name} {ip}"));
+                log(format_args!("EventMemberLeave (forced): {name} {ip}"));
             }
-            MemberEventKind::Leave => self.log.info("serf", format_args!("EventMemberLeave: {name} {ip}")),
-            MemberEventKind::Failed => self.log.info("serf", format_args!("EventMemberFailed: {name} {ip}")),
-            MemberEventKind::Update => self.log.info("serf", format_args!("EventMemberUpdate: {name}")),
-            MemberEventKind::Reap => self.log.info("serf", format_args!("EventMemberReap: {name} {ip}")),
+            MemberEventKind::Leave => log(format_args!("EventMemberLeave: {name} {ip}")),
+            MemberEventKind::Failed => log(format_args!("EventMemberFailed: {name} {ip}")),
+            MemberEventKind::Update => log(format_args!("EventMemberUpdate: {name}")),
+            MemberEventKind::Reap => log(format_args!("EventMemberReap: {name} {ip}")),
         }
     }
 

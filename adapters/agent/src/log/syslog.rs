@@ -8,7 +8,7 @@ use std::time::Duration;
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::time::timeout;
 
-use super::logger::{Level, Line, Log, Subscription};
+use super::logger::{Format, Level, Line, Log, Subscription};
 use crate::util::errors::reason;
 
 /// The usual paths of the syslog socket.
@@ -79,9 +79,10 @@ impl Syslog {
 
     /// Forwards lines at the log's level, and logs when forwarding fails or recovers.
     pub(crate) async fn follow(mut self, log: Log) {
-        let Subscription { backlog, mut live } = log.subscribe(Level::Trace, "syslog".into());
+        let format = log.format();
+        let Subscription { backlog, mut live } = log.subscribe_as(format, Level::Trace, "syslog".into());
         for line in backlog.iter().filter(|line| log.shows(line.level)) {
-            self.push(line);
+            self.push(line, format);
         }
         let mut is_failing = false;
         loop {
@@ -107,7 +108,7 @@ impl Syslog {
             };
             match next {
                 Ok(None) => return,
-                Ok(Some(line)) if log.shows(line.level) => self.push(&line),
+                Ok(Some(line)) if log.shows(line.level) => self.push(&line, format),
                 _ => {}
             }
         }
@@ -139,15 +140,18 @@ impl Syslog {
         Ok(())
     }
 
-    fn push(&mut self, line: &Line) {
+    fn push(&mut self, line: &Line, format: Format) {
         let severity = match line.level {
             Level::Trace | Level::Debug => 7,
             Level::Info => 5,
             Level::Warn => 4,
             Level::Err => 3,
         };
-        // The system adds the time, and the severity carries the level.
-        let text = line.text.split_once("] ").map_or(&*line.text, |(_, text)| text);
+        let text = match format {
+            // The system adds the time, and the severity carries the level.
+            Format::Text => line.text.split_once("] ").map_or(&*line.text, |(_, text)| text),
+            Format::Json => &*line.text,
+        };
         let priority = u16::from(self.facility.0) * 8 + severity;
         let now = chrono::Local::now().format("%b %e %H:%M:%S");
         let message = format!("<{priority}>{now} serf[{}]: {text}\n", std::process::id());
@@ -194,6 +198,23 @@ mod tests {
             assert!(message.starts_with(priority) && message.contains(" serf["), "{message}");
             assert!(message.ends_with(&format!("]: serf: {text}\n")), "{message}");
         }
+        follower.abort();
+    }
+
+    #[tokio::test]
+    async fn json_records_arrive_whole() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let system = tokio::net::UnixDatagram::bind(&path).unwrap();
+        let console = crate::log::Console::start(io::sink()).unwrap();
+        console.set_format(Format::Json);
+        let log = Log::new(Level::Info, Some(console));
+        log.warn("serf", format_args!("[x] early"));
+        let follower = tokio::spawn(Syslog::at(Facility(16), vec![path]).follow(log));
+        let mut message = vec![0; 500];
+        let len = system.recv(&mut message).await.unwrap();
+        let (_, record) = str::from_utf8(&message[..len]).unwrap().split_once("]: ").unwrap();
+        assert_eq!(serde_json::from_str::<serde_json::Value>(record).unwrap()["@message"], "[x] early");
         follower.abort();
     }
 }

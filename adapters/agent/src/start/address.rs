@@ -9,7 +9,7 @@ use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
+use crate::config::{AgentConfig, HttpConfig, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::log::{Console, Log};
 
 /// Time between two checks whether the host has an address.
@@ -172,7 +172,8 @@ pub(super) fn explain(config: &AgentConfig, addr: SocketAddr, log: &Log) {
     // Switching these servers to IPv6 could expose them past a firewall that only filters IPv4.
     let registry = &config.registry;
     for (key, server) in [
-        ("http_addr", registry.http.as_ref().map(|it| it.addr)),
+        ("http_addr", registry.http.as_ref().and_then(HttpConfig::http_addr)),
+        ("https_addr", registry.http.as_ref().and_then(HttpConfig::https_addr)),
         ("rest_addr", registry.rest.as_ref().map(|it| it.addr)),
         ("dns_addr", registry.dns.as_ref().map(|it| it.addr)),
     ] {

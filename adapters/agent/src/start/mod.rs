@@ -1,6 +1,7 @@
 //! Starts an agent: [`Agent::start`] inside a program, [`run`] as the command `tidings agent`.
 
 mod address;
+mod banner;
 mod check;
 mod second;
 
@@ -12,16 +13,15 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
-use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, RejectedFlags, SeedList, Settings, resolve};
+use crate::config::{FlagError, Flags, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels};
 use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
 use crate::daemon::main_loop::{MainLoop, Outputs};
 use crate::daemon::signals::{self, AgentSignal, Signals};
-use crate::log::{Console, Level, Log, Syslog};
+use crate::log::{Console, Format, Level, Log, Syslog};
 pub use crate::persist::DataError;
 use crate::util::child_process;
-use crate::util::quote::EscapedText;
 
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
@@ -45,27 +45,52 @@ pub fn run(words: &[OsString]) -> u8 {
 }
 
 fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
+    let lossy = || words.iter().map(|word| word.to_string_lossy());
+    let log_format = LogFormatArguments::scan(lossy());
+    if log_format.has_json_flag() {
+        outputs.use_json();
+    }
+    // An error that prevents reading the settings must still be printed in the format that the files ask for.
+    let use_format_of_files = || {
+        if log_format.files_ask_for_json() {
+            outputs.use_json();
+        }
+    };
     if let Some(at) = words.iter().position(|word| word.to_str().is_none()) {
-        outputs.out.headline(&format!("Argument {} is not valid UTF-8", at + 1));
+        use_format_of_files();
+        outputs.out.error(&format!("Argument {} is not valid UTF-8", at + 1));
         return 1;
     }
-    let words = words.iter().map(|word| word.to_string_lossy());
-    let flags = match Flags::parse_with_hint(words) {
+    let flags = match Flags::parse_with_hint(lossy()) {
         Ok(flags) => flags,
-        Err(error) => return refuse(outputs, &error),
+        Err(error) => {
+            use_format_of_files();
+            return refuse(outputs, &error);
+        }
     };
     if flags.is_check() {
         return check::run(&flags, outputs);
+    }
+    let settings = match flags.read() {
+        Ok(settings) => settings,
+        Err(error) => {
+            use_format_of_files();
+            report(outputs, &error, error.hint());
+            return 1;
+        }
+    };
+    if settings.log_json {
+        outputs.use_json();
     }
     // One thread suffices: the node is one task, and scripts are separate processes.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            outputs.out.headline(&format!("Failed to start the Serf agent: {error}"));
+            outputs.out.error(&format!("Failed to start the Serf agent: {error}"));
             return 1;
         }
     };
-    let status = match runtime.block_on(start_and_run(&flags, outputs)) {
+    let status = match runtime.block_on(start_and_run(&flags, settings, outputs)) {
         Ok(status) => status,
         Err(error) => {
             report(outputs, &error, error.hint());
@@ -79,8 +104,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
 
 /// Prints an error on stdout, as Serf does, and below it a hint on stderr. It blocks, so no node may be running.
 fn report(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
-    outputs.out.headline(&error.to_string());
-    if let Some(hint) = hint {
+    if let Some(hint) = outputs.error(error, hint) {
         outputs.out.flush(LAST_OUTPUT);
         outputs.errors.plain(&hint);
         outputs.errors.flush(LAST_OUTPUT);
@@ -90,8 +114,13 @@ fn report(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
 fn refuse(outputs: &Outputs, rejected: &RejectedFlags) -> u8 {
     match &rejected.error {
         FlagError::Help => {
+            outputs.errors.set_format(Format::Text);
             outputs.errors.plain(Flags::usage().trim_end());
             0
+        }
+        FlagError::Usage(problem) if outputs.out.format() == Format::Json => {
+            report(outputs, problem, Some("Run `tidings agent -help` to list the flags".to_owned()));
+            1
         }
         FlagError::Usage(problem) => {
             report(outputs, &Flags::usage(), Some(problem.clone()));
@@ -105,16 +134,15 @@ fn refuse(outputs: &Outputs, rejected: &RejectedFlags) -> u8 {
 }
 
 /// Runs an agent until it stops, and returns the exit status.
-async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartError> {
+async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> Result<u8, StartError> {
     if std::process::id() == 1 {
         tokio::spawn(child_process::reap_orphans());
     }
     let console = &outputs.out;
-    let settings = flags.read()?;
-    let mut config = resolve(&settings, &mut |notice| console.headline(notice))?;
+    let mut config = resolve_with_levels(&settings, &mut |level, notice| console.headline_with(level, notice, &[]))?;
     check_start_join(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
-        console.headline(
+        console.warning(
             "Warning: other users on this host can see -http-token in the process list; set \
                        'http_token' in a configuration file instead",
         );
@@ -123,7 +151,11 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     if let Some(facility) = config.syslog {
         tokio::spawn(Syslog::new(facility).follow(log.clone()));
     }
-    console.headline("Starting Serf agent...");
+    banner::starting(console);
+    if console.format() == Format::Json {
+        // There is no multi-line banner to keep together, and records should be in the order of their timestamps.
+        log.release();
+    }
     let mut write_log = |level, line: String| log.write(level, "agent", format_args!("{line}"));
     config.load_files_at(&mut write_log).map_err(StartError::Files)?;
     let mut signals = Signals::listen().map_err(StartError::Signals)?;
@@ -140,9 +172,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
                 return Ok(1);
             }
         };
-    console.headline("Starting Serf agent RPC...");
-    console.headline("Serf agent running!");
-    describe(console, &config, &agent);
+    banner::running(console, &config, &agent);
     address::explain(&config, agent.control().node().advertised(), &log);
 
     if !config.start_join.is_empty() {
@@ -192,51 +222,6 @@ fn check_start_join(settings: &Settings) -> Result<(), StartError> {
 /// Waits for a signal that ends the agent.
 async fn termination(signals: &mut Signals) {
     while !matches!(signals.next().await, AgentSignal::Interrupt | AgentSignal::Terminate) {}
-}
-
-fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
-    let node = agent.control().node();
-    let line = |label: &str, value: &str| console.detail(&format!("{label:>27}: {value}"));
-    line("Node name", &format!("'{}'", EscapedText(&config.core.name)));
-    if !config.core.security.label.is_empty() {
-        line("Cluster name", &format!("'{}'", config.core.security.label));
-    }
-    line("Bind addr", &format!("'{}'", node.local_addr()));
-    if let Some(advertise) = config.advertise {
-        console.detail(&format!("Advertise addr: '{advertise}'"));
-    }
-    line("RPC addr", &format!("'{}'", config.rpc_addr));
-    let socket = config.registry.http.as_ref().and_then(|http| http.rules.socket());
-    if let Some(path) = socket {
-        line("HTTP addr", &format!("'unix://{}'", path.display()));
-    } else if let Some(http) = agent.http() {
-        line("HTTP addr", &format!("'{}'", http.addr()));
-    }
-    if let (Some(http), Some(HttpConfig { ui: true, tls, .. })) = (agent.http(), &config.registry.http)
-        && socket.is_none()
-    {
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        line("Web UI", &format!("{scheme}://{}/ui/", reachable(http.addr())));
-    }
-    if let Some(rest) = agent.rest() {
-        line("Rest addr", &format!("'{}'", rest.addr()));
-    }
-    if let Some(dns) = agent.dns() {
-        line("DNS addr", &format!("'{}'", dns.addr()));
-    }
-    if let Some(wan) = agent.wan_addr() {
-        line("WAN addr", &format!("'{wan}'"));
-    }
-    if let Some(dir) = &config.registry.data_dir {
-        line("Data directory", &format!("'{}'", dir.display()));
-    }
-    line("Encrypted", &(!config.core.security.keys.is_empty()).to_string());
-    line("Snapshot", &config.core.snapshot.to_string());
-    line("Profile", &config.profile);
-    line("Message Compression Enabled", &config.core.packet.compression.to_string());
-    if let Some(mdns) = &config.mdns {
-        line("mDNS cluster", &mdns.cluster);
-    }
 }
 
 /// Replaces a wildcard address with the loopback address.

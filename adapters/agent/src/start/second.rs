@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use super::{StartError, reachable};
-use crate::config::{AgentConfig, Flags};
+use crate::config::{AgentConfig, Flags, HttpConfig};
 use crate::util::listen;
 
 /// How far above the configured ports free ones are searched.
@@ -42,7 +42,8 @@ fn addresses(config: &AgentConfig) -> Option<Vec<(&'static str, SocketAddr)>> {
     let all = [
         ("-bind", Some(config.bind)),
         ("-rpc-addr", rpc),
-        ("-http-addr", registry.http.as_ref().map(|http| http.addr)),
+        ("-http-addr", registry.http.as_ref().and_then(HttpConfig::http_addr)),
+        ("-https-addr", registry.http.as_ref().and_then(HttpConfig::https_addr)),
         ("-dns-addr", registry.dns.as_ref().map(|dns| dns.addr)),
         ("-rest-addr", registry.rest.as_ref().map(|rest| rest.addr)),
     ];

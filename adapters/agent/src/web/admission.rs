@@ -27,7 +27,7 @@ const IDLE_MIN: Duration = Duration::from_secs(1);
 const FEW_FILES: &str =
     "the agent is running out of file descriptors: raise its open file limit (LimitNOFILE or ulimit -n)";
 
-/// The limits of one listener.
+/// The limits of one API, which its listeners share.
 pub(super) struct Admission {
     /// Maximum blocking queries per client address. Twice as many connections are allowed.
     waiting_max: usize,

@@ -22,6 +22,7 @@ pub(crate) use self::exchange::Style;
 pub use self::limits::Limits;
 pub(crate) use self::request::{Api, Head, Request};
 pub(crate) use self::response::{Body, Response};
+pub(crate) use self::rules::Https;
 pub use self::rules::Rules;
-pub(crate) use self::server::serve;
+pub(crate) use self::server::{serve, serve_with_https};
 pub(crate) use self::written::EncodedJson;

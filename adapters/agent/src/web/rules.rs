@@ -2,7 +2,7 @@
 //! networks that may write.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
@@ -29,6 +29,17 @@ pub struct Rules {
     without_control: bool,
     /// The socket file that is served instead of a port.
     socket: Option<PathBuf>,
+    /// `None`: `https_addr` is not set.
+    https: Option<Https>,
+}
+
+/// How the listener of `https_addr` relates to the server's main address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Https {
+    /// The main address is the HTTPS listener, and there is no other.
+    Only,
+    /// The main address serves plain HTTP, and this one serves TLS.
+    Also(SocketAddr),
 }
 
 /// An address and a prefix length.
@@ -82,6 +93,14 @@ impl Rules {
 
     pub(crate) fn with_socket(self, socket: Option<PathBuf>) -> Rules {
         Rules { socket, ..self }
+    }
+
+    pub(crate) fn with_https(self, https: Option<Https>) -> Rules {
+        Rules { https, ..self }
+    }
+
+    pub(crate) const fn https(&self) -> Option<Https> {
+        self.https
     }
 
     pub(crate) fn socket(&self) -> Option<&Path> {

@@ -41,17 +41,35 @@ pub(crate) fn serve<A: Api>(
     style: Style,
     certificates: Option<Arc<Certificates>>,
 ) -> JoinHandle<()> {
-    tokio::spawn(accept(listener, api, limits, style, certificates))
+    let admission = Admission::new(limits.connections_per_client, api.log().clone());
+    tokio::spawn(accept(listener, api, admission, limits, style, certificates))
+}
+
+/// Like [`serve`], with plain HTTP on one listener and TLS on another. A client's connections to both count toward the
+/// same limits.
+pub(crate) fn serve_with_https<A: Api>(
+    http: Listener,
+    https: Listener,
+    api: Arc<A>,
+    limits: Limits,
+    style: Style,
+    certificates: Arc<Certificates>,
+) -> [JoinHandle<()>; 2] {
+    let admission = Admission::new(limits.connections_per_client, api.log().clone());
+    [
+        tokio::spawn(accept(http, Arc::clone(&api), Arc::clone(&admission), limits, style, None)),
+        tokio::spawn(accept(https, api, admission, limits, style, Some(certificates))),
+    ]
 }
 
 async fn accept<A: Api>(
     mut listener: Listener,
     api: Arc<A>,
+    admission: Arc<Admission>,
     limits: Limits,
     style: Style,
     certificates: Option<Arc<Certificates>>,
 ) {
-    let admission = Admission::new(limits.connections_per_client, api.log().clone());
     let mut connections = tokio::task::JoinSet::new();
     let mut restore = tokio::time::interval(RESTORE_INTERVAL);
     let has_file = matches!(listener, Listener::Unix { .. });

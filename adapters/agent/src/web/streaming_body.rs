@@ -8,7 +8,6 @@ use bytes::Bytes;
 use chrono::{SecondsFormat, Utc};
 use http_body_util::Full;
 use hyper::body::{Body, Frame, SizeHint};
-use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::admission::UnderWay;
@@ -68,21 +67,15 @@ impl Body for Outgoing {
 
 /// A line as the API shows it.
 fn render(line: &Line, as_json: bool) -> String {
+    // The subscription has already rendered the line as JSON.
+    if as_json {
+        return format!("{}\n", line.text);
+    }
     // `YYYY/MM/DD HH:MM:SS [LEVEL] source: text`
     let text = line.text.split_once("] ").map_or(&*line.text, |(_, text)| text);
-    let (source, message) = text.split_once(": ").unwrap_or(("agent", text));
-    let now = Utc::now();
-    if as_json {
-        let entry = json!({
-            "@level": word(line.level).to_lowercase(),
-            "@message": message,
-            "@module": source,
-            "@timestamp": now.to_rfc3339_opts(SecondsFormat::Micros, true),
-        });
-        return format!("{entry}\n");
-    }
-    let (time, level) = (now.to_rfc3339_opts(SecondsFormat::Millis, true), format!("[{}]", word(line.level)));
-    format!("{time} {level:<7} {source}: {message}\n")
+    let time = Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true);
+    let level = format!("[{}]", word(line.level));
+    format!("{time} {level:<7} {text}\n")
 }
 
 const fn word(level: Level) -> &'static str {
@@ -102,8 +95,5 @@ mod tests {
         let text = render(&line(Level::Warn), false);
         assert!(text.ends_with("Z [WARN]  serf: a: b\n"), "{text}");
         assert!(render(&line(Level::Err), false).contains("Z [ERROR] serf"));
-        let value: serde_json::Value = serde_json::from_str(&render(&line(Level::Err), true)).unwrap();
-        assert_eq!(value["@level"], json!("error"));
-        assert_eq!((&value["@module"], &value["@message"]), (&json!("serf"), &json!("a: b")));
     }
 }

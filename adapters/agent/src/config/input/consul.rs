@@ -7,7 +7,7 @@ const NO_MESH: &str = "remove it; Tidings has no service mesh";
 const NO_SERVER_TLS: &str =
     "remove it; traffic between agents is encrypted with `encrypt_key` instead of TLS";
 const NO_LOG_FILE: &str =
-    "remove it; the agent logs plain text to stdout, and to syslog if `enable_syslog` is set";
+    "remove it; the agent logs to stdout, and to syslog if `enable_syslog` is set";
 const NO_SEGMENTS: &str = "remove it; Tidings has no network segments or admin partitions";
 const NO_NODE_ID: &str = "remove it; the node ID is generated automatically and stored in `data_dir`";
 const NOT_NEEDED: &str = "remove it; Tidings has no equivalent setting";
@@ -18,11 +18,12 @@ const SERVED: &str =
 const KEYS: &[(&str, &str)] = &[
     ("bind_addr serf_lan", "use `bind`"),
     ("advertise_addr advertise_addr_ipv4 advertise_addr_ipv6", "use `advertise`"),
-    ("client_addr addresses", SERVED),
+    ("client_addr", SERVED),
+    ("addresses", "use `http_addr`, `https_addr` and `dns_addr`, each as HOST:PORT"),
     (
         "ports",
-        "specify each port as part of the matching address setting: `bind`, `http_addr`, `dns_addr` or \
-        `wan_bind`",
+        "specify each port as part of the matching address setting: `bind`, `http_addr`, `https_addr`, \
+        `dns_addr` or `wan_bind`",
     ),
     ("unix_sockets", "use `rpc_socket_mode`, which also sets the permissions of the HTTP socket"),
     ("encrypt", "use `encrypt_key`"),
@@ -33,7 +34,8 @@ const KEYS: &[(&str, &str)] = &[
     ("acl acl_* enable_acl_replication", "define policies and tokens in an `access` block"),
     (
         "tls",
-        "use `http_cert_file`, `http_key_file` and `http_client_ca_file` for HTTP, and `encrypt_key` for gossip",
+        "use `https_addr`, `http_cert_file`, `http_key_file` and `http_client_ca_file` for HTTPS, and `encrypt_key` \
+         for gossip",
     ),
     ("cert_file", "use `http_cert_file`"),
     ("key_file", "use `http_key_file`"),
@@ -57,7 +59,7 @@ const KEYS: &[(&str, &str)] = &[
     ("server bootstrap bootstrap_expect non_voting_server read_replica server_rejoin_age_max", NO_SERVERS),
     ("raft_* autopilot performance", NO_RAFT),
     ("connect config_entries enable_central_service_config peering xds", NO_MESH),
-    ("log_file log_json log_rotate_*", NO_LOG_FILE),
+    ("log_file log_rotate_*", NO_LOG_FILE),
     ("segment segments partition", NO_SEGMENTS),
     ("node_id disable_host_node_id", NO_NODE_ID),
     ("auto_reload_config", "remove it; apply changes with `tidings reload` or SIGHUP"),
@@ -90,7 +92,7 @@ const KEYS: &[(&str, &str)] = &[
 const FLAGS: &[(&str, &str)] = &[
     ("client", "use -http-addr and -dns-addr"),
     ("http-port", "use -http-addr=HOST:PORT"),
-    ("https-port", "use -http-addr=HOST:PORT with -http-cert-file and -http-key-file"),
+    ("https-port", "use -https-addr=HOST:PORT with -http-cert-file and -http-key-file"),
     ("dns-port", "use -dns-addr=HOST:PORT"),
     ("serf-lan-bind serf-lan-port", "use -bind=HOST:PORT"),
     ("serf-wan-bind serf-wan-port", "use -wan-bind=HOST:PORT"),
@@ -106,7 +108,7 @@ const FLAGS: &[(&str, &str)] = &[
     ("alt-domain", "set `alt_domain` in a configuration file instead"),
     ("allow-write-http-from", "set `http_config.allow_write_http_from` in a configuration file instead"),
     ("check_output_max_size", "set `check_output_max_size` in a configuration file instead"),
-    ("log-file log-json log-rotate-*", NO_LOG_FILE),
+    ("log-file log-rotate-*", NO_LOG_FILE),
     ("segment", NO_SEGMENTS),
     ("node-id disable-host-node-id", NO_NODE_ID),
     ("pid-file ui-dir ui-content-path disable-keyring-file retry-interval-wan retry-max-wan", NOT_NEEDED),

@@ -4,5 +4,6 @@ pub(crate) mod consul;
 pub(crate) mod file;
 pub(crate) mod flags;
 pub(crate) mod hcl;
+pub(crate) mod log_format;
 pub(crate) mod sources;
 pub(crate) mod unknown;

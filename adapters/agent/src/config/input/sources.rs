@@ -67,6 +67,21 @@ pub(crate) fn read(
     Ok(settings)
 }
 
+/// Whether any file sets the boolean `key` to true, whatever else is wrong with its settings. Only regular files count,
+/// because a pipe cannot be read a second time.
+pub(crate) fn is_enabled(sources: &[Source], key: &str) -> bool {
+    let files = sources.iter().flat_map(|source| match source {
+        Source::File(path) => vec![path.clone()],
+        Source::Dir(path) => list(path).unwrap_or_default().configuration,
+    });
+    let mut values = files
+        .filter(|path| path.is_file())
+        .filter_map(|path| file::parse_as(&path, &file::read_text(&path).ok()?).ok());
+    values.any(|value| {
+        file::entries(&value).iter().any(|(name, value)| name.eq_ignore_ascii_case(key) && value.as_bool() == Some(true))
+    })
+}
+
 /// The value that one file gives to a setting that should be set only once.
 struct Assignment {
     key: &'static str,

@@ -140,6 +140,8 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "Logging and metrics" {
         "log_level" => Text(log_level), "Log level: trace, debug, info, warn or err",
             flag("log-level", "level"), default("info"), reloadable();
+        "log_json" => Bool(log_json), "Write the log and all other output as JSON, one record per line",
+            flag("log-json", "");
         "enable_syslog" => Bool(enable_syslog), "Also log to syslog", flag("syslog", "");
         "syslog_facility" => Text(syslog_facility), "Syslog facility", default("LOCAL0");
         "statsd_addr" => Text(statsd_addr), "`host:port` of a statsd server to send metrics to";
@@ -158,10 +160,16 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "HTTP" {
         "http_addr" => Text(http_addr), "Serve the HTTP API on this address; the port defaults to 8500",
             flag("http-addr", "addr");
+        "https_addr" => Text(https_addr),
+            "Serve the HTTP API over TLS on this address; the port defaults to 8501. Requires -http-cert-file and \
+             -http-key-file",
+            flag("https-addr", "addr");
         "http_token" => Text(http_token),
             "Token that clients of the HTTP API and the Blued REST API must send", flag("http-token", "text"),
             set_once();
-        "http_cert_file" => Text(http_cert_file), "Serve HTTP over TLS with the certificate in this PEM file",
+        "http_cert_file" => Text(http_cert_file),
+            "PEM file with the TLS certificate for -https-addr. Without -https-addr, -http-addr serves TLS instead of \
+             plain HTTP",
             flag("http-cert-file", "file");
         "http_key_file" => Text(http_key_file),
             "PEM file with the private key for the certificate in -http-cert-file", flag("http-key-file", "file"),
@@ -173,7 +181,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "http_open" => Bool(http_open), "Accept HTTP write requests from other hosts without a token (insecure)",
             flag("http-open", ""), set_once();
         "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");
-        "ui" => Bool(ui), "Serve the web UI at /ui/ on the HTTP address", flag("ui", "");
+        "ui" => Bool(ui), "Serve the web UI at /ui/ on the HTTP and HTTPS addresses", flag("ui", "");
         "http_config.response_headers" => Map(http.response_headers), "Headers to add to every HTTP response";
         "http_config.block_endpoints" => Texts(http.block_endpoints),
             "Block HTTP requests whose path starts with one of these prefixes";

@@ -46,6 +46,8 @@ pub struct Settings {
     pub rejoin_after_leave: bool,
     /// Snapshot file, with known members and clocks.
     pub snapshot_path: String,
+    /// Writes all output as JSON, one record per line.
+    pub log_json: bool,
     /// Also logs to syslog.
     pub enable_syslog: bool,
     /// Syslog facility; `LOCAL0` by default.
@@ -102,6 +104,8 @@ pub struct Settings {
     pub dev: bool,
     /// Address of Consul's API; the port is 8500 if none is given. Empty: off.
     pub http_addr: String,
+    /// Address of Consul's API over TLS; the port is 8501 if none is given. If set, `http_addr` serves plain HTTP.
+    pub https_addr: String,
     /// Token that requests over HTTP and REST need.
     pub http_token: String,
     /// PEM file with the certificate for HTTP over TLS.
