@@ -58,7 +58,7 @@ pub struct Security {
 }
 
 impl Security {
-    /// Performs the TLS handshake with `host`; `protocol` is offered by ALPN.
+    /// Performs the TLS handshake with `host`; `protocol` is offered by ALPN, unless it is empty.
     ///
     /// # Errors
     /// As for [`connect_as`].
@@ -99,7 +99,7 @@ pub async fn connect_as(
     protocol: &[u8],
 ) -> Result<Connection, String> {
     let mut config = config(trust, identity)?;
-    config.alpn_protocols = vec![protocol.to_vec()];
+    config.alpn_protocols = if protocol.is_empty() { Vec::new() } else { vec![protocol.to_vec()] };
     let host = if let Trust::Named(name) = trust { name } else { host };
     let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.');
     let name = match (ServerName::try_from(host.to_owned()), trust) {
