@@ -267,7 +267,7 @@ async fn what_has_no_effect_here_is_done_or_named() {
     for (body, named) in [
         (json!({"Name": "p", "Ports": [{"Port": 80}, {"Port": 81}]}), "Ports"),
         (json!({"Name": "p", "SocketPath": "/run/p"}), "SocketPath"),
-        (check(json!({"FailuresBeforeWarning": 1})), "FailuresBeforeWarning"),
+        (check(json!({"H2PING": "127.0.0.1:1"})), "H2PING"),
     ] {
         let answer = register(body.clone()).await;
         assert!(answer.status == 400 && answer.text().contains(named), "{body}: {}", answer.text());

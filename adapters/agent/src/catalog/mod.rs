@@ -1,10 +1,13 @@
 //! The catalog that follows the node, and registrations as clients and configuration files write them.
 
 pub(crate) mod decode;
+pub(crate) mod definition;
 mod directory;
 mod dns_warnings;
 pub(crate) mod json;
 pub(crate) mod registration;
+mod target;
+pub(crate) mod unsupported;
 
 pub(crate) use self::decode::Fields;
 #[doc(hidden)]
@@ -13,8 +16,9 @@ pub use self::directory::{LiveCatalog, Watch};
 pub(crate) use self::dns_warnings::{warning_of, warnings};
 pub use self::registration::Allowed;
 pub(crate) use self::registration::{
-    Registration, RegistrationError, SCRIPTS_OFF, check_meta, lone_check, own_service, pairs,
+    Registration, RegistrationError, SCRIPTS_OFF, base_action, check_meta, lone_check, own_service, pairs,
 };
+pub(crate) use self::target::NonstandardIpv4;
 
 /// The check that every member has.
 pub(crate) const SERF_HEALTH: &str = "serfHealth";

@@ -1,28 +1,20 @@
 //! Parses and validates registrations before they reach the registry (`adapters/agent/docs/http.md#services`).
 
+mod check;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::time::Duration;
 
-use tidings_core::registry::check::{Action, CheckSpec, Health, OUTPUT_MAX, Probe};
+use tidings_core::registry::check::{CheckSpec, OUTPUT_MAX};
 use tidings_core::registry::service::{Address, Meta, Service, Text, Weights};
 
-use super::decode::{DecodeError, Fields, Names, positive};
+pub(crate) use self::check::{base_action, lone_check};
+use super::decode::{DecodeError, Fields, Names};
+use super::unsupported::{self, NO_MESH, Unsupported};
 use crate::util::quote::Quoted;
 
-/// Fields of newer API versions, which are ignored.
-const NEWER_SERVICE: &[&str] = &[
-    "Namespace",
-    "Partition",
-    "Locality",
-    "Datacenter",
-    "PeerName",
-    // Response fields that clients send back.
-    "ContentHash",
-    "CreateIndex",
-    "ModifyIndex",
-];
+/// Response fields that clients send back, which are ignored.
+const READ_ONLY: &[&str] = &["Datacenter", "ContentHash", "CreateIndex", "ModifyIndex"];
 /// Names under which the catalog shows the fields of an instance, and their names in a registration.
 const SHOWN_AS: &[(&str, &str)] = &[
     ("Service", "Name"),
@@ -35,15 +27,6 @@ const SHOWN_AS: &[(&str, &str)] = &[
     ("ServiceMeta", "Meta"),
     ("ServiceWeights", "Weights"),
     ("ServiceEnableTagOverride", "EnableTagOverride"),
-];
-const NEWER_CHECK: &[&str] = &[
-    "Namespace",
-    "Partition",
-    "EnterpriseMeta",
-    "ResponseHeaderTimeout",
-    "IntervalTimeout",
-    "ExposedPort",
-    "Node",
 ];
 
 /// Why a registration is refused.
@@ -99,11 +82,20 @@ fn message(text: impl Into<String>) -> RegistrationError {
     RegistrationError::Invalid(text.into())
 }
 
+/// Applies the HTTP API's rule for unsupported input, and returns the warnings for what it tolerates.
+pub(crate) fn reject(found: impl IntoIterator<Item = Unsupported>) -> Result<Vec<String>, RegistrationError> {
+    let decide =
+        |it: Unsupported| if it.is_rejected() { Err(message(it.to_string())) } else { Ok(it.to_string()) };
+    found.into_iter().map(decide).collect()
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Registration {
     pub(crate) id: Text,
     pub(crate) service: Service,
     pub(crate) checks: Vec<CheckSpec>,
+    /// What the service and its checks ask for in vain.
+    pub(crate) unsupported: Vec<Unsupported>,
 }
 
 /// What may be registered at this agent.
@@ -150,10 +142,11 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
     let several = several.map(|(index, fields)| (format!("checks[{index}]"), fields));
     let checks: Vec<(String, Fields)> = one.chain(several).collect();
     let kind = fields.text(&["Kind"])?;
-    for mesh in [&["Proxy"], &["Connect"], &["Token"]] {
-        fields.take(mesh);
-    }
-    fields.done(NEWER_SERVICE)?;
+    let mut unsupported = unsupported::scope(&mut fields);
+    unsupported.extend(unsupported::mesh(&mut fields, &kind));
+    unsupported.extend(unsupported::locality(&mut fields));
+    fields.take(&["Token"]);
+    fields.done(READ_ONLY)?;
     if name.is_empty() {
         return Err(message("Missing service name"));
     }
@@ -169,7 +162,7 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
         return Err(message("Invalid service address"));
     }
     if kind == "connect-proxy" {
-        return Err(message("connect-proxy services are not supported: this agent has no service mesh"));
+        return Err(message(format!("Invalid Kind: connect-proxy services are not supported: {NO_MESH}")));
     }
     check_meta(&meta).map_err(|what| message(format!("Invalid Service Meta: {what}")))?;
     let several = checks.len() > 1;
@@ -179,7 +172,7 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
         .map(|(location, (key, fields))| {
             let default =
                 if several { format!("service:{id}:{}", location + 1) } else { format!("service:{id}") };
-            let spec = check(fields, &["CheckID", "check_id", "ID"], false, allowed)
+            let spec = check::read(fields, &["CheckID", "check_id", "ID"], false, allowed, &mut unsupported)
                 .map_err(|bad| bad.within(&key))?;
             let or = |text: Text, default: String| if text.is_empty() { default.into() } else { text };
             Ok(CheckSpec {
@@ -194,13 +187,13 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
         name: name.as_str().into(),
         tags: tags.iter().map(|tag| Text::from(tag.as_str())).collect(),
         meta: pairs(&meta),
-        tagged_addresses: with_own_address(tagged, &address, port),
+        tagged_addresses: tagged.into_iter().map(|(name, address)| (name.as_str().into(), address)).collect(),
         address: address.as_str().into(),
         port,
         weights,
         enable_tag_override,
     };
-    Ok(Registration { id: id.as_str().into(), service, checks })
+    Ok(Registration { id: id.as_str().into(), service, checks, unsupported })
 }
 
 /// The port of an instance. Newer versions of the API have several for one instance, which readers would not find here.
@@ -247,20 +240,21 @@ fn tagged_addresses(fields: &mut Fields) -> Result<Vec<(String, Address)>, Regis
     Ok(found)
 }
 
-/// Adds an IP address to the tagged addresses of its family.
-fn with_own_address(mut tagged: Vec<(String, Address)>, address: &str, port: i64) -> Box<[(Text, Address)]> {
-    let names: &[&str] = match address.parse() {
+/// Adds an instance's IP address to the tagged addresses of its family.
+fn tag_own_address(service: &mut Service) {
+    let names: &[&str] = match service.address.parse() {
         Ok(IpAddr::V4(_)) => &["lan_ipv4", "wan_ipv4"],
         Ok(IpAddr::V6(_)) => &["lan_ipv6", "wan_ipv6"],
         Err(_) => &[],
     };
+    let mut tagged = std::mem::take(&mut service.tagged_addresses).into_vec();
     for name in names {
-        if !tagged.iter().any(|(known, _)| known == name) {
-            tagged.push(((*name).to_owned(), Address { address: address.into(), port }));
+        if !tagged.iter().any(|(known, _)| **known == **name) {
+            tagged.push(((*name).into(), Address { address: service.address.clone(), port: service.port }));
         }
     }
     tagged.sort_by(|a, b| a.0.cmp(&b.0));
-    tagged.into_iter().map(|(name, address)| (name.as_str().into(), address)).collect()
+    service.tagged_addresses = tagged.into();
 }
 
 fn weights(fields: &mut Fields) -> Result<Weights, RegistrationError> {
@@ -311,169 +305,14 @@ pub(crate) fn pairs(pairs: &[(String, String)]) -> Meta {
     pairs.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect()
 }
 
-/// Parses a standalone check. Its ID defaults to its name.
-pub(crate) fn lone_check(fields: Fields, allowed: Allowed) -> Result<CheckSpec, RegistrationError> {
-    let spec = check(fields, &["ID", "CheckID", "check_id"], true, allowed).map_err(|bad| match bad {
-        RegistrationError::Status => message("Bad check status"),
-        other => other,
-    })?;
-    let id = if spec.id.is_empty() { spec.name.clone() } else { spec.id.clone() };
-    Ok(CheckSpec { id, ..spec })
-}
-
-/// The probe fields of a check, before its kind is chosen.
-struct ProbeFields {
-    ttl: i64,
-    interval: i64,
-    timeout: Duration,
-    http: Option<Action>,
-    tcp: String,
-    script: Vec<String>,
-    docker: bool,
-    grpc: Option<Action>,
-    alias: Option<Action>,
-}
-
-/// Parses a check. A standalone check must be `named`.
-fn check(
-    mut fields: Fields,
-    id: Names,
-    named: bool,
-    allowed: Allowed,
-) -> Result<CheckSpec, RegistrationError> {
-    let id = fields.text(id)?;
-    let name = fields.text(&["Name"])?;
-    let notes = fields.text(&["Notes"])?;
-    let service_id = fields.text(&["ServiceID", "service_id"])?;
-    let status = fields.text(&["Status"])?;
-    let probe_fields = probe_fields(&mut fields)?;
-    let deregister_after =
-        fields.nanos(&["DeregisterCriticalServiceAfter", "deregister_critical_service_after"])?;
-    let output = fields.number(&["OutputMaxSize", "output_max_size"])?;
-    let success = fields.number(&["SuccessBeforePassing", "success_before_passing"])?;
-    let failures = fields.number(&["FailuresBeforeCritical", "failures_before_critical"])?;
-    let before_warning = fields.number(&["FailuresBeforeWarning", "failures_before_warning"])?.unwrap_or(0);
-    for unused in [&["Token"] as Names, &["Shell"], &["Output"], &["Definition"], &["ServiceName"], &["Type"]]
-    {
-        fields.take(unused);
-    }
-    fields.done(NEWER_CHECK)?;
-    if named && name.is_empty() {
-        return Err(message("Missing check name"));
-    }
-    let status = match &*status {
-        "" => None,
-        word => Some(Health::from_word(word).ok_or(RegistrationError::Status)?),
-    };
-    let output_max = match output {
-        None | Some(0) => allowed.output_max,
-        Some(bytes) => usize::try_from(bytes)
-            .map_err(|_| message("Invalid check: MaxOutputMaxSize must be positive"))?
-            .min(allowed.output_max),
-    };
-    // Without a lower number, a failing check is critical without having been a warning.
-    if before_warning > 0 && before_warning < failures.unwrap_or(0) {
-        return Err(message(
-            "Invalid check: FailuresBeforeWarning is not supported by this agent: a check stays passing until \
-             it has failed FailuresBeforeCritical times, and then becomes critical",
-        ));
-    }
-    let threshold = |number: Option<i64>| u32::try_from(number.unwrap_or(0).max(0)).unwrap_or(u32::MAX);
-    Ok(CheckSpec {
-        id: id.as_str().into(),
-        name: name.as_str().into(),
-        notes: notes.as_str().into(),
-        service_id: service_id.as_str().into(),
-        status,
-        probe: probe(probe_fields, allowed)?,
-        success_before_passing: threshold(success),
-        failures_before_critical: threshold(failures),
-        deregister_after: positive(deregister_after),
-        output_max,
-    })
-}
-
-fn probe_fields(fields: &mut Fields) -> Result<ProbeFields, RegistrationError> {
-    let skip = fields.boolean(&["TLSSkipVerify", "tls_skip_verify"])?;
-    let url = fields.text(&["HTTP"])?;
-    let (method, header, body) =
-        (fields.text(&["Method"])?, fields.lists(&["Header"])?, fields.text(&["Body"])?);
-    let grpc = fields.text(&["GRPC"])?;
-    let tls = fields.boolean(&["GRPCUseTLS", "grpc_use_tls"])?;
-    let node = fields.text(&["AliasNode", "alias_node"])?;
-    let service = fields.text(&["AliasService", "alias_service"])?;
-    let mut script = fields.texts(&["Args"])?;
-    script.extend(fields.texts(&["ScriptArgs", "script_args"])?);
-    let timeout = fields.nanos(&["Timeout"])?;
-    let tls_server_name = fields.text(&["TLSServerName", "tls_server_name"])?;
-    let disable_redirects = fields.boolean(&["DisableRedirects", "disable_redirects"])?;
-    let some = |there: bool, action: Action| there.then_some(action);
-    let tuned = |action: Option<Action>| {
-        if tls_server_name.is_empty() && !disable_redirects {
-            return action;
-        }
-        let (action, tls_server_name) = (Box::new(action?), tls_server_name.clone());
-        Some(Action::Tuned { action, tls_server_name, disable_redirects })
-    };
-    Ok(ProbeFields {
-        ttl: fields.nanos(&["TTL"])?,
-        interval: fields.nanos(&["Interval"])?,
-        timeout: positive(timeout),
-        tcp: fields.text(&["TCP"])?,
-        docker: !fields.text(&["DockerContainerID", "docker_container_id"])?.is_empty(),
-        grpc: tuned(some(!grpc.is_empty(), Action::Grpc { target: grpc, tls, tls_skip_verify: skip })),
-        alias: some(!(node.is_empty() && service.is_empty()), Action::Alias { node, service }),
-        http: tuned(some(!url.is_empty(), Action::Http { url, method, header, body, tls_skip_verify: skip })),
-        script,
-    })
-}
-
-/// Minimum interval of an alias check.
-const ALIAS_INTERVAL: Duration = Duration::from_secs(1);
-
-fn probe(fields: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationError> {
-    let invalid = |what: &str| message(format!("Invalid check: {what}"));
-    let scripted = !fields.script.is_empty();
-    let limit = if scripted { Duration::from_secs(30) } else { Duration::from_secs(10) };
-    let timeout = if fields.timeout.is_zero() { limit } else { fields.timeout };
-    if let Some(action) = fields.alias {
-        let interval = positive(fields.interval).max(ALIAS_INTERVAL);
-        return Ok(Probe::Run { interval, timeout, action: Arc::new(action) });
-    }
-    if fields.interval != 0 && fields.ttl != 0 {
-        return Err(invalid("Interval and TTL cannot both be specified"));
-    }
-    let tcp = (!fields.tcp.is_empty()).then_some(Action::Tcp { address: fields.tcp });
-    let script = scripted.then_some(Action::Script { args: fields.script });
-    // Consul's precedence, if several kinds are given.
-    let action = match (script, fields.http, tcp, fields.grpc) {
-        (Some(_), ..) if fields.docker => {
-            return Err(invalid("checks inside containers are not supported"));
-        }
-        (Some(_), ..) if !allowed.scripts => return Err(RegistrationError::ScriptsOff),
-        (script, http, tcp, grpc) => http.or(tcp).or(grpc).or(script),
-    };
-    match action {
-        Some(_) if fields.interval <= 0 => {
-            Err(invalid("Interval must be > 0 for Script, HTTP, or TCP checks"))
-        }
-        Some(action) => Ok(Probe::Run {
-            interval: positive(fields.interval).max(Duration::from_secs(1)),
-            timeout,
-            action: Arc::new(action),
-        }),
-        None if fields.ttl <= 0 => Err(invalid("TTL must be > 0 for TTL checks")),
-        None => Ok(Probe::Ttl(positive(fields.ttl))),
-    }
-}
-
 /// The error for a script check while scripts are disabled.
 pub(crate) const SCRIPTS_OFF: &str = "Scripts are disabled on this agent from remote calls; to enable, configure \
                            'enable_script_checks' to true";
 
 /// Parses a local service with its checks, whose IDs must be distinct.
 pub(crate) fn own_service(fields: Fields, allowed: Allowed) -> Result<Registration, RegistrationError> {
-    let registration = service(fields, allowed)?;
+    let mut registration = service(fields, allowed)?;
+    tag_own_address(&mut registration.service);
     let mut seen = BTreeSet::new();
     match registration.checks.iter().find(|spec| !seen.insert(&spec.id)) {
         Some(spec) => Err(message(format!("Invalid check: CheckID \"{}\" is used twice", spec.id))),

@@ -34,10 +34,16 @@ struct HealthCheckResponse {
     status: u64,
 }
 
-/// Probes `host:port`, or one service with `host:port/service`.
-pub(super) async fn probe(target: &str, trust: Option<Trust<'_>>, timeout: Duration) -> Outcome {
+/// Probes `host:port`, or one service with `host:port/service`. With TLS, `server_name` replaces the host, unless it
+/// is empty.
+pub(super) async fn probe(
+    target: &str,
+    trust: Option<Trust<'_>>,
+    server_name: &str,
+    timeout: Duration,
+) -> Outcome {
     let deadline = Instant::now() + timeout;
-    match timeout_at(deadline, fetch(target, trust, deadline)).await {
+    match timeout_at(deadline, fetch(target, trust, server_name, deadline)).await {
         Ok(Ok(SERVING)) => Outcome::new(Health::Passing, format!("gRPC check {target}: success")),
         Ok(Ok(other)) => Outcome::critical(format!(
             "gRPC check {target}: the server reports {}, not SERVING",
@@ -50,13 +56,19 @@ pub(super) async fn probe(target: &str, trust: Option<Trust<'_>>, timeout: Durat
     }
 }
 
-async fn fetch(target: &str, trust: Option<Trust<'_>>, deadline: Instant) -> Result<u64, String> {
+async fn fetch(
+    target: &str,
+    trust: Option<Trust<'_>>,
+    server_name: &str,
+    deadline: Instant,
+) -> Result<u64, String> {
     let (address, service) = target.split_once('/').unwrap_or((target, ""));
     let stream = dial::tcp(address, deadline).await?;
     let (stream, scheme): (Connection, _) = match trust {
         None => (Box::new(stream), "http"),
         Some(trust) => {
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+            let host = if server_name.is_empty() { host } else { server_name };
             (tls::connect(stream, host, trust, b"h2").await?, "https")
         }
     };
@@ -205,7 +217,7 @@ mod tests {
         ] {
             let target = format!("{addr}{service}");
             let expected = Outcome::new(status, format!("gRPC check {target}: {expected}"));
-            assert_eq!(probe(&target, None, LONG).await, expected);
+            assert_eq!(probe(&target, None, "", LONG).await, expected);
         }
     }
 
@@ -217,11 +229,11 @@ mod tests {
         std::fs::write(&cert, made.cert.pem()).unwrap();
         std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
         let target = server(Some(Certificates::load(&cert, &key).unwrap())).await.to_string();
-        assert_eq!(probe(&target, Some(Trust::Anybody), LONG).await.status, Health::Passing);
-        assert_eq!(probe(&target, Some(Trust::File(&cert)), LONG).await.status, Health::Passing);
+        assert_eq!(probe(&target, Some(Trust::Anybody), "", LONG).await.status, Health::Passing);
+        assert_eq!(probe(&target, Some(Trust::File(&cert)), "", LONG).await.status, Health::Passing);
         let other = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
         std::fs::write(&cert, other.cert.pem()).unwrap();
-        let outcome = probe(&target, Some(Trust::File(&cert)), LONG).await;
+        let outcome = probe(&target, Some(Trust::File(&cert)), "", LONG).await;
         assert_eq!(outcome.status, Health::Critical);
         assert!(outcome.output.contains("certificate"), "{}", outcome.output);
     }
@@ -230,9 +242,9 @@ mod tests {
     async fn a_silent_or_invalid_target_is_critical_in_time() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let target = listener.local_addr().unwrap().to_string();
-        let outcome = probe(&target, None, Duration::from_millis(100)).await;
+        let outcome = probe(&target, None, "", Duration::from_millis(100)).await;
         assert_eq!(outcome, Outcome::critical(format!("gRPC check {target}: context deadline exceeded")));
-        let outcome = probe("127.0.0.1", None, LONG).await;
+        let outcome = probe("127.0.0.1", None, "", LONG).await;
         assert!(outcome.output.ends_with("missing port in address"), "{}", outcome.output);
     }
 

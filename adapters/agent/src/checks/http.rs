@@ -19,6 +19,7 @@ use url::{ParseError, Position, Url};
 
 use super::exchange::{ProbeResponse, exchange};
 use super::outcome::Outcome;
+use crate::catalog::NonstandardIpv4;
 
 const REDIRECTS_MAX: usize = 10;
 
@@ -30,6 +31,8 @@ pub(super) struct Request<'a> {
     pub(super) header: &'a [(String, Vec<String>)],
     pub(super) body: &'a str,
     pub(super) trust: Trust<'a>,
+    /// The name to send in the TLS handshake; empty for the URL's host.
+    pub(super) server_name: &'a str,
     /// Redirects are followed. Otherwise their own status counts.
     pub(super) redirects: bool,
 }
@@ -89,6 +92,7 @@ async fn fetch(
     output_max: usize,
     deadline: Instant,
 ) -> Result<ProbeResponse, String> {
+    require_unambiguous(request.url)?;
     let mut url = parse(request.url)?;
     let mut headers = headers(request.header)?;
     if Method::from_bytes(method.as_bytes()).is_err() {
@@ -96,7 +100,7 @@ async fn fetch(
     }
     let (mut method, mut body) = (method, request.body);
     for _ in 0..=REDIRECTS_MAX {
-        let stream = connect(&url, request.trust, deadline).await?;
+        let stream = connect(&url, request, deadline).await?;
         let request_bytes = message(&url, method, &headers, body);
         let answer = exchange(stream, &request_bytes, output_max, deadline).await?;
         match answer.status {
@@ -115,12 +119,20 @@ async fn fetch(
         };
         let next = redirected(&url, &location)?;
         if next.host() != url.host() {
+            require_unambiguous(&String::from_utf8_lossy(&location))?;
             // Credentials must not leak to another host.
             headers.retain(|(name, _)| ![AUTHORIZATION, COOKIE].contains(name));
         }
         url = next;
     }
     Err(format!("stopped after {REDIRECTS_MAX} redirects"))
+}
+
+/// Fails if the parsed URL may lead to another host than its author meant.
+fn require_unambiguous(url: &str) -> Result<(), String> {
+    NonstandardIpv4::in_url(url)
+        .filter(NonstandardIpv4::is_ambiguous)
+        .map_or(Ok(()), |host| Err(host.to_string()))
 }
 
 /// Parses an HTTP or HTTPS URL. The scheme is optional, as in `localhost:8000/health`.
@@ -183,12 +195,13 @@ pub(crate) fn basic(url: &Url) -> String {
     format!("Basic {}", STANDARD.encode(plain))
 }
 
-async fn connect(url: &Url, trust: Trust<'_>, deadline: Instant) -> Result<Connection, String> {
+async fn connect(url: &Url, request: &Request<'_>, deadline: Instant) -> Result<Connection, String> {
     let host = url.host_str().ok_or("http: no Host in request URL")?;
     let port = url.port_or_known_default().ok_or("http: no port in request URL")?;
     let stream = dial::tcp(&format!("{host}:{port}"), deadline).await?;
     if url.scheme() == "https" {
-        let secured = timeout_at(deadline, tls::connect(stream, host, trust, b"http/1.1")).await;
+        let host = if request.server_name.is_empty() { host } else { request.server_name };
+        let secured = timeout_at(deadline, tls::connect(stream, host, request.trust, b"http/1.1")).await;
         secured.map_err(|_| "tls: no handshake response from the server (i/o timeout)".to_owned())?
     } else {
         Ok(Box::new(stream))

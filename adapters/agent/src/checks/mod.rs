@@ -11,6 +11,7 @@ pub(crate) mod http;
 mod outcome;
 mod script;
 mod tcp;
+mod udp;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use self::outcome::Outcome;
-use crate::catalog::LiveCatalog;
+use crate::catalog::{LiveCatalog, base_action};
 use crate::config::AgentConfig;
 use crate::control::Control;
 
@@ -82,7 +83,7 @@ async fn run_all(
 
 /// Whether a check runs a program.
 fn is_script(spec: &CheckSpec) -> bool {
-    matches!(&spec.probe, Probe::Run { action, .. } if matches!(**action, Action::Script { .. }))
+    matches!(&spec.probe, Probe::Run { action, .. } if matches!(base_action(action), Action::Script { .. }))
 }
 
 async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Outcome {
@@ -107,6 +108,8 @@ fn trust(skip_verify: bool, server_name: &str) -> Trust<'_> {
 }
 
 async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &LiveCatalog) -> Outcome {
+    // The node applies the warning threshold.
+    let action = if let Action::WarnFirst { action, .. } = action { &**action } else { action };
     let (action, name, redirects) = match action {
         Action::Tuned { action, tls_server_name, disable_redirects } => {
             (&**action, tls_server_name.as_str(), !disable_redirects)
@@ -116,12 +119,16 @@ async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &L
     match action {
         Action::Http { url, method, header, body, tls_skip_verify } => {
             let trust = trust(*tls_skip_verify, name);
-            let request = http::Request { url, method, header, body, trust, redirects };
+            let request = http::Request { url, method, header, body, trust, server_name: name, redirects };
             http::probe(&request, timeout, spec.output_max).await
         }
         Action::Tcp { address } => tcp::probe(address, timeout).await,
+        Action::TcpTls { address, tls_server_name, tls_skip_verify } => {
+            tcp::probe_tls(address, trust(*tls_skip_verify, tls_server_name), tls_server_name, timeout).await
+        }
+        Action::Udp { address } => udp::probe(address, timeout).await,
         Action::Grpc { target, tls, tls_skip_verify } => {
-            grpc::probe(target, tls.then(|| trust(*tls_skip_verify, name)), timeout).await
+            grpc::probe(target, tls.then(|| trust(*tls_skip_verify, name)), name, timeout).await
         }
         Action::Script { args } => script::probe(args, timeout, spec.output_max).await,
         Action::Alias { node, service } => {

@@ -10,6 +10,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
 
 use super::error::ConfigError;
+use crate::catalog::unsupported::Unsupported;
 use crate::catalog::{self, Allowed, Fields, Registration, RegistrationError};
 
 /// What a stanza defines.
@@ -50,6 +51,8 @@ pub struct Defined {
     pub checks: BTreeMap<Text, CheckSpec>,
     /// The stanzas it was read from.
     written: Vec<Definition>,
+    /// What the stanzas ask for in vain, each with its file and key.
+    unsupported: Vec<(String, Unsupported)>,
 }
 
 impl Defined {
@@ -64,7 +67,7 @@ impl Defined {
         for definition in definitions {
             let at = definition.place();
             let wrong = |reason| ConfigError::Definition { place: at.clone(), reason };
-            let ParsedStanza { service, checks } =
+            let ParsedStanza { service, checks, unsupported } =
                 registered(definition, allowed).map_err(|bad| wrong(bad.in_a_file()))?;
             let ids = service.iter().map(|(id, _)| (DefinitionKind::Service, id));
             for (kind, id) in ids.chain(checks.iter().map(|spec| (DefinitionKind::Check, &spec.id))) {
@@ -78,8 +81,21 @@ impl Defined {
             defined.services.extend(service);
             defined.checks.extend(checks.into_iter().map(|spec| (spec.id.clone(), spec)));
             defined.written.push(definition.clone());
+            defined.unsupported.extend(unsupported.into_iter().map(|it| (at.clone(), it)));
         }
         Ok(defined)
+    }
+
+    /// Warnings about unsupported input, and about instances that DNS cannot serve.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let unsupported = self.unsupported.iter().map(|(place, it)| format!("{place}: {}", it.in_a_file()));
+        unsupported.chain(self.services.values().flat_map(catalog::warnings))
+    }
+
+    /// Why the HTTP API would reject one of the stanzas, although a configuration file may contain it.
+    #[allow(dead_code, reason = "for `tidings register`")]
+    pub(crate) fn api_rejection(&self) -> Option<String> {
+        self.unsupported.iter().find(|(_, it)| it.is_rejected()).map(|(place, it)| format!("{place}: {it}"))
     }
 
     /// The commands that register all of it, each with its subject for errors: instances with their checks, then the other
@@ -140,18 +156,19 @@ impl Defined {
 struct ParsedStanza {
     service: Option<(Text, Service)>,
     checks: Vec<CheckSpec>,
+    unsupported: Vec<Unsupported>,
 }
 
 fn registered(definition: &Definition, allowed: Allowed) -> Result<ParsedStanza, RegistrationError> {
     let fields = Fields::of(definition.value.clone(), &[])?;
     match definition.kind {
         DefinitionKind::Service => {
-            let Registration { id, service, checks } = catalog::own_service(fields, allowed)?;
-            Ok(ParsedStanza { service: Some((id, service)), checks })
+            let Registration { id, service, checks, unsupported } = catalog::own_service(fields, allowed)?;
+            Ok(ParsedStanza { service: Some((id, service)), checks, unsupported })
         }
         DefinitionKind::Check => {
-            let check = catalog::lone_check(fields, allowed)?;
-            Ok(ParsedStanza { service: None, checks: vec![check] })
+            let (check, unsupported) = catalog::lone_check(fields, allowed)?;
+            Ok(ParsedStanza { service: None, checks: vec![check], unsupported })
         }
     }
 }

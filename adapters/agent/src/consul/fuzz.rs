@@ -38,12 +38,12 @@ pub(crate) fn body(bytes: &[u8]) {
             }
         }
         1 => {
-            if let Ok(Ok(spec)) = fields().map(|fields| lone_check(fields, allowed)) {
+            if let Ok(Ok((spec, _))) = fields().map(|fields| lone_check(fields, allowed)) {
                 assert!(!spec.id.is_empty() && !spec.name.is_empty(), "a check without a name");
             }
         }
         2 => {
-            if let Ok((_, write)) = registration::read_write(body) {
+            if let Ok(registration::WriteRequest { write, .. }) = registration::read_write(body) {
                 assert!(!write.node.is_empty(), "a write about no node");
             }
         }

@@ -147,6 +147,11 @@ impl EventScript {
             .unwrap_or_else(|_| HandlerSpec::new(Action::Script(self.script.clone())))
     }
 
+    /// A warning about a target that is accepted only from the configuration.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.plan().action.address_problem()
+    }
+
     /// The handler's target, for display.
     pub(crate) fn shown(&self) -> String {
         self.plan().action.to_string()

@@ -6,9 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
-use url::Url;
 
-use crate::checks::http as web;
+use super::webhook::WebhookUrl;
 use crate::util::{duration, text};
 
 /// Keys of a handler that is written as an object.
@@ -27,7 +26,7 @@ pub(crate) enum Action {
     /// `/bin/sh -c` runs this.
     Script(String),
     /// A webhook, which receives the event by POST.
-    Http(Url),
+    Http(WebhookUrl),
     /// The listener on this Unix socket.
     Socket(PathBuf),
 }
@@ -56,16 +55,22 @@ impl Action {
     }
 
     fn http(url: &str) -> Result<Action, String> {
-        web::parse(url).map(Action::Http)
+        WebhookUrl::parse(url).map(Action::Http)
     }
 
     /// Its key in an object, and its value as it may be shown: without a password.
     fn shown(&self) -> (&'static str, String) {
         match self {
             Action::Script(script) => ("script", script.clone()),
-            Action::Http(url) => ("http", web::without_password(url.as_str())),
+            Action::Http(url) => ("http", url.shown()),
             Action::Socket(path) => ("socket", path.display().to_string()),
         }
+    }
+
+    /// The problem with a webhook whose IPv4 address is not in dotted decimal form.
+    pub(super) fn address_problem(&self) -> Option<String> {
+        let Action::Http(url) = self else { return None };
+        Some(format!("webhook '{self}': {}", url.nonstandard.as_ref()?))
     }
 
     /// What errors and the log call it at the beginning of a sentence.
@@ -162,7 +167,7 @@ impl HandlerSpec {
     pub(crate) fn object(&self) -> Map<String, Value> {
         let mut object = self.shown();
         if let Action::Http(url) = &self.action {
-            object.insert("http".to_owned(), url.as_str().into());
+            object.insert("http".to_owned(), url.text().into());
         }
         object
     }
@@ -170,7 +175,7 @@ impl HandlerSpec {
     /// The shortest text that parses back to this handler; for a plain script, the script itself.
     pub(super) fn text(&self) -> String {
         let plain = match &self.action {
-            Action::Http(url) => url.to_string(),
+            Action::Http(url) => url.text(),
             action => action.to_string(),
         };
         if HandlerSpec::parse(&plain).as_ref() == Ok(self) {

@@ -87,6 +87,9 @@ struct State {
 
 impl Queue {
     pub(super) fn new(plan: HandlerSpec, context: Arc<HandlerContext>) -> Queue {
+        if let Some(problem) = plan.action.address_problem() {
+            context.log.warn("agent", format_args!("{problem}"));
+        }
         let sink = match &plan.action {
             Action::Script(script) => EventSink::Script(script.clone()),
             Action::Http(url) => EventSink::Http(Webhook::new(url, ANSWER_MAX)),

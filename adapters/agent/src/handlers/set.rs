@@ -197,9 +197,12 @@ impl Handlers {
     /// Adds a client's handler until the agent exits. An existing one is left unchanged.
     ///
     /// # Errors
-    /// The filter is invalid, clients may not run programs, or there are too many handlers.
+    /// The filter or address is invalid, clients may not run programs, or there are too many handlers.
     pub(crate) fn add(&self, filter: &str, plan: &HandlerSpec) -> Result<Vec<Report>, String> {
         let entries = EventScript::list(filter, plan)?;
+        if let Some(problem) = plan.action.address_problem() {
+            return Err(problem);
+        }
         if self.lacks_catalog_for(&entries) {
             return Err(NO_CATALOG.to_owned());
         }

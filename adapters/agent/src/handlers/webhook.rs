@@ -9,18 +9,54 @@ use tidings_net::tls::Security;
 use url::{Position, Url};
 
 use super::outcome::Outcome;
+use crate::catalog::NonstandardIpv4;
 use crate::checks::http as web;
 use crate::util::output::OutputTail;
+
+/// A webhook's URL, which remembers a nonstandard IPv4 address as it was written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct WebhookUrl {
+    url: Url,
+    pub(super) nonstandard: Option<NonstandardIpv4>,
+}
+
+impl WebhookUrl {
+    pub(super) fn parse(text: &str) -> Result<WebhookUrl, String> {
+        Ok(WebhookUrl { url: web::parse(text)?, nonstandard: NonstandardIpv4::in_url(text) })
+    }
+
+    /// The text that parses back to this URL, including its password.
+    pub(super) fn text(&self) -> String {
+        let host = self
+            .nonstandard
+            .as_ref()
+            .map_or(&self.url[Position::BeforeHost..Position::AfterHost], |it| it.as_str());
+        format!("{}{host}{}", &self.url[..Position::BeforeHost], &self.url[Position::AfterHost..])
+    }
+
+    /// The text with the password masked.
+    pub(super) fn shown(&self) -> String {
+        let mut masked = self.clone();
+        if masked.url.password().is_some() && masked.url.set_password(Some("***")).is_err() {
+            return String::new();
+        }
+        masked.text()
+    }
+}
 
 /// A webhook's client and path. Connections are reused.
 pub(super) struct Webhook {
     client: Client,
     path: String,
+    /// An address that may belong to another host than the author meant, so nothing is sent to it.
+    ambiguous: Option<NonstandardIpv4>,
 }
 
 impl Webhook {
     /// Responses of more than `answer_max` bytes are errors.
-    pub(super) fn new(url: &Url, answer_max: usize) -> Webhook {
+    pub(super) fn new(target: &WebhookUrl, answer_max: usize) -> Webhook {
+        let (url, ambiguous) =
+            (&target.url, target.nonstandard.clone().filter(NonstandardIpv4::is_ambiguous));
         let host = url.host_str().unwrap_or_default();
         let port = url.port_or_known_default().unwrap_or_default();
         let security = (url.scheme() == "https").then(Security::default);
@@ -31,11 +67,14 @@ impl Webhook {
             let basic = HeaderValue::from_str(&web::basic(url)).expect("base64 fits a header");
             client = client.with_header(AUTHORIZATION, basic);
         }
-        Webhook { client, path: url[Position::BeforePath..Position::AfterQuery].to_owned() }
+        Webhook { client, path: url[Position::BeforePath..Position::AfterQuery].to_owned(), ambiguous }
     }
 
     /// Sends an event; the output is the response body.
     pub(super) async fn send(&self, body: Vec<u8>, timeout: Duration) -> Outcome {
+        if let Some(address) = &self.ambiguous {
+            return Outcome::failed(address.to_string());
+        }
         match self.client.send(Method::POST, &self.path, body, timeout).await {
             Ok(reply) => {
                 let failure = (!reply.status.is_success()).then(|| format!("status {}", reply.status));

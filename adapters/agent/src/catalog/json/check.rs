@@ -12,6 +12,7 @@ use super::node::{NodeEntry, node};
 use super::parts::{Entry, Texts, fields};
 use super::service::{ServiceEntry, service};
 use crate::catalog::SERF_HEALTH;
+use crate::catalog::definition::headers_and_extra;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -97,8 +98,12 @@ impl Serialize for Defined<'_> {
                 map.serialize_entry(name, &crate::util::duration::format(time))?;
             }
         }
-        if !it.header.is_empty() {
-            map.serialize_entry("Header", &Headers(&it.header))?;
+        let (headers, extra) = headers_and_extra(it);
+        if !headers.is_empty() {
+            map.serialize_entry("Header", &Headers(&headers))?;
+        }
+        for (name, value) in &extra {
+            map.serialize_entry(name, value)?;
         }
         if it.tls_skip_verify {
             map.serialize_entry("TLSSkipVerify", &true)?;
@@ -107,7 +112,7 @@ impl Serialize for Defined<'_> {
     }
 }
 
-struct Headers<'a>(&'a [(Text, Box<[Text]>)]);
+struct Headers<'a>(&'a [&'a (Text, Box<[Text]>)]);
 
 impl Serialize for Headers<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -35,6 +35,9 @@ async fn server() -> SocketAddr {
                     let port = addr.port();
                     format!("HTTP/1.1 302 X\r\nLocation: http://localhost:{port}/echo\r\n\r\n")
                 }
+                None if path == "/octal" => {
+                    format!("HTTP/1.1 302 X\r\nLocation: http://0177.0.0.1:{}/echo\r\n\r\n", addr.port())
+                }
                 None if path == "/loop" => "HTTP/1.1 307 X\r\nLocation: /loop\r\n\r\n".to_owned(),
                 None if path == "/silent" => {
                     // Leaves the connection open without responding.
@@ -56,7 +59,15 @@ async fn server() -> SocketAddr {
 }
 
 async fn get(url: &str) -> Outcome {
-    let request = Request { url, method: "", header: &[], body: "", trust: Trust::System, redirects: true };
+    let request = Request {
+        url,
+        method: "",
+        header: &[],
+        body: "",
+        trust: Trust::System,
+        server_name: "",
+        redirects: true,
+    };
     probe(&request, LONG, 4096).await
 }
 
@@ -106,6 +117,7 @@ async fn credentials_are_sent_only_to_the_host_of_the_url() {
             header: &header,
             body: "",
             trust: Trust::System,
+            server_name: "",
             redirects: true,
         };
         let output = probe(&request, LONG, 4096).await.output;
@@ -125,6 +137,7 @@ async fn a_request_is_sent_as_it_was_registered() {
         header: &header,
         body: "hello",
         trust: Trust::System,
+        server_name: "",
         redirects: true,
     };
     let output = probe(&request, LONG, 4096).await.output;
@@ -215,8 +228,15 @@ fn passwords_are_not_shown() {
 #[tokio::test]
 async fn a_redirect_that_is_not_followed_counts_itself() {
     let url = format!("http://{}/to", server().await);
-    let request =
-        Request { url: &url, method: "", header: &[], body: "", trust: Trust::System, redirects: false };
+    let request = Request {
+        url: &url,
+        method: "",
+        header: &[],
+        body: "",
+        trust: Trust::System,
+        server_name: "",
+        redirects: false,
+    };
     let outcome = probe(&request, LONG, 100).await;
     assert!(outcome.status == Health::Critical && outcome.output.contains("302 Found"), "{outcome:?}");
 }
@@ -225,8 +245,15 @@ async fn a_redirect_that_is_not_followed_counts_itself() {
 async fn what_is_read_of_an_answer_is_bounded() {
     let addr = server().await;
     let url = format!("http://{addr}/big");
-    let request =
-        Request { url: &url, method: "", header: &[], body: "", trust: Trust::System, redirects: true };
+    let request = Request {
+        url: &url,
+        method: "",
+        header: &[],
+        body: "",
+        trust: Trust::System,
+        server_name: "",
+        redirects: true,
+    };
     let outcome = probe(&request, LONG, 100).await;
     let expected = format!("HTTP GET {url}: 200 OK Output: {}", "x".repeat(100));
     assert_eq!(outcome, Outcome::new(Health::Passing, expected));
@@ -245,9 +272,40 @@ async fn a_failed_request_is_critical_with_its_reason() {
     let outcome = get(&format!("http://{addr}/nonsense")).await;
     assert!(outcome.output.contains("malformed HTTP response"), "{outcome:?}");
     let url = format!("http://{addr}/silent");
-    let request =
-        Request { url: &url, method: "HEAD", header: &[], body: "", trust: Trust::System, redirects: true };
+    let request = Request {
+        url: &url,
+        method: "HEAD",
+        header: &[],
+        body: "",
+        trust: Trust::System,
+        server_name: "",
+        redirects: true,
+    };
     let outcome = probe(&request, Duration::from_millis(100), 10).await;
     let words = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)";
     assert_eq!(outcome, Outcome::critical(format!("Head {url:?}: {words}")));
+}
+
+#[tokio::test]
+async fn an_ambiguous_ipv4_address_is_never_contacted() {
+    // In octal, 0177 is 127, so a URL parser would reach the server.
+    let port = server().await.port();
+    for (url, expected) in [
+        (format!("http://0177.0.0.1:{port}/echo"), Health::Critical),
+        (format!("http://127.0.0.1:{port}/octal"), Health::Critical),
+        (format!("http://127.0.0.001:{port}/echo"), Health::Passing),
+    ] {
+        let request = Request {
+            url: &url,
+            method: "",
+            header: &[],
+            body: "",
+            trust: Trust::System,
+            server_name: "",
+            redirects: true,
+        };
+        let Outcome { status, output } = probe(&request, LONG, 100).await;
+        assert_eq!(status, expected, "{output}");
+        assert_eq!(output.contains("not a standard IPv4 address"), expected == Health::Critical, "{output}");
+    }
 }

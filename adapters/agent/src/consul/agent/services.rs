@@ -16,9 +16,9 @@ use tidings_tokio::Error;
 use tokio::time::Instant;
 
 use crate::access::{Caller, Denied, Level, Resource};
-use crate::catalog::decode::{DecodeError, Fields};
+use crate::catalog::decode::Fields;
 use crate::catalog::registration::{self, RegistrationError};
-use crate::catalog::{Watch, json, warnings};
+use crate::catalog::{Watch, json, unsupported, warnings};
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize;
 use crate::consul::catalog::reading::ListFilter;
@@ -59,10 +59,10 @@ pub(crate) fn refusal(api: &ConsulApi, error: &RegistryError) -> Response {
 
 pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
-    let registration::Registration { id, service, checks } =
+    let registration::Registration { id, service, checks, unsupported } =
         registration::own_service(fields, api.registry.allowed)?;
     let replace_checks = request.params.get("replace-existing-checks").is_some_and(is_on);
-    let warnings = warnings(&service);
+    let warnings = [registration::reject(unsupported)?, warnings(&service)].concat();
     let answer =
         run_command(api, &request.caller, RegistryCommand::Register { id, service, checks, replace_checks })
             .await;
@@ -87,7 +87,8 @@ fn is_on(text: &str) -> bool {
 
 pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
-    let spec = registration::lone_check(fields, api.registry.allowed)?;
+    let (spec, unsupported) = registration::lone_check(fields, api.registry.allowed)?;
+    registration::reject(unsupported)?;
     Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec)).await)
 }
 
@@ -131,13 +132,14 @@ async fn update_status(api: &ConsulApi, request: &Request, status: Health, outpu
 }
 
 /// Parses the status and output of a check update.
-pub(crate) fn read_report(body: &[u8]) -> Result<(String, String), DecodeError> {
+pub(crate) fn read_report(body: &[u8]) -> Result<(String, String), RegistrationError> {
     let mut fields = Fields::parse(body)?;
+    registration::reject(unsupported::scope(&mut fields))?;
     Ok((fields.text(&["Status"])?, fields.text(&["Output"])?))
 }
 
 pub(crate) async fn update_check(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let (word, output) = read_report(&request.body).map_err(RegistrationError::Body)?;
+    let (word, output) = read_report(&request.body)?;
     let status =
         Health::from_word(&word).ok_or_else(|| Response::bad(format!("Invalid check status: '{word}'")))?;
     Ok(update_status(api, request, status, output).await)

@@ -10,7 +10,7 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::{Service, Text};
 
 use crate::access::{Caller, Denied, Level, Need, Resource};
-use crate::catalog::SERF_HEALTH;
+use crate::catalog::{SERF_HEALTH, base_action};
 use crate::consul::api::ConsulApi;
 use crate::lookup::node_named;
 
@@ -130,11 +130,7 @@ impl<'a> RegistryAuthorizer<'a> {
     fn put_spec(&self, spec: &CheckSpec, instance: &str) -> Result<(), Denied> {
         self.put_check(self.own, &spec.id, instance)?;
         let Probe::Run { action, .. } = &spec.probe else { return Ok(()) };
-        let mut action = &**action;
-        while let Action::Tuned { action: inner, .. } = action {
-            action = inner;
-        }
-        match action {
+        match base_action(action) {
             Action::Script { .. } => self.caller.check(Need::Write(Resource::Agent), ""),
             // Its output quotes the checks that it follows.
             Action::Alias { node, service } => {

@@ -9,12 +9,13 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::{Service, Text};
 
 use crate::access::{Level, Resource};
-use crate::catalog::decode::{DecodeError, Fields, positive};
-use crate::catalog::registration::{self, Allowed, RegistrationError};
-use crate::catalog::{warning_of, warnings};
+use crate::catalog::decode::Fields;
+use crate::catalog::registration::{self, Allowed, RegistrationError, reject};
+use crate::catalog::{definition, unsupported, warning_of, warnings};
 use crate::consul::agent::services::{run_command, warned};
 use crate::consul::api::ConsulApi;
 use crate::consul::remote_dc;
+use crate::util::quote::Quoted;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
@@ -23,15 +24,42 @@ fn refused(message: &str) -> RegistrationError {
 }
 
 pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let (datacenter, write) = read_write(&request.body)?;
+    let WriteRequest { datacenter, mut write, skip_node_update, warnings: mut all } =
+        read_write(&request.body)?;
     api.check_datacenter(&datacenter)?;
-    let write = Write { node: api.lookups.canonical_name(write.node), ..write };
-    let service = write.service.iter().flat_map(|(_, service)| warnings(service));
-    let warnings = write.info.iter().filter_map(|info| warning_of(&info.address)).chain(service).collect();
-    Ok(warned(
-        api,
-        true_on_success(run_command(api, &request.caller, RegistryCommand::Write(write)).await),
-        warnings,
+    if skip_node_update {
+        // A catalog that is still incomplete would make an existing node look new.
+        api.catalog.synced().await;
+        api.catalog.refresh();
+    }
+    write.node = api.lookups.canonical_name(write.node);
+    if skip_node_update {
+        keep_existing_node(api, &mut write);
+    }
+    all.extend(write.info.iter().filter_map(|info| warning_of(&info.address)));
+    all.extend(write.service.iter().flat_map(|(_, service)| warnings(service)));
+    all.extend(lost_definition(api, &write));
+    let answer = run_command(api, &request.caller, RegistryCommand::Write(write)).await;
+    Ok(warned(api, true_on_success(answer), all))
+}
+
+/// Makes a write leave its node unchanged, if the node exists.
+fn keep_existing_node(api: &ConsulApi, write: &mut Write) {
+    let catalog = api.catalog.catalog();
+    let Some(node) = catalog.node(&write.node) else { return };
+    // This agent takes over an external node whose owner is gone, and needs the node's record for that.
+    let has_owner = catalog.node(node.owner()).is_some_and(|it| it.membership() == Some(Health::Passing));
+    write.info = node.info().filter(|_| node.membership().is_none() && !has_owner).cloned();
+}
+
+/// A warning if a write has a check definition for a member, whose agent stores only the definitions that it runs.
+fn lost_definition(api: &ConsulApi, write: &Write) -> Option<String> {
+    let (id, _) = write.checks.iter().find(|(_, check)| check.definition.is_some())?;
+    api.catalog.catalog().node(&write.node)?.membership()?;
+    Some(format!(
+        "the Definition of check {} is not stored, because node {} runs an agent; register the check with that agent",
+        Quoted(id),
+        Quoted(&write.node)
     ))
 }
 
@@ -60,21 +88,31 @@ fn true_on_success(answer: Response) -> Response {
     }
 }
 
-/// Parses the datacenter and the write.
-pub(crate) fn read_write(body: &[u8]) -> Result<(String, Write), RegistrationError> {
+/// The body of a registration.
+pub(crate) struct WriteRequest {
+    datacenter: String,
+    pub(crate) write: Write,
+    /// The node's fields apply only if the node does not exist yet.
+    skip_node_update: bool,
+    warnings: Vec<String>,
+}
+
+pub(crate) fn read_write(body: &[u8]) -> Result<WriteRequest, RegistrationError> {
     let mut fields = Fields::parse(body)?;
     let (id, node, address) = (fields.text(&["ID"])?, fields.text(&["Node"])?, fields.text(&["Address"])?);
     let datacenter = fields.text(&["Datacenter"])?;
     let tagged = fields.pairs(&["TaggedAddresses", "tagged_addresses"])?;
     let meta = fields.pairs(&["NodeMeta", "node_meta"])?;
     let service = fields.object(&["Service"])?;
-    let skip = fields.boolean(&["SkipNodeUpdate"])?;
+    let skip = fields.boolean(&["SkipNodeUpdate", "skip_node_update"])?;
     let mut checks = fields.objects(&["Check"])?;
     checks.extend(fields.objects(&["Checks"])?);
     for unused in [&["Token"], &["WriteRequest"], &["Entry"], &["EnterpriseMeta"]] {
         fields.take(unused);
     }
-    fields.done(&["Namespace", "Partition", "Locality", "PeerName"])?;
+    reject(unsupported::scope(&mut fields))?;
+    reject(unsupported::locality(&mut fields))?;
+    fields.done(&[])?;
     if node.is_empty() {
         return Err(refused("Must provide node"));
     }
@@ -92,9 +130,14 @@ pub(crate) fn read_write(body: &[u8]) -> Result<(String, Write), RegistrationErr
         datacenter: datacenter.as_str().into(),
         ..NodeInfo::default()
     });
-    let service = service.map(external_service).transpose()?;
-    let checks = checks.into_iter().map(external_check).collect::<Result<_, RegistrationError>>()?;
-    Ok((datacenter, Write { node: node.as_str().into(), info, service, checks }))
+    let mut warnings = Vec::new();
+    let service = service.map(|fields| external_service(fields, &mut warnings)).transpose()?;
+    let checks = checks
+        .into_iter()
+        .map(|fields| external_check(fields, &node))
+        .collect::<Result<_, RegistrationError>>()?;
+    let write = Write { node: node.as_str().into(), info, service, checks };
+    Ok(WriteRequest { datacenter, write, skip_node_update: skip, warnings })
 }
 
 /// An ID of a node is a UUID or empty.
@@ -115,7 +158,10 @@ fn check_id(id: &str) -> Result<(), RegistrationError> {
 
 /// Parses a service as for an agent, except that the name has another key, and zero weights (which clients send for
 /// none) mean the defaults.
-fn external_service(mut fields: Fields) -> Result<(Text, Service), RegistrationError> {
+fn external_service(
+    mut fields: Fields,
+    warnings: &mut Vec<String>,
+) -> Result<(Text, Service), RegistrationError> {
     let name = fields.text(&["Service", "Name"])?;
     let weights = fields.object(&["Weights"])?.filter(|weights| !weights.is_blank());
     let mut map = fields.into_map();
@@ -134,15 +180,17 @@ fn external_service(mut fields: Fields) -> Result<(Text, Service), RegistrationE
         RegistrationError::Status => RegistrationError::Refused(bad.in_a_file()),
         other => other,
     })?;
-    let tagged = read.service.tagged_addresses;
-    // Only agents add the per-family tagged addresses.
-    let given = |name: &Text| !matches!(&**name, "lan_ipv4" | "wan_ipv4" | "lan_ipv6" | "wan_ipv6");
-    let tagged_addresses = tagged.into_iter().filter(|(name, _)| given(name)).collect();
-    Ok((read.id, Service { tagged_addresses, ..read.service }))
+    if !read.checks.is_empty() {
+        return Err(RegistrationError::Invalid(
+            "Check and Checks are not supported inside Service: put them next to Service, with its ID as ServiceID".into(),
+        ));
+    }
+    warnings.extend(reject(read.unsupported)?);
+    Ok((read.id, read.service))
 }
 
 /// Parses a check. The owner fills in the name and tags of its instance.
-fn external_check(mut fields: Fields) -> Result<(Text, Check), RegistrationError> {
+fn external_check(mut fields: Fields, node: &str) -> Result<(Text, Check), RegistrationError> {
     let (id, name) = (fields.text(&["CheckID", "ID", "check_id"])?, fields.text(&["Name"])?);
     let id = if id.is_empty() { name.clone() } else { id };
     let status = match &*fields.text(&["Status"])? {
@@ -153,13 +201,25 @@ fn external_check(mut fields: Fields) -> Result<(Text, Check), RegistrationError
     let service_id = fields.text(&["ServiceID", "service_id"])?;
     let (notes, output) = (fields.text(&["Notes"])?, fields.text(&["Output"])?);
     let given = fields.text(&["Type"])?;
-    let definition = fields.object(&["Definition"])?.map(definition).transpose()?;
-    let definition = definition.filter(|it| **it != Definition::default());
-    let kind = if given.is_empty() { definition.as_deref().map_or("", kind_of) } else { &given };
+    let definition = fields.object(&["Definition"])?.map(definition::read).transpose()?;
+    let definition = definition.filter(|it| *it != Definition::default()).map(Box::new);
+    let kind = if given.is_empty() { definition.as_deref().map_or("", definition::kind) } else { &given };
     let service_name = fields.text(&["ServiceName", "service_name"])?;
     let tags = fields.texts(&["ServiceTags", "service_tags"])?;
+    let named = fields.text(&["Node"])?;
+    reject(unsupported::scope(&mut fields))?;
+    reject(unsupported::exposed_port(&mut fields))?;
+    // Responses have these fields, and clients send them back. Consul copies the durations from the definition.
+    fields.done_or_empty(&["CreateIndex", "ModifyIndex", "Interval", "Timeout", "EnterpriseMeta"])?;
     if id.is_empty() {
         return Err(refused("Must provide check ID or name"));
+    }
+    if !named.is_empty() && named.to_lowercase() != node.to_lowercase() {
+        return Err(RegistrationError::Invalid(format!(
+            "Invalid check: its Node {} does not match the registration's Node {}",
+            Quoted(&named),
+            Quoted(node)
+        )));
     }
     let check = Check {
         name: name.as_str().into(),
@@ -175,43 +235,15 @@ fn external_check(mut fields: Fields) -> Result<(Text, Check), RegistrationError
     Ok((id.as_str().into(), check))
 }
 
-/// Infers a check's type from its definition.
-fn kind_of(definition: &Definition) -> &'static str {
-    match definition {
-        it if it.interval.is_zero() => "",
-        it if !it.http.is_empty() => "http",
-        it if !it.tcp.is_empty() => "tcp",
-        _ => "",
-    }
-}
-
-fn definition(mut fields: Fields) -> Result<Box<Definition>, DecodeError> {
-    let text = |text: String| Text::from(text.as_str());
-    let header = fields.lists(&["Header"])?;
-    let header =
-        header.into_iter().map(|(name, values)| (text(name), values.into_iter().map(text).collect()));
-    Ok(Box::new(Definition {
-        header: header.collect(),
-        http: text(fields.text(&["HTTP"])?),
-        method: text(fields.text(&["Method"])?),
-        body: text(fields.text(&["Body"])?),
-        tls_skip_verify: fields.boolean(&["TLSSkipVerify", "tls_skip_verify"])?,
-        tcp: text(fields.text(&["TCP"])?),
-        interval: positive(fields.nanos(&["Interval", "IntervalDuration", "interval"])?),
-        timeout: positive(fields.nanos(&["Timeout", "TimeoutDuration", "timeout"])?),
-        deregister_after: positive(fields.nanos(&[
-            "DeregisterCriticalServiceAfter",
-            "DeregisterCriticalServiceAfterDuration",
-            "deregister_critical_service_after",
-        ])?),
-    }))
-}
-
 /// Parses the datacenter and the removal.
 pub(crate) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationError> {
     let mut fields = Fields::parse(body)?;
     let (datacenter, node) = (fields.text(&["Datacenter"])?, fields.text(&["Node"])?);
-    let (service, check) = (fields.text(&["ServiceID"])?, fields.text(&["CheckID"])?);
+    let (service, check) =
+        (fields.text(&["ServiceID", "service_id"])?, fields.text(&["CheckID", "check_id"])?);
+    reject(unsupported::scope(&mut fields))?;
+    // Ignoring a misspelled ServiceID or CheckID would remove the whole node.
+    fields.done_or_empty(&["Address", "Token", "WriteRequest", "EnterpriseMeta"])?;
     if node.is_empty() {
         return Err(refused("Must provide node"));
     }

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
-use tidings_core::registry::catalog::Catalog;
+use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
 use crate::access::{Caller, Level, Resource};
-use crate::catalog::decode::{DecodeError, Fields};
-use crate::catalog::{RegistrationError, json as shown};
+use crate::catalog::decode::{DecodeError, Fields, Names};
+use crate::catalog::{RegistrationError, json as shown, unsupported};
 use crate::consul::agent::services::{refusal, run_command};
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::registry::RegistryAuthorizer;
@@ -29,7 +29,7 @@ pub(crate) struct Step {
     kind: Kind,
     verb: String,
     node: String,
-    /// The ID of the service or check.
+    /// The ID of the node, service or check.
     id: String,
     /// The record to write.
     object: Map<String, Value>,
@@ -55,13 +55,26 @@ pub(crate) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
     })?;
     let object = object.unwrap_or_default().into_map();
     let mut names = Fields::from_map(object.clone());
+    if let Some(found) = [&mut outer, &mut names].into_iter().flat_map(unsupported::scope).next() {
+        return Err(DecodeError::Json(found.to_string()));
+    }
+    outer.done_or_empty(&[])?;
     let index = names.number(&["ModifyIndex"])?.unwrap_or(0).max(0).unsigned_abs();
     let node = if kind == Kind::Service { of_service } else { names.text(&["Node"])? };
-    let id = match kind {
-        Kind::Node => String::new(),
-        Kind::Service => names.text(&["ID"])?,
-        Kind::Check => names.text(&["CheckID"])?,
+    let (id_field, name_field): (Names, Names) = match kind {
+        Kind::Node => (&["ID"], &[]),
+        Kind::Service => (&["ID"], &["Service", "Name"]),
+        Kind::Check => (&["CheckID", "ID", "check_id"], &["Name"]),
     };
+    let mut id = names.text(id_field)?;
+    match &*verb {
+        "set" | "cas" if id.is_empty() => id = names.text(name_field)?,
+        // A deregistration without an ID would remove the whole node.
+        "delete" | "delete-cas" if id.is_empty() && kind != Kind::Node => {
+            return Err(DecodeError::Json(format!("the {verb} operation needs the field {}", id_field[0])));
+        }
+        _ => {}
+    }
     Ok(Some(Step { kind, verb, node, id, object, index }))
 }
 
@@ -69,6 +82,25 @@ impl Step {
     /// Adopts the catalog's letter case of the node's name.
     pub(crate) fn resolve_node(&mut self, api: &ConsulApi) {
         self.node = api.lookups.canonical_name(self.node.as_str().into()).to_string();
+    }
+
+    /// Finds the node that an operation names by ID. As in Consul, the ID takes precedence over the name only for `get`.
+    fn resolve_node_id(&mut self, caller: &Caller, catalog: &Catalog) {
+        if self.kind != Kind::Node || self.id.is_empty() || self.writes() && !self.node.is_empty() {
+            return;
+        }
+        let has_id = |node: &&Node| node.info().is_some_and(|info| info.id.eq_ignore_ascii_case(&self.id));
+        // An error about the operation would show the name of a hidden node.
+        let found = catalog
+            .nodes()
+            .filter(has_id)
+            .find(|node| caller.may(Level::Read, Resource::Node, &**node.name()));
+        match found {
+            Some(node) => self.node = node.name().to_string(),
+            // The ID stands in for the name, so that the error says which node does not exist.
+            None if !self.writes() => self.node.clone_from(&self.id),
+            None => {}
+        }
     }
 
     pub(crate) fn writes(&self) -> bool {
@@ -111,6 +143,7 @@ pub(crate) fn authorize(
     steps: &mut Vec<(usize, Step)>,
 ) -> Vec<(usize, String)> {
     let catalog = api.catalog.catalog();
+    steps.iter_mut().for_each(|(_, step)| step.resolve_node_id(caller, &catalog));
     steps.retain(|(_, step)| step.writes() || sees(caller, &catalog, step));
     let mut authorizer = RegistryAuthorizer::new(caller, &catalog, api.name());
     let refused = steps.iter().filter(|(_, step)| step.writes()).filter_map(|(at, step)| {
@@ -182,12 +215,15 @@ fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Registrat
     let first = &batch[0].1;
     Ok(match &*first.verb {
         "set" | "cas" => {
-            Some(RegistryCommand::Write(read_write(json!(written(batch)).to_string().as_bytes())?.1))
+            Some(RegistryCommand::Write(read_write(json!(written(batch)).to_string().as_bytes())?.write))
         }
         "delete" | "delete-cas" => {
-            let id_name = if first.kind == Kind::Service { "ServiceID" } else { "CheckID" };
-            let body = json!({ "Node": first.node, id_name: first.id }).to_string();
-            Some(RegistryCommand::Erase(read_erase(body.as_bytes())?.1))
+            let body = match first.kind {
+                Kind::Node => json!({ "Node": first.node }),
+                Kind::Service => json!({ "Node": first.node, "ServiceID": first.id }),
+                Kind::Check => json!({ "Node": first.node, "CheckID": first.id }),
+            };
+            Some(RegistryCommand::Erase(read_erase(body.to_string().as_bytes())?.1))
         }
         _ => None,
     })

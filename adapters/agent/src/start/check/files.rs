@@ -14,6 +14,7 @@ use tidings_core::{Restored, Time, store};
 use tidings_net::tls;
 
 use super::findings::Findings;
+use crate::catalog::base_action;
 use crate::config::{AgentConfig, StoreConfig};
 use crate::consul;
 use crate::persist::DataError;
@@ -148,7 +149,7 @@ fn check_programs(config: &AgentConfig, found: &mut Findings) {
     let handlers = config.live.handlers.iter();
     let handlers = handlers.filter_map(|it| it.script.split_whitespace().next().filter(is_plain));
     let checks = config.live.defined.checks.values().filter_map(|check| match &check.probe {
-        Probe::Run { action, .. } => match &**action {
+        Probe::Run { action, .. } => match base_action(action) {
             Action::Script { args } => args.first().map(String::as_str),
             _ => None,
         },

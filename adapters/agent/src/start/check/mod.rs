@@ -8,7 +8,6 @@ mod user;
 use self::findings::Findings;
 use self::user::ServiceUser;
 use super::report;
-use crate::catalog;
 use crate::config::{AgentConfig, Flags, Settings, StoreConfig, resolve};
 use crate::daemon::config_services;
 use crate::daemon::main_loop::Outputs;
@@ -24,7 +23,7 @@ pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
     let out = &outputs.out;
     let Findings { warnings, problems } = examine(flags);
     for warning in &warnings {
-        out.headline(warning);
+        out.warning(warning);
     }
     for (problem, hint) in &problems {
         report(outputs, problem, hint.clone());
@@ -141,7 +140,7 @@ fn check_definitions(config: &AgentConfig, found: &mut Findings) {
     {
         found.add(&problem, None);
     }
-    for warning in config.live.defined.services.values().flat_map(catalog::warnings).take(PROBLEMS_MAX) {
+    for warning in config.live.defined.warnings().take(PROBLEMS_MAX) {
         found.warn(&format!("Warning: {warning}"));
     }
 }

@@ -10,8 +10,9 @@ use tidings_client::socket_path;
 use tidings_core::registry::check::{Action, Probe};
 
 use super::findings::Findings;
+use crate::catalog::base_action;
 use crate::checks::http;
-use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
+use crate::config::{AgentConfig, HttpConfig, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::start::address::{self, IpVersions};
 use crate::start::{Interface, StartError, check_start_join};
 use crate::util::errors::reason;
@@ -73,7 +74,8 @@ fn listeners(config: &AgentConfig, found: &mut Findings) -> Vec<(&'static str, S
     let all = [
         ("bind", Some(config.bind)),
         ("rpc_addr", rpc),
-        ("http_addr", registry.http.as_ref().filter(|it| it.rules.socket().is_none()).map(|it| it.addr)),
+        ("http_addr", registry.http.as_ref().and_then(HttpConfig::http_addr)),
+        ("https_addr", registry.http.as_ref().and_then(HttpConfig::https_addr)),
         ("rest_addr", registry.rest.as_ref().map(|it| it.addr)),
         ("dns_addr", registry.dns.as_ref().map(|it| it.addr)),
         ("wan_bind", registry.wan.gateway.as_ref().map(|it| it.bind)),
@@ -129,7 +131,7 @@ fn look_up(member: &str) -> Result<(), String> {
     }
 }
 
-/// Warns about health checks whose target can never be reached. A target may contain a password, so it is not quoted.
+/// Warns about health checks and webhooks with an invalid target. A target may contain a password, so it is not quoted.
 pub(super) fn check_probes(config: &AgentConfig, found: &mut Findings) {
     for check in config.live.defined.checks.values() {
         if let Probe::Run { action, .. } = &check.probe
@@ -138,16 +140,21 @@ pub(super) fn check_probes(config: &AgentConfig, found: &mut Findings) {
             found.warn(&format!("Warning: check \"{}\" can never pass: {problem}", check.id));
         }
     }
+    for warning in config.live.handlers.iter().filter_map(|handler| handler.warning()) {
+        found.warn(&format!("Warning: {warning}"));
+    }
 }
 
 fn invalid_target(action: &Action) -> Option<&'static str> {
     let has_port = |addr: &str| addr.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    match action {
-        Action::Tuned { action, .. } => invalid_target(action),
+    match base_action(action) {
         Action::Http { url, .. } if http::parse(url).is_err() => {
             Some("the 'http' field must be an http:// or https:// URL")
         }
-        Action::Tcp { address } if !has_port(address) => Some("'tcp' must be HOST:PORT"),
+        Action::Tcp { address } | Action::TcpTls { address, .. } if !has_port(address) => {
+            Some("'tcp' must be HOST:PORT")
+        }
+        Action::Udp { address } if !has_port(address) => Some("'udp' must be HOST:PORT"),
         _ => None,
     }
 }
