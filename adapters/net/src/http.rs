@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
-use hyper::body::Body as _;
+use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use thiserror::Error;
@@ -43,6 +43,35 @@ pub struct Reply {
     pub headers: HeaderMap,
     /// All of its body.
     pub body: Bytes,
+}
+
+/// A response whose body is read as it arrives. Dropping it closes its connection.
+#[derive(Debug)]
+pub struct StreamingReply {
+    response: Response<Incoming>,
+    /// Keeps the connection open.
+    _sender: SendRequest<Full<Bytes>>,
+}
+
+impl StreamingReply {
+    /// The response's status.
+    #[must_use]
+    pub fn status(&self) -> StatusCode {
+        self.response.status()
+    }
+
+    /// The next part of the body, or `None` at its end. Cancel-safe.
+    ///
+    /// # Errors
+    /// The connection broke.
+    pub async fn chunk(&mut self) -> Result<Option<Bytes>, HttpError> {
+        while let Some(frame) = self.response.body_mut().frame().await {
+            if let Ok(data) = frame.map_err(|error| HttpError::Protocol(error.into()))?.into_data() {
+                return Ok(Some(data));
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// Why a request has no response. Only after `Dial` and `Tls` is it certain that the server has not executed it.
@@ -142,6 +171,52 @@ impl Client {
         response.await.unwrap_or_else(|_| Err(HttpError::Timeout(self.0.addr.clone())))
     }
 
+    /// Like [`send`](Self::send), but waits only for the response's headers. The body has no time or size limit.
+    ///
+    /// # Errors
+    /// There is no response. The request may have been executed nevertheless.
+    pub async fn stream(
+        &self,
+        method: Method,
+        path: &str,
+        body: impl Into<Bytes>,
+        time_limit: Duration,
+    ) -> Result<StreamingReply, HttpError> {
+        let started = timeout(time_limit, self.start(method, path, body.into(), time_limit)).await;
+        let (sender, response) = started.map_err(|_| HttpError::Timeout(self.0.addr.clone()))??;
+        Ok(StreamingReply { response, _sender: sender })
+    }
+
+    /// Sends a request, and waits for the response's headers.
+    async fn start(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+        time_limit: Duration,
+    ) -> Result<(SendRequest<Full<Bytes>>, Response<Incoming>), HttpError> {
+        let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
+        let mut request = Request::builder().method(method).uri(path).header("host", host);
+        if let Some(headers) = request.headers_mut() {
+            headers.extend(self.0.headers.clone());
+        }
+        let mut request = request.body(Full::new(body)).map_err(|error| HttpError::Protocol(error.into()))?;
+        loop {
+            let (mut sender, is_new) = match self.idle() {
+                Some(sender) => (sender, false),
+                None => (self.connect(Instant::now() + time_limit).await?, true),
+            };
+            match sender.try_send_request(request).await {
+                Ok(response) => return Ok((sender, response)),
+                Err(mut error) => match error.take_message() {
+                    // The server had closed it, and has seen nothing of this request.
+                    Some(unsent) if !is_new => request = unsent,
+                    _ => return Err(self.classify(error.into_error())),
+                },
+            }
+        }
+    }
+
     async fn exchange(
         &self,
         method: Method,
@@ -149,26 +224,7 @@ impl Client {
         body: Bytes,
         time_limit: Duration,
     ) -> Result<Reply, HttpError> {
-        let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
-        let mut request = Request::builder().method(method).uri(path).header("host", host);
-        if let Some(headers) = request.headers_mut() {
-            headers.extend(self.0.headers.clone());
-        }
-        let mut request = request.body(Full::new(body)).map_err(|error| HttpError::Protocol(error.into()))?;
-        let (mut sender, response) = loop {
-            let (mut sender, is_new) = match self.idle() {
-                Some(sender) => (sender, false),
-                None => (self.connect(Instant::now() + time_limit).await?, true),
-            };
-            match sender.try_send_request(request).await {
-                Ok(response) => break (sender, response),
-                Err(mut error) => match error.take_message() {
-                    // The server had closed it, and has seen nothing of this request.
-                    Some(unsent) if !is_new => request = unsent,
-                    _ => return Err(self.classify(error.into_error())),
-                },
-            }
-        };
+        let (mut sender, response) = self.start(method, path, body, time_limit).await?;
         let (head, body) = response.into_parts();
         let max = self.0.answer_max;
         let too_large = || HttpError::TooLarge { addr: self.0.addr.clone(), max };

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use clap::Parser;
-use tidings_client::Client;
 
+use super::connection::client::Client;
 use super::connection::rpc::{self, RpcFlags};
 use super::format::Format;
 use super::terminal::{Failure, Terminal};

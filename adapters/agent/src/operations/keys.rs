@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidings_client::protocol::KeyResponse;
 use tidings_core::{CommandError, KeyCommand, KeyReport};
 use tidings_tokio::Error;
 
@@ -45,6 +46,20 @@ impl From<KeyReport> for Report {
             messages: report.messages.into_iter().collect(),
             keys: report.keys.into_iter().collect(),
             primary_keys: report.primary_keys.into_iter().collect(),
+        }
+    }
+}
+
+impl Report {
+    /// The report as RPC sends it, which is without the error.
+    pub(crate) fn into_response(self, is_list: bool) -> KeyResponse {
+        let number = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
+        KeyResponse {
+            keys: is_list.then(|| self.keys.into_iter().map(|(key, nodes)| (key, number(nodes))).collect()),
+            messages: self.messages,
+            num_err: number(self.num_err),
+            num_nodes: number(self.num_nodes),
+            num_resp: number(self.num_resp),
         }
     }
 }

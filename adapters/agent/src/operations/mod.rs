@@ -5,6 +5,7 @@
 //! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Response, OperationError>`.
 
 pub(crate) mod announce;
+pub(crate) mod apps;
 pub(crate) mod authorize;
 pub(crate) mod datacenters;
 pub(crate) mod examine;
@@ -12,7 +13,7 @@ pub(crate) mod handlers;
 pub(crate) mod keys;
 pub(crate) mod members;
 mod operator;
-mod payload;
+pub(crate) mod payload;
 mod process;
 pub(crate) mod remove;
 mod serf;
@@ -32,9 +33,9 @@ pub(crate) use self::keys::Report as KeyReport;
 pub(crate) use self::operator::{Lines, OperationError, Operator};
 pub(crate) use self::process::Process;
 pub use self::process::ReloadRequest;
-pub(crate) use self::serf::MemberList;
+pub(crate) use self::serf::{Located, Member, MemberList};
 use crate::access::Need::{self, InHandler, Read, Sees, Write};
-use crate::access::Resource::{self, Agent, Keyring, Node};
+use crate::access::Resource::{self, Agent, Keyring, Node, Service};
 
 /// A complete response.
 pub(crate) struct Done {
@@ -104,6 +105,8 @@ const OPERATIONS: &[Operation] = &[
         run: Run::Once(|operator, _| Box::pin(leave(operator))),
     },
     operation!(POST "list-keys", Read(Keyring), keys::list),
+    operation!(GET "list-microapps", Sees(&[Service]), apps::list),
+    operation!(GET "list-routers", Sees(&[Service]), apps::routers),
     operation!(GET "members", Sees(&[Node]), serf::members),
     operation!(GET LINES "monitor", Read(Agent), streams::monitor),
     operation!(POST LINES "query", InHandler, streams::query),
@@ -114,6 +117,7 @@ const OPERATIONS: &[Operation] = &[
     operation!(POST "respond", InHandler, serf::respond),
     operation!(GET "stats", Read(Agent), serf::stats),
     operation!(GET LINES "stream", InHandler, streams::stream),
+    operation!(POST "sync-routers", Write(Agent), apps::sync),
     operation!(POST "tags", Write(Agent), serf::tags),
     operation!(GET "traffic", Read(Agent), traffic::run),
     operation!(POST "use-key", Write(Keyring), keys::r#use),

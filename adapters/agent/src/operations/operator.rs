@@ -1,6 +1,6 @@
 //! What every operation receives, and how it fails.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use super::examine::store::RecentFinding;
 use super::process::Process;
 use crate::access::{Caller, Denied};
+use crate::blued::Blued;
 use crate::control::Control;
 use crate::event_hub::Hub;
 use crate::federation::Federation;
@@ -25,6 +26,8 @@ pub(crate) struct Operator {
     pub(crate) process: Process,
     pub(crate) federation: Federation,
     pub(crate) store_finding: RecentFinding,
+    /// Set once the REST API for apps has started.
+    pub(crate) blued: Arc<OnceLock<Blued>>,
     /// The client for which an operation runs. The servers set it for each request.
     pub(crate) caller: Caller,
 }

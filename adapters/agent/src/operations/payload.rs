@@ -11,7 +11,7 @@ use super::operator::OperationError;
 ///
 /// # Errors
 /// Both are set, or the base64 is invalid.
-pub(super) fn read(text: String, base64: &str) -> Result<Bytes, OperationError> {
+pub(crate) fn read(text: String, base64: &str) -> Result<Bytes, OperationError> {
     match (text.is_empty(), base64.is_empty()) {
         (_, true) => Ok(text.into()),
         (true, false) => STANDARD
@@ -25,7 +25,7 @@ pub(super) fn read(text: String, base64: &str) -> Result<Bytes, OperationError> 
 }
 
 /// Puts bytes into a record.
-pub(super) fn attach(mut record: Value, payload: &[u8]) -> Value {
+pub(crate) fn attach(mut record: Value, payload: &[u8]) -> Value {
     match str::from_utf8(payload) {
         Ok(text) => record["payload"] = text.into(),
         Err(_) => record["payload_base64"] = STANDARD.encode(payload).into(),

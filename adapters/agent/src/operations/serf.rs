@@ -175,19 +175,26 @@ pub(super) struct Node {
     node: String,
 }
 
-#[derive(Debug, Serialize)]
-pub(super) struct Located {
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Located {
     /// `None`: the member has no known coordinate.
     coord: Option<Coordinate>,
 }
 
 /// All in seconds, the error excepted.
-#[derive(Debug, Serialize)]
-pub(super) struct Coordinate {
+#[derive(Debug, Serialize, Deserialize)]
+struct Coordinate {
     vec: Vec<f64>,
     height: f64,
     adjustment: f64,
     error: f64,
+}
+
+impl From<Located> for Option<protocol::Coordinate> {
+    fn from(located: Located) -> Self {
+        let Coordinate { vec, height, adjustment, error } = located.coord?;
+        Some(protocol::Coordinate { adjustment, error, height, vec })
+    }
 }
 
 pub(super) async fn coordinate(operator: Operator, request: Node) -> Result<Located, OperationError> {

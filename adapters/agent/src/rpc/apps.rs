@@ -1,13 +1,9 @@
 //! The commands about apps and routers (`adapters/agent/docs/rpc.md#apps-and-routers`).
 
-use tidings_client::protocol::{Message as _, MicroApp, Request};
+use tidings_client::protocol::{Message as _, Request};
 
 use super::connection::Connection;
-use crate::access::{Caller, Level, Resource};
-use crate::blued::Blued;
-
-/// The error if the REST interface is off.
-const OFF: &str = "the REST API for apps is not enabled on this agent; start it with -rest-addr";
+use crate::operations::apps::{OFF, visible_apps, visible_routers};
 
 impl Connection<'_> {
     /// Handles a command. Clients always read a list after the header, so one is sent even with an error.
@@ -16,12 +12,14 @@ impl Connection<'_> {
         let mut body = Vec::new();
         match request {
             Request::ListMicroApps => {
-                blued.as_ref().map(|it| micro_apps(it, &self.caller)).unwrap_or_default().encode(&mut body);
+                blued.as_ref().map(|it| visible_apps(it, &self.caller)).unwrap_or_default().encode(&mut body);
             }
             Request::ListRouters => {
-                let mut routers = blued.as_ref().map(Blued::routers).unwrap_or_default();
-                routers.retain(|router| self.caller.sees(Resource::Service, &router.service));
-                routers.encode(&mut body);
+                blued
+                    .as_ref()
+                    .map(|it| visible_routers(it, &self.caller))
+                    .unwrap_or_default()
+                    .encode(&mut body);
             }
             Request::UpdateRouters(routers) => {
                 if let Some(blued) = &blued {
@@ -33,22 +31,4 @@ impl Connection<'_> {
         self.respond(seq, if blued.is_some() { "" } else { OFF });
         self.append(&body);
     }
-}
-
-/// The apps that provide a service which the client may see, without the others.
-fn micro_apps(blued: &Blued, caller: &Caller) -> Vec<MicroApp> {
-    let visible =
-        |names: &[String]| names.iter().filter(|it| caller.sees(Resource::Service, it)).cloned().collect();
-    let app = |app: std::sync::Arc<crate::blued::App>| MicroApp {
-        addr: app.addr.clone(),
-        consumers: visible(&app.consumers),
-        providers: visible(&app.providers),
-    };
-    let sees_all = caller.may_all(Level::Read, Resource::Service, "");
-    blued
-        .apps()
-        .into_iter()
-        .map(app)
-        .filter(|it| sees_all || !it.providers.is_empty() || !caller.hide())
-        .collect()
 }

@@ -9,8 +9,8 @@ use tidings_client::protocol::{
 use super::auth::Admission;
 use super::connection::{Close, Connection};
 use super::records::Record;
-use crate::access::Need::{self, InHandler, Nothing, Read, Sees, Write};
-use crate::access::Resource::{Agent, Service};
+use crate::access::Need::{self, InHandler, Nothing, Read, Write};
+use crate::access::Resource::Agent;
 use crate::access::{Caller, Denied, Identity};
 use crate::operations::{self, authorize, members};
 
@@ -22,7 +22,6 @@ const KEY_NOT_IN_EFFECT: &str = "Permission denied: this RPC key is in the agent
 fn permission(command: Command) -> (Need, bool) {
     let name = match command {
         Command::Handshake | Command::Auth | Command::Stop => return (Nothing, false),
-        Command::ListMicroApps | Command::ListRouters => return (Sees(&[Service]), false),
         Command::UpdateRouters => return (Write(Agent), true),
         Command::Call => return (InHandler, true),
         Command::MembersFiltered => "members",

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_client::protocol::{
-    self, Coordinate, CoordinateResponse, JoinResponse, KeyResponse, MembersFiltered, Request, Respond,
-    error_text,
+    self, Coordinate, CoordinateResponse, JoinResponse, MembersFiltered, Request, Respond, error_text,
 };
 use tidings_core::{CommandError, KeyCommand, QueryParams};
 use tidings_tokio::Error;
@@ -221,17 +220,10 @@ async fn join(control: Control, addresses: Vec<String>, replay: bool) -> Done {
 async fn keys(control: Control, command: Result<KeyCommand, String>) -> Done {
     let is_list = matches!(command, Ok(KeyCommand::List));
     let report = operations::keys::run(&control, command).await;
-    let report =
+    let mut report =
         report.unwrap_or_else(|error| KeyReport { error: error.to_string(), ..KeyReport::default() });
-    let number = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
-    let body = KeyResponse {
-        keys: is_list.then(|| report.keys.into_iter().map(|(key, nodes)| (key, number(nodes))).collect()),
-        messages: report.messages.into_iter().collect(),
-        num_err: number(report.num_err),
-        num_nodes: number(report.num_nodes),
-        num_resp: number(report.num_resp),
-    };
-    Done { error: report.error, body: encoded(&body), ..Done::default() }
+    let error = std::mem::take(&mut report.error);
+    Done { error, body: encoded(&report.into_response(is_list)), ..Done::default() }
 }
 
 async fn coordinate(control: Control, node: String) -> Done {

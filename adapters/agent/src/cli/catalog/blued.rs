@@ -1,14 +1,13 @@
 //! `apps` and `routers`: list the apps of Blued's REST API, and their addresses.
 
 use clap::{Args, Parser};
-use serde::Serialize;
-use tidings_client::Client;
 
-use crate::blued::RouterJson;
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::format::Format;
 use crate::cli::table;
 use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
+use crate::operations::apps::AppJson;
 
 #[derive(Debug, Args)]
 struct ListFlags {
@@ -39,20 +38,9 @@ pub(crate) struct AppsFlags {
     list: ListFlags,
 }
 
-/// The JSON form of an app, fields in the order they are written.
-#[derive(Serialize)]
-struct AppJson {
-    addr: String,
-    providers: Vec<String>,
-    consumers: Vec<String>,
-}
-
 pub(crate) async fn apps(flags: AppsFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let (format, client) = flags.list.open(terminal).await?;
-    let apps = client.micro_apps().await.context("Error retrieving apps")?.into_iter();
-    let apps: Vec<AppJson> = apps
-        .map(|app| AppJson { addr: app.addr, providers: app.providers, consumers: app.consumers })
-        .collect();
+    let apps = client.apps().await.context("Error retrieving apps")?;
     let row = |app: &AppJson| {
         let provides = format!("provides: {}", app.providers.join(","));
         vec![app.addr.clone(), provides, format!("consumes: {}", app.consumers.join(","))]
@@ -73,8 +61,7 @@ pub(crate) struct RoutersFlags {
 
 pub(crate) async fn routers(flags: RoutersFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let (format, client) = flags.list.open(terminal).await?;
-    let routers = client.routers().await.context("Error retrieving routers")?.into_iter();
-    let routers: Vec<RouterJson> = routers.map(RouterJson::from).collect();
+    let routers = client.routers().await.context("Error retrieving routers")?;
     let rows = routers.iter().flat_map(|router| {
         router.addrs.iter().map(|it| vec![router.service.clone(), it.node.clone(), it.addr.clone()])
     });

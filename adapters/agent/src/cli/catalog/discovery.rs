@@ -1,14 +1,15 @@
 //! The store that commands find services in: the flag `-store`, or else an agent.
 
 use clap::Args;
-use tidings_client::discovery::{Discovery, Error};
+use serde_json::{Value, json};
+use tidings_client::discovery::{Discovery, Error, Health, Instance, Query, View};
 
 use crate::cli::connection::connect_hint::is_port_closed;
-use crate::cli::connection::web::HttpFlags;
+use crate::cli::connection::web::{DatacenterFlag, HttpClient, HttpFlags};
 use crate::cli::terminal::{Failure, Terminal};
 use crate::util::quote::EscapedText;
 
-/// Variables that select a store other than the agent that the remaining commands use.
+/// Variables that select a discovery backend.
 const VARIABLES: [&str; 2] = ["TIDINGS_DISCOVERY", "DISCOVERD"];
 
 /// The store for services and elections.
@@ -56,6 +57,60 @@ impl StoreFlag {
         };
         Ok(found?)
     }
+}
+
+/// Where `services` and `service` look up services.
+pub(crate) enum Backend {
+    Agent(HttpClient),
+    Store(Discovery),
+}
+
+impl Backend {
+    /// The agent that a flag or an HTTP variable names, or else the backend that the environment selects, or else the
+    /// local agent.
+    pub(crate) fn of(
+        web: &HttpFlags,
+        datacenter: &DatacenterFlag,
+        terminal: &Terminal<'_>,
+    ) -> Result<Backend, Failure> {
+        let client = match terminal.variable(&VARIABLES).filter(|_| !web.has_address(terminal)) {
+            Some(addr) if is_agent_address(&addr) => web.client_at(&addr, terminal)?,
+            // A backend's URL has its own settings, so these flags can only be meant for an agent.
+            Some(_) if !web.has_agent_flags() && datacenter.name().is_none() => {
+                return StoreFlag { store: None }.open(web, terminal).map(Backend::Store);
+            }
+            _ => web.client(terminal)?,
+        };
+        Ok(Backend::Agent(client.in_datacenter(datacenter)))
+    }
+}
+
+/// Whether this is one agent's address, as `-http-addr` takes it, and not a backend's URL.
+fn is_agent_address(addr: &str) -> bool {
+    let scheme = addr.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
+    matches!(scheme.as_deref(), None | Some("http" | "https" | "unix")) && !addr.contains([',', '?'])
+}
+
+/// A query for all instances of a service, whatever their health.
+pub(crate) fn all_instances(name: &str) -> Query {
+    Query::from(name).health(Health::Critical)
+}
+
+/// A backend's instances as an agent would list them.
+pub(crate) fn health_entries(view: &View) -> Value {
+    view.available().iter().map(|instance| health_entry(instance)).collect()
+}
+
+fn health_entry(instance: &Instance) -> Value {
+    let Instance { service, id, node, host, port, attributes, tags, health, weights, .. } = instance;
+    json!({
+        "Node": { "Node": node.as_deref().unwrap_or_default() },
+        "Service": {
+            "ID": id, "Service": service, "Address": host, "Port": port, "Tags": tags, "Meta": attributes,
+            "Weights": { "Passing": weights.passing, "Warning": weights.warning },
+        },
+        "Checks": [{ "Status": health.as_str() }],
+    })
 }
 
 impl From<Error> for Failure {

@@ -5,9 +5,11 @@ use std::time::Duration;
 use clap::Parser;
 use serde_json::Value;
 use tidings_client::consul::HealthEntry;
+use tidings_client::discovery::{self, Discovery};
 use tidings_core::registry::check::Health;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::discovery::{Backend, all_instances, health_entries};
 use crate::cli::connection::web::{DatacenterFlag, HttpClient, HttpFlags, RequestError, part, typed};
 use crate::cli::flags::Switch as _;
 use crate::cli::format::Format;
@@ -23,9 +25,9 @@ const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows the instances of a service: node, ID, address, health and tags. This command always queries\n  \
-             an agent, even if $TIDINGS_DISCOVERY or $DISCOVERD selects another discovery backend. To query\n  \
-             that backend, use `tidings watch`.",
+    about = "Shows the instances of a service: node, ID, address, health and tags. If no HTTP address is set,\n  \
+             the command queries the agent or discovery backend in $TIDINGS_DISCOVERY or $DISCOVERD, or else\n  \
+             the local agent.",
     override_usage = "tidings service [options] NAME"
 )]
 pub(crate) struct Flags {
@@ -52,29 +54,58 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let [name] = flags.words.as_slice() else {
         return Err(Failure::Usage(Some("Specify exactly one service name.")));
     };
+    let backend = Backend::of(&flags.web, &flags.datacenter, terminal)?;
+    let found = match &backend {
+        Backend::Agent(client) => from_agent(client, name, &flags).await?,
+        Backend::Store(store) => from_store(store, name, &flags).await?,
+    };
+    let found = found.ok_or_else(|| {
+        let (name, wait) = (EscapedText(name), duration::format(flags.wait.unwrap_or_default()));
+        Failure::Nothing(format!(
+            "Error: no usable instance of '{name}' appeared within {wait}; run `tidings service {name}` to \
+                 list all instances"
+        ))
+    })?;
+    let rows: Vec<Vec<String>> = typed::<Vec<HealthEntry>>(&found)?.iter().map(row).collect();
+    // For JSON, the empty list is answer enough.
+    if rows.is_empty() && format == Format::Text {
+        match &backend {
+            Backend::Agent(client) => check_service(client, name).await?,
+            Backend::Store(store) if !store.services().await?.contains(name) => return Err(not_found(name)),
+            Backend::Store(_) => {}
+        }
+        return Err(Failure::Nothing(format!("No instance of '{}' matches the filters", EscapedText(name))));
+    }
+    format.print(terminal, &found, || table::render(&rows))
+}
+
+/// The matching instances. `None`: `-wait` has timed out.
+async fn from_agent(client: &HttpClient, name: &str, flags: &Flags) -> Result<Option<Value>, Failure> {
     let mut path = format!("/v1/health/service/{}?", part(name));
     if flags.passing {
         path.push_str("passing&");
     }
     path.extend(flags.tag.iter().map(|tag| format!("tag={}&", part(tag))));
-    let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
-    let found = match flags.wait {
-        None => client.get(&path).await?,
-        Some(wait) => wait_for_instance(&client, &path, wait).await?.ok_or_else(|| {
-            let (name, wait) = (EscapedText(name), duration::format(wait));
-            Failure::Nothing(format!(
-                "Error: no usable instance of '{name}' appeared within {wait}; run `tidings service {name}` to \
-                 list all instances"
-            ))
-        })?,
-    };
-    let rows: Vec<Vec<String>> = typed::<Vec<HealthEntry>>(&found)?.iter().map(row).collect();
-    // For JSON, the empty list is answer enough.
-    if rows.is_empty() && format == Format::Text {
-        check_service(&client, name).await?;
-        return Err(Failure::Nothing(format!("No instance of '{}' matches the filters", EscapedText(name))));
+    match flags.wait {
+        None => client.get(&path).await.map(Some),
+        Some(wait) => Ok(wait_for_instance(client, &path, wait).await?),
     }
-    format.print(terminal, &found, || table::render(&rows))
+}
+
+/// Like [`from_agent`], for another discovery backend.
+async fn from_store(store: &Discovery, name: &str, flags: &Flags) -> Result<Option<Value>, Failure> {
+    let start = Instant::now();
+    let query = flags.tag.iter().fold(all_instances(name), |query, tag| query.tag(tag));
+    let query = if flags.passing { query.health(discovery::Health::Passing) } else { query };
+    let mut view = store.list(query).await?;
+    while let Some(wait) = flags.wait
+        && view.available().iter().all(|instance| instance.health == discovery::Health::Critical)
+    {
+        let left = wait.saturating_sub(start.elapsed());
+        let Ok(changed) = timeout(left, store.wait_for_change(&view)).await else { return Ok(None) };
+        view = changed?;
+    }
+    Ok(Some(health_entries(&view)))
 }
 
 /// The instances under a path, as soon as one of them is not critical. `None`: the time is over.
@@ -110,11 +141,15 @@ async fn wait_for_instance(
 pub(crate) async fn check_service(client: &HttpClient, name: &str) -> Result<(), Failure> {
     match client.get("/v1/catalog/services").await?.get(name) {
         Some(_) => Ok(()),
-        None => Err(Failure::Nothing(format!(
-            "Error: service '{}' not found; run `tidings services` to list all services",
-            EscapedText(name)
-        ))),
+        None => Err(not_found(name)),
     }
+}
+
+fn not_found(name: &str) -> Failure {
+    let name = EscapedText(name);
+    Failure::Nothing(format!(
+        "Error: service '{name}' not found; run `tidings services` to list all services"
+    ))
 }
 
 /// The cells of an instance: node, ID, address, worst status, tags.

@@ -1,18 +1,14 @@
 //! `sync`: copies the service addresses (Blued's routers) that another agent knows.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use clap::Parser;
-use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind, Router};
-use tidings_client::{Client, Error, Limits};
+use tidings_client::Error;
+use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
 
 use crate::blued::RPC_ADDR;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::terminal::{Context as _, Failure, Terminal, require_words};
-
-/// Time-out for each agent; short, since the next one may work.
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Parser)]
 #[command(
@@ -32,6 +28,7 @@ pub(crate) struct Flags {
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     require_words(&flags.words, "At least one member to sync must be specified.")?;
     let client = flags.rpc.connect(terminal).await?;
+    let key = flags.rpc.key(terminal)?;
     let members = client.members().await.context("Error retrieving members")?;
     let query = Query {
         filter_nodes: flags.words,
@@ -47,13 +44,16 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(None) | Err(_) => break,
         };
         let member_ip = members.iter().find(|member| member.name == from).map(|member| member.addr);
-        let routers = match reachable(&String::from_utf8_lossy(&payload), member_ip) {
-            Ok(addr) => read(&flags.rpc, terminal, &addr).await.map(|routers| (addr, routers)),
+        let synced = match reachable(&String::from_utf8_lossy(&payload), member_ip) {
+            Ok(addr) => client
+                .sync_routers(&addr, key.as_deref())
+                .await
+                .context("Error updating routers")?
+                .map(|()| addr),
             Err(problem) => Err(problem),
         };
-        match routers {
-            Ok((addr, routers)) => {
-                client.update_routers(routers).await.context("Error updating routers")?;
+        match synced {
+            Ok(addr) => {
                 terminal.line(format_args!("Successfully sync router table from {addr}"))?;
                 return Ok(0);
             }
@@ -81,21 +81,6 @@ fn reachable(text: &str, member_ip: Option<IpAddr>) -> Result<String, String> {
         ));
     }
     Ok(text.to_owned())
-}
-
-async fn read(rpc: &RpcFlags, terminal: &Terminal<'_>, addr: &str) -> Result<Vec<Router>, String> {
-    let mut limits = Limits::default();
-    limits.connect = TIMEOUT;
-    // The own agent was reached with it, so its file can be read.
-    let key = rpc.key(terminal).unwrap_or_default();
-    let reading = async {
-        let other = Client::connect_with(addr, key.as_deref(), limits).await?;
-        other.routers().await
-    };
-    match tokio::time::timeout(TIMEOUT, reading).await {
-        Ok(routers) => routers.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("timed out waiting for {addr}")),
-    }
 }
 
 #[cfg(test)]

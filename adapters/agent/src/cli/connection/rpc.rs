@@ -1,20 +1,31 @@
-//! The flags every client command has, and the connection they describe.
-
-use std::path::PathBuf;
+//! The flags of the commands that operate an agent, and their choice between Serf's RPC and the control API.
 
 use clap::Args;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tidings_client::{Client, Error};
+use tidings_client::Error;
 
+use super::client::Client;
+use super::control::{ControlApi, OpenError};
+use super::options::{self, CommonOptions, RESPONSE_MAX, Server, remote_host};
 use super::{connect_hint, token_file};
 use crate::cli::terminal::{Context as _, Failure, Terminal};
 
-/// Where the agent is, and its key.
+const DEFAULT_ADDR: &str = "127.0.0.1:7373";
+const ADDR_VARIABLES: [&str; 2] = ["TIDINGS_RPC_ADDR", "SERF_RPC_ADDR"];
+const KEY_VARIABLES: [&str; 2] = ["TIDINGS_RPC_AUTH", "SERF_RPC_AUTH"];
+
+pub(super) const UNSUPPORTED: &str =
+    "the agent does not support this command; it is running Serf or an older version of Tidings";
+
+/// Where the agent is, and the credentials for it.
 #[derive(Debug, Args)]
 pub(crate) struct RpcFlags {
-    /// RPC address of the agent: HOST:PORT, or a Unix socket such as unix:///run/tidings.sock
-    /// [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]
+    #[command(flatten)]
+    common: CommonOptions,
+
+    /// Use RPC instead of HTTP, at this address: HOST:PORT, or a Unix socket such as unix:///run/tidings.sock
+    /// [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR, or 127.0.0.1:7373 unless an HTTP address is set]
     #[arg(long, value_name = "ADDR")]
     rpc_addr: Option<String>,
 
@@ -23,50 +34,105 @@ pub(crate) struct RpcFlags {
     #[arg(long, value_name = "KEY")]
     rpc_auth: Option<String>,
 
-    /// File containing an ACL token to use instead of the RPC auth key
-    /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
+    /// The user named the agent by its configuration files.
+    #[arg(skip)]
+    has_configuration: bool,
 
     /// The key is that of a configuration, which the agent may not have loaded yet.
     #[arg(skip)]
     is_configured: bool,
 }
 
+#[derive(Debug, PartialEq, Eq)]
+enum Interface {
+    Rpc,
+    HttpByFlag,
+    HttpByVariable,
+}
+
 impl RpcFlags {
-    /// Fills unset flags from a configuration; empty means unset.
+    /// Fills unset RPC flags from a configuration; empty means unset. An HTTP flag overrides the configuration.
     pub(crate) fn or(mut self, addr: &str, key: &str) -> RpcFlags {
+        if self.common.has_http_flag() {
+            return self;
+        }
         let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
+        self.has_configuration = true;
         self.rpc_addr = self.rpc_addr.or_else(|| given(addr));
-        if self.rpc_auth.is_none() && self.token_file.is_none() {
+        if self.rpc_auth.is_none() && !self.common.has_token_flag() {
             (self.rpc_auth, self.is_configured) = (given(key), !key.is_empty());
         }
         self
     }
 
-    /// The RPC key; flags override the environment.
+    /// The key for RPC connections; flags override the environment. A token that was given for HTTP is not an RPC key.
     pub(crate) fn key(&self, terminal: &Terminal<'_>) -> Result<Option<String>, Failure> {
-        if let (None, Some(path)) = (&self.rpc_auth, &self.token_file) {
-            return token_file::read(path).map(Some);
+        let mut key = self.rpc_auth.clone();
+        if key.is_none() && self.interface(terminal)? == Interface::Rpc {
+            key = self.common.token_of_flags()?;
         }
-        let key = self.rpc_auth.clone();
-        let key = key.or_else(|| terminal.variable(&["TIDINGS_RPC_AUTH", "SERF_RPC_AUTH"]));
-        Ok(key.filter(|key| !key.is_empty()))
+        Ok(key.or_else(|| terminal.variable(&KEY_VARIABLES)).filter(|key| !key.is_empty()))
     }
 
-    /// Connects to the agent; flags override the environment.
+    /// Flags override variables. Among variables, those for RPC override those for HTTP.
+    fn interface(&self, terminal: &Terminal<'_>) -> Result<Interface, Failure> {
+        let has_rpc_flag = self.rpc_addr.is_some() || self.rpc_auth.is_some() || self.has_configuration;
+        let has_rpc_variable = terminal.variable(&[ADDR_VARIABLES, KEY_VARIABLES].concat()).is_some();
+        match (has_rpc_flag, self.common.has_http_flag()) {
+            (true, true) => Err(Failure::Line(
+                "Error: -rpc-addr and -rpc-auth cannot be combined with -http-addr or -http-ca-file, because a command \
+                 uses either RPC or HTTP. To authenticate over HTTP, use -token-file"
+                    .to_owned(),
+            )),
+            (false, true) => Ok(Interface::HttpByFlag),
+            (false, false) if !has_rpc_variable && Server::of_environment(terminal).is_some() => {
+                Ok(Interface::HttpByVariable)
+            }
+            (_, false) => Ok(Interface::Rpc),
+        }
+    }
+
+    /// Connects to the agent.
     pub(crate) async fn connect(&self, terminal: &Terminal<'_>) -> Result<Client, Failure> {
-        let addr = self.rpc_addr.clone();
-        let addr = addr.or_else(|| terminal.variable(&["TIDINGS_RPC_ADDR", "SERF_RPC_ADDR"]));
-        let addr = addr.unwrap_or_else(|| "127.0.0.1:7373".to_owned());
-        // An agent without rules takes no token, although the environment has one for HTTP.
-        let (key, is_optional) = match (self.key(terminal)?, token_file::of_environment(terminal)) {
-            (None, Some(path)) => (token_file::read(&path).ok(), true),
-            (key, _) => (key, self.is_configured),
+        let interface = self.interface(terminal)?;
+        if interface == Interface::Rpc {
+            return self.connect_rpc(self.key(terminal)?, terminal).await;
+        }
+        let server = self.common.server(terminal);
+        let (url, is_local) = (server.url(), remote_host(&server.addr).is_none());
+        let error = match ControlApi::open(self.common.client(server, RESPONSE_MAX, terminal)?).await {
+            Ok(api) => return Ok(Client::Http(api)),
+            Err(error) => error,
         };
-        let mut connected = Client::connect(&addr, key.as_deref()).await;
-        if is_optional && matches!(connected, Err(Error::Agent(_))) {
-            let without = Client::connect(&addr, Some("")).await;
+        let message = format!("Error connecting to the agent at {url}: {error}");
+        if interface == Interface::HttpByFlag {
+            return Err(Failure::Line(message));
+        }
+        // The variable may be set for other programs, on a host whose scripts rely on the default RPC address. A server
+        // that is down or rejects the token is no reason to try RPC, which could reach a different agent.
+        let is_for_others = match error {
+            OpenError::Missing => true,
+            OpenError::Disabled(_) => is_local,
+            OpenError::Failed(_) => false,
+        };
+        if is_for_others && let Ok(client) = self.connect_rpc(self.common.token_of_flags()?, terminal).await {
+            return Ok(client);
+        }
+        let hint = "this address comes from $TIDINGS_HTTP_ADDR or $CONSUL_HTTP_ADDR; to use RPC instead, pass -rpc-addr";
+        Err(Failure::Hinted(message, hint))
+    }
+
+    async fn connect_rpc(&self, key: Option<String>, terminal: &Terminal<'_>) -> Result<Client, Failure> {
+        let addr = self.rpc_addr.clone().or_else(|| terminal.variable(&ADDR_VARIABLES));
+        let addr = addr.unwrap_or_else(|| DEFAULT_ADDR.to_owned());
+        // An agent without ACLs accepts no token, although the environment has one for HTTP.
+        let (key, is_optional) = match key {
+            Some(key) => (Some(key), self.is_configured),
+            None => (token_of_environment(&addr, terminal), true),
+        };
+        let mut connected = tidings_client::Client::connect(&addr, key.as_deref()).await;
+        if is_optional && key.is_some() && matches!(connected, Err(Error::Agent(_))) {
+            let without = tidings_client::Client::connect(&addr, Some("")).await;
             connected = without.or(connected);
         }
         if let Err(Error::Dial(error)) = &connected
@@ -74,8 +140,21 @@ impl RpcFlags {
         {
             return Err(Failure::Hinted(format!("Error connecting to Serf agent: {error}"), hint));
         }
-        connected.context("Error connecting to Serf agent")
+        connected.map(Client::Rpc).context("Error connecting to Serf agent")
     }
+}
+
+/// The environment's token, if it may be sent to this RPC address. RPC is not encrypted, and the variables are often set
+/// for a different server.
+fn token_of_environment(rpc_addr: &str, terminal: &Terminal<'_>) -> Option<String> {
+    let rpc_host = remote_host(rpc_addr);
+    let http_host = Server::of_environment(terminal).and_then(|server| remote_host(&server.addr));
+    if http_host.is_some() && http_host != rpc_host {
+        return None;
+    }
+    // Released versions send the token file to other hosts, but not the token variable.
+    let token = if rpc_host.is_none() { options::token_variable(terminal) } else { None };
+    token.or_else(|| token_file::read(&options::token_file_variable(terminal)?).ok())
 }
 
 /// Calls an operation that only Tidings agents have.
@@ -87,10 +166,99 @@ pub(crate) async fn operate<Answer: DeserializeOwned>(
     let body = serde_json::to_vec(request).map_err(|error| error.to_string())?;
     match client.call(operation, body).await {
         Ok(answer) => serde_json::from_slice(&answer).map_err(|error| error.to_string()),
-        Err(Error::Closed) => {
-            Err("the agent does not support this command; it is running Serf or an older version of Tidings"
-                .to_owned())
-        }
+        Err(Error::Closed) => Err(UNSUPPORTED.to_owned()),
         Err(error) => Err(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsString;
+
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::flags::{Order, parse};
+
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        rpc: RpcFlags,
+    }
+
+    fn flags(line: &str) -> RpcFlags {
+        let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
+        parse::<Flags>(&words, Order::Any).unwrap().rpc
+    }
+
+    /// `variables` is a list of `NAME=VALUE`, separated by spaces.
+    fn with_environment<T>(variables: &str, run: impl FnOnce(&Terminal<'_>) -> T) -> T {
+        let env = |name: &str| {
+            variables.split(' ').find_map(|it| it.strip_prefix(name)?.strip_prefix('=')).map(str::to_owned)
+        };
+        run(&Terminal { stdout: &mut Vec::new(), stderr: &mut Vec::new(), env: &env })
+    }
+
+    #[test]
+    fn flags_override_variables_and_rpc_variables_override_http_variables() {
+        for (line, variables, expected) in [
+            ("", "", Some(Interface::Rpc)),
+            ("-token=t", "CONSUL_HTTP_TOKEN=t CONSUL_CACERT=f", Some(Interface::Rpc)),
+            ("", "CONSUL_HTTP_ADDR=h", Some(Interface::HttpByVariable)),
+            ("-token=t", "TIDINGS_HTTP_ADDR=h", Some(Interface::HttpByVariable)),
+            ("", "TIDINGS_HTTP_ADDR=h SERF_RPC_ADDR=h:1", Some(Interface::Rpc)),
+            ("", "TIDINGS_HTTP_ADDR=h TIDINGS_RPC_AUTH=k", Some(Interface::Rpc)),
+            ("-rpc-addr=h:1", "TIDINGS_HTTP_ADDR=h", Some(Interface::Rpc)),
+            ("-rpc-auth=k", "TIDINGS_HTTP_ADDR=h", Some(Interface::Rpc)),
+            ("-http-addr=h", "TIDINGS_RPC_ADDR=h:1 SERF_RPC_AUTH=k", Some(Interface::HttpByFlag)),
+            ("-http-ca-file=f", "TIDINGS_RPC_ADDR=h:1", Some(Interface::HttpByFlag)),
+            ("-http-addr=h -rpc-addr=h:1", "", None),
+            ("-http-addr=h -rpc-auth=k", "", None),
+        ] {
+            let chosen = with_environment(variables, |terminal| flags(line).interface(terminal).ok());
+            assert_eq!(chosen, expected, "{variables} {line}");
+        }
+    }
+
+    #[test]
+    fn configuration_files_select_rpc_unless_a_flag_selects_http() {
+        with_environment("TIDINGS_HTTP_ADDR=h", |terminal| {
+            assert_eq!(flags("").or("", "").interface(terminal).unwrap(), Interface::Rpc);
+            assert_eq!(
+                flags("-http-addr=h").or("h:1", "k").interface(terminal).unwrap(),
+                Interface::HttpByFlag
+            );
+        });
+    }
+
+    #[test]
+    fn a_token_for_http_is_never_an_rpc_key() {
+        let key = |line| with_environment("", |terminal| flags(line).key(terminal).unwrap());
+        assert_eq!(key("-token=t").as_deref(), Some("t"));
+        assert_eq!(key("-token=t -http-addr=h"), None);
+    }
+
+    #[test]
+    fn the_environments_token_is_sent_over_rpc_only_to_its_own_host() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "t\n").unwrap();
+        let in_file = format!("CONSUL_HTTP_TOKEN_FILE={}", file.path().display());
+        // The HTTP address, the RPC address, and whether the token variable and the token file are sent.
+        for (http, rpc, expected) in [
+            ("", "127.0.0.1:7373", [true, true]),
+            ("", "unix:///run/t.sock", [true, true]),
+            ("localhost", "[::1]:7373", [true, true]),
+            ("", "a.example:7373", [false, true]),
+            ("", "127.0.0.1.example:7373", [false, true]),
+            ("https://A.example", "a.example:7373", [false, true]),
+            ("https://a.example", "b.example:7373", [false, false]),
+            ("https://a.example", "127.0.0.1:7373", [false, false]),
+        ] {
+            let is_sent = ["CONSUL_HTTP_TOKEN=t", &in_file].map(|token| {
+                let variables = format!("CONSUL_HTTP_ADDR={http} {token}");
+                with_environment(&variables, |terminal| token_of_environment(rpc, terminal)).is_some()
+            });
+            assert_eq!(is_sent, expected, "{http} {rpc}");
+        }
     }
 }

@@ -2,19 +2,14 @@
 
 use std::fs::File;
 use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::cli::terminal::{Failure, Terminal};
+use crate::cli::terminal::Failure;
 use crate::util::errors::FileError;
 use crate::util::text;
 
 /// A longer file is not one of a secret.
 const BYTES_MAX: u64 = 4096;
-
-/// The file that the environment names.
-pub(crate) fn of_environment(terminal: &Terminal<'_>) -> Option<PathBuf> {
-    terminal.variable(&["TIDINGS_HTTP_TOKEN_FILE", "CONSUL_HTTP_TOKEN_FILE"]).map(PathBuf::from)
-}
 
 /// # Errors
 /// The file cannot be read, or has no secret. Going on without one would fail less clearly.

@@ -2,63 +2,37 @@
 
 use std::io::ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};
 use std::io::Write as _;
-use std::net::Ipv6Addr;
-use std::path::PathBuf;
 use std::sync::Once;
 use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
 use http::header::AGE;
-use http::{HeaderName, HeaderValue, Method, StatusCode};
+use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tidings_client::socket_path;
 use tidings_net::dial::DialError;
 use tidings_net::http::{Client, HttpError};
-use tidings_net::tls::Security;
 
-use super::token_file;
+use super::options::{CommonOptions, RESPONSE_MAX, Server};
 use crate::cli::format::Format;
 use crate::cli::terminal::{Failure, Terminal};
 use crate::util::quote::EscapedText;
-use crate::util::{go, text};
 use crate::web::response::{REFUSED_BY, STORE_HOST};
 
-/// The port of an agent's HTTP where none is given.
-const PORT: u16 = 8500;
-/// Maximum bytes of a response.
-const ANSWER_MAX: usize = 256 << 20;
 /// Time-out of a non-blocking request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout of a blocking query: its wait of 60 s, the agent's jitter, and the time for any request.
+const BLOCKING_TIMEOUT: Duration = Duration::from_secs(60 + 4 + REQUEST_TIMEOUT.as_secs());
 /// Time for a remote datacenter to respond to a test request, which takes three round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
-
-const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// The address and credentials of the agent's HTTP API.
 #[derive(Debug, Args)]
 pub(crate) struct HttpFlags {
-    /// Address of the agent's HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set
-    /// $CONSUL_HTTP_SSL to true
-    /// [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]
-    #[arg(long, value_name = "ADDR")]
-    http_addr: Option<String>,
-
-    /// PEM file of CA certificates to trust for TLS
-    /// [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]
-    #[arg(long, value_name = "FILE")]
-    http_ca_file: Option<PathBuf>,
-
-    /// ACL token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]
-    #[arg(long, value_name = "TOKEN")]
-    token: Option<String>,
-
-    /// File containing the ACL token; unlike -token, this flag does not expose the token in the process list
-    /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
+    #[command(flatten)]
+    common: CommonOptions,
 
     /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
@@ -68,7 +42,7 @@ pub(crate) struct HttpFlags {
 impl HttpFlags {
     /// Builds the client; flags override the environment.
     pub(crate) fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
-        self.client_with_limit(terminal, ANSWER_MAX)
+        self.client_with_limit(terminal, RESPONSE_MAX)
     }
 
     /// The same for responses of up to `answer_max` bytes.
@@ -77,60 +51,23 @@ impl HttpFlags {
         terminal: &Terminal<'_>,
         answer_max: usize,
     ) -> Result<HttpClient, Failure> {
-        let (secure, addr) = self.server(terminal);
-        let token = self.token(terminal)?;
-        let authorities = self.http_ca_file.clone();
-        let authorities = authorities
-            .or_else(|| terminal.variable(&["TIDINGS_HTTP_CA_FILE", "CONSUL_CACERT"]).map(PathBuf::from));
-        let security = secure.then_some(Security { ca: authorities, identity: None });
-        let client = Client::new(addr, security, answer_max);
-        match token.map(|token| HeaderValue::from_str(&token)) {
-            None => Ok(HttpClient::new(client)),
-            Some(Ok(token)) => Ok(HttpClient::new(client.with_header(TOKEN, token))),
-            Some(Err(_)) => Err(Failure::Line(
-                "The token contains characters that are not allowed in an HTTP header".to_owned(),
-            )),
-        }
+        self.common.client(self.common.server(terminal), answer_max, terminal).map(HttpClient::new)
     }
 
-    /// The secret. Flags count before variables, and among either a secret before a file.
+    /// Builds a client for an address that the user gave in another way.
+    pub(crate) fn client_at(&self, addr: &str, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
+        self.common.client(Server::parse(addr, terminal), RESPONSE_MAX, terminal).map(HttpClient::new)
+    }
+
+    /// The token; flags override the environment.
     pub(crate) fn token(&self, terminal: &Terminal<'_>) -> Result<Option<String>, Failure> {
-        let variable = || terminal.variable(&["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"]);
-        match (&self.token, &self.token_file) {
-            (Some(token), _) => Ok(Some(text::trimmed(token).to_owned())),
-            (None, Some(path)) => token_file::read(path).map(Some),
-            (None, None) if variable().is_some() => Ok(variable()),
-            (None, None) => {
-                token_file::of_environment(terminal).map(|path| token_file::read(&path)).transpose()
-            }
-        }
-    }
-
-    /// Whether it is served over TLS, and its address.
-    fn server(&self, terminal: &Terminal<'_>) -> (bool, String) {
-        let addr = self.http_addr.clone();
-        let addr = addr.or_else(|| terminal.variable(&["TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR"]));
-        let addr = addr.unwrap_or_else(|| "127.0.0.1:8500".to_owned());
-        if let Some(path) = socket_path(&addr) {
-            return (false, format!("unix://{}", path.display()));
-        }
-        let uses_tls = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::parse_bool(&text));
-        let (secure, addr) = match addr.split_once("://") {
-            Some((scheme, addr)) if scheme.eq_ignore_ascii_case("https") => (true, addr),
-            Some((scheme, addr)) if scheme.eq_ignore_ascii_case("http") => (false, addr),
-            _ => (uses_tls == Some(true), addr.as_str()),
-        };
-        (secure, with_port(addr.trim_end_matches('/')))
+        self.common.token(terminal)
     }
 
     /// A variable's effective value after flags are applied, for code that reads variables.
     pub(crate) fn setting(&self, name: &str, terminal: &Terminal<'_>) -> Option<String> {
         if name == "TIDINGS_HTTP_ADDR" {
-            let (secure, addr) = self.server(terminal);
-            if socket_path(&addr).is_some() {
-                return Some(addr);
-            }
-            return Some(format!("{}://{addr}", if secure { "https" } else { "http" }));
+            return Some(self.common.server(terminal).url());
         }
         if name == "TIDINGS_HTTP_TOKEN" {
             // `client` reports a file that cannot be read.
@@ -141,20 +78,25 @@ impl HttpFlags {
 
     /// Whether a flag selects the agent.
     pub(crate) fn names_agent(&self) -> bool {
-        self.http_addr.is_some()
+        self.common.http_addr.is_some()
+    }
+
+    /// Whether a flag or a variable selects the agent.
+    pub(crate) fn has_address(&self, terminal: &Terminal<'_>) -> bool {
+        self.names_agent() || Server::of_environment(terminal).is_some()
     }
 
     /// Whether any flag is about the agent.
     pub(crate) fn has_agent_flags(&self) -> bool {
-        self.names_agent() || self.http_ca_file.is_some() || self.token.is_some() || self.token_file.is_some()
+        self.common.has_http_flag() || self.common.has_token_flag()
     }
 
     /// The value of the flag that overrides this variable.
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
         match name {
-            "TIDINGS_HTTP_ADDR" => self.http_addr.clone(),
+            "TIDINGS_HTTP_ADDR" => self.common.http_addr.clone(),
             "TIDINGS_HTTP_CA_FILE" => {
-                self.http_ca_file.as_ref().map(|file| file.to_string_lossy().into_owned())
+                self.common.http_ca_file.as_ref().map(|file| file.to_string_lossy().into_owned())
             }
             _ => None,
         }
@@ -173,16 +115,9 @@ pub(crate) struct DatacenterFlag {
     datacenter: Option<String>,
 }
 
-/// Adds the default port if the address has none.
-fn with_port(addr: &str) -> String {
-    if addr.parse::<Ipv6Addr>().is_ok() {
-        return format!("[{addr}]:{PORT}");
-    }
-    match addr.rsplit_once(':') {
-        Some(("", port)) => format!("127.0.0.1:{port}"),
-        // A colon within brackets belongs to the host.
-        Some((host, _)) if !host.starts_with('[') || host.ends_with(']') => addr.to_owned(),
-        _ => format!("{addr}:{PORT}"),
+impl DatacenterFlag {
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.datacenter.as_deref()
     }
 }
 
@@ -292,7 +227,7 @@ pub(crate) fn part(name: &str) -> String {
 }
 
 impl HttpClient {
-    const fn new(client: Client) -> HttpClient {
+    pub(super) const fn new(client: Client) -> HttpClient {
         HttpClient { client, datacenter: None, warned: Once::new(), warned_of_cache: Once::new() }
     }
 
@@ -311,10 +246,17 @@ impl HttpClient {
 
     /// A blocking query: returns once the index exceeds `index`, or the wait times out.
     pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<IndexedJson, RequestError> {
-        let wait = Duration::from_secs(60);
-        let joint = if path.contains('?') { '&' } else { '?' };
-        let path = format!("{path}{joint}index={index}&wait=60s");
-        self.within(Method::GET, &path, String::new(), wait + wait / 16 + REQUEST_TIMEOUT).await
+        self.within(Method::GET, &blocking(path, index), String::new(), BLOCKING_TIMEOUT).await
+    }
+
+    /// A blocking query for KV entries. If there are none, the value is an empty list.
+    pub(crate) async fn wait_for_entries(&self, path: &str, index: u64) -> Result<IndexedJson, RequestError> {
+        let reply = self.request(Method::GET, &blocking(path, index), "", BLOCKING_TIMEOUT).await?;
+        let index = reply.index;
+        // A 404 for an unknown path has a body, or no index.
+        let is_empty = reply.status == StatusCode::NOT_FOUND && reply.body.is_empty() && index > 0;
+        let value = if is_empty { Value::Array(Vec::new()) } else { reply.success()?.json()? };
+        Ok(IndexedJson { index, value })
     }
 
     pub(crate) async fn put(&self, path: &str, body: String) -> Result<(), Failure> {
@@ -375,18 +317,7 @@ impl HttpClient {
         let joint = if path.contains('?') { '&' } else { '?' };
         let elsewhere = self.datacenter.as_ref().map(|name| format!("{path}{joint}dc={name}"));
         let response = self.client.send(method, elsewhere.as_deref().unwrap_or(path), body, limit).await;
-        let reply = response.map_err(|error| {
-            let advice = match &error {
-                HttpError::Dial(error) if error.has_kind(ConnectionRefused) || error.has_kind(NotFound) => {
-                    "; check that the agent is running and was started with -http-addr or -dev"
-                }
-                HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
-                    "; run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users"
-                }
-                _ => "",
-            };
-            RequestError::Unavailable(format!("{error}{advice}"))
-        })?;
+        let reply = response.map_err(|error| RequestError::Unavailable(with_advice(&error)))?;
         // An export that lacks keys must not pass for a backup.
         let is_partial =
             path.contains("recurse") && reply.headers.contains_key("x-consul-results-filtered-by-acls");
@@ -422,54 +353,26 @@ impl HttpClient {
     }
 }
 
+fn blocking(path: &str, index: u64) -> String {
+    let joint = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{joint}index={index}&wait=60s")
+}
+
+/// Why a request got no response, and what to do about it.
+pub(super) fn with_advice(error: &HttpError) -> String {
+    let advice = match error {
+        HttpError::Dial(error) if error.has_kind(ConnectionRefused) || error.has_kind(NotFound) => {
+            "; check that the agent is running and was started with -http-addr or -dev"
+        }
+        HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
+            "; run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users"
+        }
+        _ => "",
+    };
+    format!("{error}{advice}")
+}
+
 /// Reads a response into its type. Commands keep the JSON too, because `-format=json` prints exactly what the agent sent.
 pub(crate) fn typed<T: DeserializeOwned>(json: &Value) -> Result<T, RequestError> {
     T::deserialize(json).map_err(|error| RequestError::Refused(format!("unexpected response: {error}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_needs_no_port() {
-        for (given, full) in [
-            ("127.0.0.1", "127.0.0.1:8500"),
-            ("127.0.0.1:1", "127.0.0.1:1"),
-            (":1", "127.0.0.1:1"),
-            ("web.example", "web.example:8500"),
-            ("::1", "[::1]:8500"),
-            ("[::1]", "[::1]:8500"),
-            ("[::1]:1", "[::1]:1"),
-        ] {
-            assert_eq!(with_port(given), full);
-        }
-    }
-
-    #[test]
-    fn flags_and_variables_select_tls() {
-        for (addr, variable, secure) in [
-            ("h:1", "", false),
-            ("h:1", "true", true),
-            ("h:1", "0", false),
-            ("http://h:1/", "1", false),
-            ("https://h:1", "", true),
-        ] {
-            let env = |name: &str| (name == "CONSUL_HTTP_SSL").then(|| variable.to_owned());
-            let terminal = Terminal { stdout: &mut Vec::new(), stderr: &mut Vec::new(), env: &env };
-            let flags = HttpFlags {
-                http_addr: Some(addr.into()),
-                http_ca_file: None,
-                token: None,
-                token_file: None,
-                format: "text".into(),
-            };
-            let client = flags.client(&terminal).unwrap();
-            assert_eq!(
-                (client.client.addr(), client.client.is_secure()),
-                ("h:1", secure),
-                "{addr} {variable}"
-            );
-        }
-    }
 }

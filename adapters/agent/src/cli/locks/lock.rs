@@ -41,7 +41,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(
     about = "Acquires the lock at PREFIX, runs the command, and releases the lock when the command exits. If\n  \
              the lock is lost or tidings is interrupted, the command's process group receives SIGTERM, then\n  \
-             SIGKILL after 5 s. The locks are compatible with `consul lock`. Flags must come before PREFIX.\n  \
+             SIGKILL after 5 s. The locks are compatible with `consul lock`. Flags must come before PREFIX.\n\n  \
              The exit status is 0 if the command ran, even if it failed. With -child-exit-code, a failed\n  \
              command gives status 2 instead. The status is 1 on error, 3 if the lock was not acquired within\n  \
              -timeout, 4 if the lock was lost, or 128+N if tidings was interrupted by signal N.",

@@ -1,10 +1,11 @@
 //! `force-leave`: marks a failed member as left, and reports its status at all members.
 
 use clap::Parser;
+use tidings_client::Error;
 use tidings_client::protocol::MembersFiltered;
-use tidings_client::{Client, Error};
 
 use super::info::is_tidings;
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::flags::Switch as _;
 use crate::cli::format::Format;
@@ -20,7 +21,7 @@ const FAILED: &str = "Error force leaving";
     about = "Forces a failed member into the \"left\" state, so that other members stop trying to reconnect to\n  \
              it. A member that is still alive refutes the removal and stays in the cluster. The command waits\n  \
              until all members agree on the member's status, and prints the result to stderr. It exits with\n  \
-             status 1 if the member refutes the removal, or if members still disagree after 40 seconds.\n  \
+             status 1 if the member refutes the removal, or if members still disagree after 40 seconds.\n\n  \
              If the member used to host the cluster's KV store and no longer does, the command also removes\n  \
              that store from the cluster, so that agents can use a new store. The store is removed even if the\n  \
              member is alive or has already been reaped.",

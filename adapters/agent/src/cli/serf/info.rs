@@ -2,9 +2,9 @@
 
 use clap::Parser;
 use serde_json::json;
-use tidings_client::Client;
 use tidings_client::protocol::StatsResponse;
 
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::{RpcFlags, operate};
 use crate::cli::format::Format;
 use crate::cli::handlers::title;

@@ -11,7 +11,7 @@ use crate::cli::terminal::Terminal;
 const KEY_BYTES: usize = 32;
 
 pub(crate) fn usage() -> String {
-    "Usage: tidings keygen\n\n  Generates a gossip encryption key (32 random bytes, base64-encoded) for -encrypt or \
+    "Usage: tidings keygen\n\n  Generates a gossip encryption key (32 random bytes, base64-encoded) for\n  -encrypt or \
      the keyring.\n".to_owned()
 }
 

@@ -1,10 +1,11 @@
 //! `keys`: manages the cluster's encryption keys.
 
 use clap::Parser;
+use tidings_client::Error;
 use tidings_client::protocol::KeyResponse;
-use tidings_client::{Client, Error};
 
 use super::rotate::{self, Cluster};
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::flags::Switch as _;
 use crate::cli::format::Format;

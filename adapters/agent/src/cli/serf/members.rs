@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde::Serialize;
-use tidings_client::Client;
 use tidings_client::protocol::{Member, MembersFiltered};
 use tidings_core::federation::{PEERS_TAG, datacenter_of};
 
 use crate::cli::catalog::changes::changes;
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::{self, RpcFlags};
 use crate::cli::flags::Switch as _;
 use crate::cli::format::Format;

@@ -1,13 +1,20 @@
 //! `monitor`: shows the agent's log and all events as they happen.
 
+use std::time::Duration;
+
 use clap::Parser;
 use tidings_client::Error;
 use tidings_client::protocol::StreamRecord;
+use tokio::time::timeout;
 
 use super::go_value;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::terminal::{Context as _, Failure, Terminal};
+
+/// How long to wait for each remaining event after the log has ended. Over HTTP, events have a separate connection, which
+/// may stay open.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Parser)]
 #[command(
@@ -48,7 +55,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
     };
     if is_lost {
-        while let Ok(Some(event)) = events.next().await {
+        while let Ok(Ok(Some(event))) = timeout(DRAIN_TIMEOUT, events.next()).await {
             show(&event, terminal)?;
         }
         terminal.line("\nRemote side ended the monitor! This usually means that the")?;

@@ -5,10 +5,11 @@ use std::ffi::OsString;
 
 use clap::Parser;
 use serde::Serialize;
+use tidings_client::Error;
 use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
-use tidings_client::{Client, Error};
 
 use super::event::name_and_payload;
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::flags::{Switch as _, integer};
 use crate::cli::format::Format;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
-use tidings_client::{Client, Subscription};
 
+use crate::cli::connection::client::{Client, Subscription};
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::doctor::{self, Finding};
 use crate::cli::flags::Switch as _;

@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
+use tidings_client::Error;
 use tidings_client::protocol::{KeyResponse, Query, QueryRecordKind};
-use tidings_client::{Client, Error};
 
 use super::keygen;
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::format::Format;
 use crate::cli::terminal::{Context as _, Failure, Terminal};

@@ -1,9 +1,9 @@
 //! `rtt`: estimates the round-trip time between two members.
 
 use clap::Parser;
-use tidings_client::Client;
 use tidings_client::protocol::Coordinate;
 
+use crate::cli::connection::client::Client;
 use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::terminal::{Context as _, Failure, Terminal};
 use crate::util::quote::Quoted;

@@ -8,13 +8,14 @@ use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use tidings_client::Error;
 use tidings_client::protocol::StreamRecord;
-use tidings_client::{Client, Error, Subscription};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use self::board::{Board, Sample};
 use self::screen::{Key, Screen};
+use super::connection::client::{Client, Subscription};
 use super::connection::rpc::{RpcFlags, operate};
 use crate::cli::signals::{self, Signals};
 use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};

@@ -1,0 +1,219 @@
+//! The address, token and TLS options that every client command has.
+
+use std::io::Write as _;
+use std::net::{IpAddr, Ipv6Addr};
+use std::path::PathBuf;
+use std::sync::Once;
+
+use clap::Args;
+use http::{HeaderName, HeaderValue};
+use tidings_client::socket_path;
+use tidings_net::http::Client;
+use tidings_net::tls::Security;
+
+use super::token_file;
+use crate::cli::terminal::{Failure, Terminal};
+use crate::util::{go, text};
+
+/// The default port of the HTTP API.
+const PORT: u16 = 8500;
+/// Maximum bytes of a response.
+pub(super) const RESPONSE_MAX: usize = 256 << 20;
+const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-consul-token");
+
+const ADDR_VARIABLES: [&str; 2] = ["TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR"];
+const TOKEN_VARIABLES: [&str; 2] = ["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"];
+const TOKEN_FILE_VARIABLES: [&str; 2] = ["TIDINGS_HTTP_TOKEN_FILE", "CONSUL_HTTP_TOKEN_FILE"];
+
+#[derive(Debug, Default, Args)]
+pub(super) struct CommonOptions {
+    /// Address of the agent's HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set
+    /// $CONSUL_HTTP_SSL to true
+    /// [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or the agent on 127.0.0.1]
+    #[arg(long, value_name = "ADDR")]
+    pub(super) http_addr: Option<String>,
+
+    /// PEM file of CA certificates to trust for TLS
+    /// [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]
+    #[arg(long, value_name = "FILE")]
+    pub(super) http_ca_file: Option<PathBuf>,
+
+    /// ACL token [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]
+    #[arg(long, value_name = "TOKEN")]
+    token: Option<String>,
+
+    /// File containing the ACL token; unlike -token, this flag does not expose the token in the process list
+    /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+}
+
+/// The address of an HTTP API.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Server {
+    /// `HOST:PORT` or `unix://PATH`.
+    pub(super) addr: String,
+    pub(super) uses_tls: bool,
+}
+
+impl Server {
+    pub(super) fn parse(addr: &str, terminal: &Terminal<'_>) -> Server {
+        if let Some(path) = socket_path(addr) {
+            return Server { addr: format!("unix://{}", path.display()), uses_tls: false };
+        }
+        let by_default = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::parse_bool(&text));
+        let (uses_tls, addr) = match addr.split_once("://") {
+            Some((scheme, addr)) if scheme.eq_ignore_ascii_case("https") => (true, addr),
+            Some((scheme, addr)) if scheme.eq_ignore_ascii_case("http") => (false, addr),
+            _ => (by_default == Some(true), addr),
+        };
+        Server { addr: with_port(addr.trim_end_matches('/')), uses_tls }
+    }
+
+    /// The server that the environment names, if any.
+    pub(super) fn of_environment(terminal: &Terminal<'_>) -> Option<Server> {
+        terminal.variable(&ADDR_VARIABLES).map(|addr| Server::parse(&addr, terminal))
+    }
+
+    pub(super) fn url(&self) -> String {
+        match socket_path(&self.addr) {
+            Some(_) => self.addr.clone(),
+            None => format!("{}://{}", if self.uses_tls { "https" } else { "http" }, self.addr),
+        }
+    }
+}
+
+impl CommonOptions {
+    /// The HTTP API to use; flags override the environment.
+    pub(super) fn server(&self, terminal: &Terminal<'_>) -> Server {
+        let given = self.http_addr.as_ref().map(|addr| Server::parse(addr, terminal));
+        given
+            .or_else(|| Server::of_environment(terminal))
+            .unwrap_or_else(|| Server::parse("127.0.0.1", terminal))
+    }
+
+    /// A client of `server` that sends the token, for responses of up to `response_max` bytes.
+    pub(super) fn client(
+        &self,
+        server: Server,
+        response_max: usize,
+        terminal: &Terminal<'_>,
+    ) -> Result<Client, Failure> {
+        let of_environment =
+            || terminal.variable(&["TIDINGS_HTTP_CA_FILE", "CONSUL_CACERT"]).map(PathBuf::from);
+        let ca = self.http_ca_file.clone().or_else(of_environment);
+        let security = server.uses_tls.then_some(Security { ca, identity: None });
+        let client = Client::new(server.addr, security, response_max);
+        match self.token(terminal)?.map(|token| HeaderValue::from_str(&token)) {
+            None => Ok(client),
+            Some(Ok(token)) => Ok(client.with_header(TOKEN_HEADER, token)),
+            Some(Err(_)) => Err(Failure::Line(
+                "The token contains characters that are not allowed in an HTTP header".to_owned(),
+            )),
+        }
+    }
+
+    /// The token. Flags override variables, and among either, a token overrides a token file.
+    pub(super) fn token(&self, terminal: &Terminal<'_>) -> Result<Option<String>, Failure> {
+        match self.token_of_flags()?.or_else(|| token_variable(terminal)) {
+            Some(token) => Ok(Some(token)),
+            None => token_file_variable(terminal).map(|path| token_file::read(&path)).transpose(),
+        }
+    }
+
+    pub(super) fn token_of_flags(&self) -> Result<Option<String>, Failure> {
+        match &self.token {
+            Some(token) => Ok(Some(text::trimmed(token).to_owned())),
+            None => self.token_file.as_deref().map(token_file::read).transpose(),
+        }
+    }
+
+    pub(super) fn has_token_flag(&self) -> bool {
+        self.token.is_some() || self.token_file.is_some()
+    }
+
+    /// Whether a flag was given that applies only to HTTP.
+    pub(super) fn has_http_flag(&self) -> bool {
+        self.http_addr.is_some() || self.http_ca_file.is_some()
+    }
+}
+
+/// The token that a variable contains. Warns if it overrides a token file, which Consul's commands would prefer.
+pub(super) fn token_variable(terminal: &Terminal<'_>) -> Option<String> {
+    // Commands that reconnect read the token again.
+    static WARNED: Once = Once::new();
+    let first_set =
+        |names: [&'static str; 2]| names.into_iter().find(|name| terminal.variable(&[name]).is_some());
+    let used = first_set(TOKEN_VARIABLES)?;
+    if let Some(ignored) = first_set(TOKEN_FILE_VARIABLES) {
+        let warning =
+            format!("both {used} and {ignored} are set; using {used}. Unset it to use the token file");
+        WARNED.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}"));
+    }
+    terminal.variable(&[used])
+}
+
+pub(super) fn token_file_variable(terminal: &Terminal<'_>) -> Option<PathBuf> {
+    terminal.variable(&TOKEN_FILE_VARIABLES).map(PathBuf::from)
+}
+
+/// The host of `HOST:PORT` in lowercase, or `None` for a loopback address or a socket file.
+pub(super) fn remote_host(addr: &str) -> Option<String> {
+    let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host).trim_matches(['[', ']']);
+    let is_loopback = |ip: IpAddr| ip.to_canonical().is_loopback() || ip.is_unspecified();
+    let is_local = socket_path(addr).is_some()
+        || host.is_empty()
+        || host.eq_ignore_ascii_case("localhost")
+        || host.parse().is_ok_and(is_loopback);
+    (!is_local).then(|| host.to_ascii_lowercase())
+}
+
+/// Adds the default port if the address has none.
+fn with_port(addr: &str) -> String {
+    if addr.parse::<Ipv6Addr>().is_ok() {
+        return format!("[{addr}]:{PORT}");
+    }
+    match addr.rsplit_once(':') {
+        Some(("", port)) => format!("127.0.0.1:{port}"),
+        // A colon within brackets belongs to the host.
+        Some((host, _)) if !host.starts_with('[') || host.ends_with(']') => addr.to_owned(),
+        _ => format!("{addr}:{PORT}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_needs_no_port() {
+        for (given, full) in [
+            ("127.0.0.1", "127.0.0.1:8500"),
+            ("127.0.0.1:1", "127.0.0.1:1"),
+            (":1", "127.0.0.1:1"),
+            ("web.example", "web.example:8500"),
+            ("::1", "[::1]:8500"),
+            ("[::1]", "[::1]:8500"),
+            ("[::1]:1", "[::1]:1"),
+        ] {
+            assert_eq!(with_port(given), full);
+        }
+    }
+
+    #[test]
+    fn flags_and_variables_select_tls() {
+        for (addr, variable, secure) in [
+            ("h:1", "", false),
+            ("h:1", "true", true),
+            ("h:1", "0", false),
+            ("http://h:1/", "1", false),
+            ("https://h:1", "", true),
+        ] {
+            let env = |name: &str| (name == "CONSUL_HTTP_SSL").then(|| variable.to_owned());
+            let terminal = Terminal { stdout: &mut Vec::new(), stderr: &mut Vec::new(), env: &env };
+            let options = CommonOptions { http_addr: Some(addr.into()), ..CommonOptions::default() };
+            let client = options.client(options.server(&terminal), RESPONSE_MAX, &terminal).unwrap();
+            assert_eq!((client.addr(), client.is_secure()), ("h:1", secure), "{addr} {variable}");
+        }
+    }
+}
