@@ -8,14 +8,14 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 
-use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_test_support::wait::poll;
 
 use crate::support::{Process, start_alpha};
 
-const TOKEN: &str = "the-secret-of-the-operator";
+/// The operator's token in `access::config`.
+const TOKEN: &str = "the-secret-of-operator-for-tests";
 /// The commands that call no agent.
 const LOCAL: [&str; 4] = ["agent", "keygen", "token create", "version"];
 
@@ -83,12 +83,9 @@ impl Agent {
 
 /// A configuration whose ACLs allow nothing without `TOKEN`.
 fn with_acls() -> Value {
-    let hash: String =
-        digest(&SHA256, TOKEN.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    json!({
-        "encrypt_key": "MDEyMzQ1Njc4OWFiY2RlZg==",
-        "access": {"enforce": true, "token": {"operator": {"sha256": hash, "policies": ["global-management"]}}},
-    })
+    let mut config = crate::access::config::<&str>(&[]);
+    config["encrypt_key"] = "MDEyMzQ1Njc4OWFiY2RlZg==".into();
+    config
 }
 
 /// All commands that call an agent, from the program's own list.
@@ -157,7 +154,7 @@ kv list | app/
 kv export | app/a
 kv import keys.json |
 backup store.snap |
-restore -yes store.snap |
+restore -force store.snap |
 kv delete app/b |
 session list |
 lock job echo locked | locked

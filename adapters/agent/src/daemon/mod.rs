@@ -146,9 +146,13 @@ impl Agent {
             process: process.clone(),
             federation: federation.clone(),
             store_finding: RecentFinding::default(),
+            blued: Arc::default(),
             caller: Caller::default(),
         };
         let parts = parts.serve(config, &operator, rpc_addr).await?;
+        if let Some(rest) = &parts.rest {
+            operator.blued.get_or_init(|| rest.blued().clone());
+        }
         let (lost, name_lost) = watch::channel(false);
         // Member events are coalesced like user events.
         let coalesce = config.core.events.coalesce.unwrap_or_default();

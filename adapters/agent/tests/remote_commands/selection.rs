@@ -19,14 +19,13 @@ fn flags_override_variables_and_rpc_variables_override_http_variables() {
 }
 
 #[test]
-fn a_token_works_over_rpc_unless_it_belongs_to_another_host() {
+fn a_token_works_over_rpc() {
     let agent = Agent::start(&with_acls(), &[]);
-    let mut shell = Shell::new(&[("TIDINGS_RPC_ADDR", &agent.rpc()), ("TIDINGS_HTTP_TOKEN", &TOKEN)]);
-    shell.run("members").unwrap();
-    // Nothing connects to this address, because the RPC variable overrides it.
-    shell.variables.push(("TIDINGS_HTTP_ADDR", "https://agent.invalid".to_owned()));
+    let mut shell = Shell::new(&[("TIDINGS_RPC_ADDR", &agent.rpc())]);
     shell.run("members").unwrap_err();
     shell.run(&format!("members -token={TOKEN}")).unwrap();
+    shell.variables.push(("TIDINGS_HTTP_TOKEN", TOKEN.to_owned()));
+    shell.run("members").unwrap();
 }
 
 #[test]

@@ -38,8 +38,12 @@ fn a_watch_follows_a_key_or_a_prefix() {
     shell.run("kv put app//b 3").unwrap();
     odd.wait_for("\n", 1);
     assert_eq!(odd.printed(), "+ app//b 3\n");
-    for line in ["watch -key=a -prefix=b", "watch -key=", "watch -key=a -store=etcd://127.0.0.1:1"] {
-        shell.run(line).unwrap_err();
+    for (flags, expected) in [
+        ("-key=a -prefix=b", "not both"),
+        ("-key=", "must not be empty"),
+        (&format!("-key=a -store=tidings://{}", agent.http), "cannot be combined"),
+    ] {
+        assert!(shell.run(&format!("watch {flags}")).unwrap_err().contains(expected), "{flags}");
     }
 }
 
