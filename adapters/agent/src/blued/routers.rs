@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest as _, Md5};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tidings_client::protocol::{Router, RouterAddr};
 use tidings_core::Status;
 use tidings_core::registry::catalog::Catalog;
@@ -91,14 +91,14 @@ impl Routers {
 }
 
 /// A router as clients and the command line show it.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub(crate) struct RouterJson {
     pub(crate) service: String,
     pub(crate) addrs: Vec<AddrJson>,
     checksum: String,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub(crate) struct AddrJson {
     pub(crate) node: String,
     pub(crate) addr: String,
