@@ -12,7 +12,8 @@ use tidings_test_support::wait::poll;
 use crate::support::{Process, is_here, start_alpha};
 use crate::tls::{install, make, make_client};
 
-const HTTPS: [&str; 3] = ["-https-addr=127.0.0.1:0", "-http-cert-file=server.crt", "-http-key-file=server.key"];
+const HTTPS: [&str; 3] =
+    ["-https-addr=127.0.0.1:0", "-http-cert-file=server.crt", "-http-key-file=server.key"];
 
 /// A directory whose server certificate is `first.crt`; `None`: curl is missing.
 fn prepare() -> Option<TempDir> {
@@ -84,7 +85,8 @@ fn both_listeners_require_the_token_unless_the_client_has_a_certificate() {
     let Some(dir) = prepare() else { return };
     let dir = dir.path();
     make_client(dir, "known");
-    let agent = start(dir, &["-http-addr=127.0.0.1:0", "-http-token=s3cret", "-http-client-ca-file=known-ca.crt"]);
+    let agent =
+        start(dir, &["-http-addr=127.0.0.1:0", "-http-token=s3cret", "-http-client-ca-file=known-ca.crt"]);
     let (http, https) = addrs(&agent);
     let status = |origin: &str, more: &[&str]| {
         curl(dir, &format!("{origin}/v1/agent/services"), &[&["-o", "body"], more].concat())
@@ -124,7 +126,10 @@ fn errors_name_the_https_setting() {
         (&[&busy], "choose another port with -https-addr"),
         (&[check, "-http-cert-file=", "-http-key-file="], "-https-addr requires a certificate"),
         (&[check, "-http-cert-file=missing.crt"], "missing.crt"),
-        (&[check, "-https-addr=127.0.0.1", "-http-addr=127.0.0.1:8501"], "and 'https_addr' (127.0.0.1:8501) use the same"),
+        (
+            &[check, "-https-addr=127.0.0.1", "-http-addr=127.0.0.1:8501"],
+            "and 'https_addr' (127.0.0.1:8501) use the same",
+        ),
         (&[check, "-https-addr=0.0.0.0", "-http-addr=0.0.0.0"], "HTTP on 0.0.0.0:8500 can be reached"),
         (&[check, "-config-file=consul.hcl"], "`addresses`: use `http_addr`, `https_addr`"),
         (&["-https-port=8501"], "use -https-addr=HOST:PORT"),

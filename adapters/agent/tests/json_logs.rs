@@ -82,12 +82,18 @@ fn the_metrics_dump_and_a_failed_reload_are_json() {
     fs::write(dir.path().join("a.hcl"), "log_json = true").unwrap();
     // Collected into one text, the lines of stdout and stderr could be interleaved.
     let mut command = Command::new("sh");
-    command.args(["-c", r#"exec "$0" agent -bind=127.0.0.1:0 -rpc-addr=off -config-file=a.hcl 2>errors"#, PROGRAM]);
+    command.args([
+        "-c",
+        r#"exec "$0" agent -bind=127.0.0.1:0 -rpc-addr=off -config-file=a.hcl 2>errors"#,
+        PROGRAM,
+    ]);
     let agent = Process::spawn(command.current_dir(dir.path()));
     agent.wait_for("Log data will now stream", 1);
     agent.signal("USR1");
     let errors = || fs::read_to_string(dir.path().join("errors")).unwrap();
-    tidings_test_support::wait::poll(|| if errors().is_empty() { Err("no metrics".to_owned()) } else { Ok(()) });
+    tidings_test_support::wait::poll(
+        || if errors().is_empty() { Err("no metrics".to_owned()) } else { Ok(()) },
+    );
     fs::write(dir.path().join("a.hcl"), "bind_addr = 1").unwrap();
     agent.signal("HUP");
     agent.wait_for("Failed to reload configs", 1);
@@ -116,7 +122,8 @@ fn startup_errors_are_json() {
     for (flags, expected) in cases {
         let (status, printed) = start(dir.path(), flags).end();
         let all = records(&printed);
-        let is_it = |it: &Value| it["@level"] == "error" && it["@message"].as_str().unwrap().contains(expected);
+        let is_it =
+            |it: &Value| it["@level"] == "error" && it["@message"].as_str().unwrap().contains(expected);
         assert!(status == Some(1) && all.iter().any(is_it), "{flags:?}: {printed}");
     }
 }
@@ -136,7 +143,8 @@ fn on_a_terminal_the_banner_names_only_tidings() {
         return;
     }
     // The failed join ends the agent after its banner.
-    let agent = format!("\"$TIDINGS\" agent -node=a -bind=127.0.0.1:0 -rpc-addr=127.0.0.1:0 -join={}", own_addr());
+    let agent =
+        format!("\"$TIDINGS\" agent -node=a -bind=127.0.0.1:0 -rpc-addr=127.0.0.1:0 -join={}", own_addr());
     let mut command = Command::new("script");
     command.args(["-qc", &agent, "/dev/null"]).env("TIDINGS", PROGRAM).env("SHELL", "/bin/sh");
     let (_, printed) = Process::spawn(&mut command).end();

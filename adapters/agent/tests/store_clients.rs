@@ -28,7 +28,10 @@ async fn a_transaction_has_up_to_128_operations() {
     let (_agent, addr) = start().await;
     let steps: Vec<Value> = (0..129).map(|n| step("set", &format!("k/{n}"))).collect();
     let rejected = txn(addr, &steps).await;
-    assert_eq!((rejected.status, &*rejected.text()), (413, "Transaction contains too many operations (129 > 128)"));
+    assert_eq!(
+        (rejected.status, &*rejected.text()),
+        (413, "Transaction contains too many operations (129 > 128)")
+    );
     assert_eq!(get(addr, "/v1/kv/?keys").await.json(), json!([]));
     assert_eq!(txn(addr, &steps[..128]).await.status, 200);
     assert_eq!(get(addr, "/v1/kv/?keys").await.json().as_array().unwrap().len(), 128);
@@ -39,7 +42,8 @@ async fn get_or_empty_sees_the_earlier_operations_of_its_transaction() {
     let (_agent, addr) = start().await;
     put(addr, "/v1/kv/ab", "1").await;
     let missing = txn(addr, &[step("get-or-empty", "a")]).await.json();
-    let empty = json!({"LockIndex": 0, "Key": "a", "Flags": 0, "Value": null, "CreateIndex": 0, "ModifyIndex": 0});
+    let empty =
+        json!({"LockIndex": 0, "Key": "a", "Flags": 0, "Value": null, "CreateIndex": 0, "ModifyIndex": 0});
     assert_eq!((&missing["Results"], &missing["KnownLeader"]), (&json!([{ "KV": empty }]), &json!(true)));
 
     let steps = [
@@ -51,13 +55,16 @@ async fn get_or_empty_sees_the_earlier_operations_of_its_transaction() {
         step("get-or-empty", "ab"),
     ];
     let outcome = txn(addr, &steps).await.json();
-    let results = outcome["Results"].as_array().unwrap().iter().map(|it| json!([it["KV"]["Key"], it["KV"]["Value"]]));
+    let results =
+        outcome["Results"].as_array().unwrap().iter().map(|it| json!([it["KV"]["Key"], it["KV"]["Value"]]));
     let expected = json!([["ab", "MQ=="], ["a", null], ["a", null], ["a", "eA=="], ["ab", null]]);
     assert_eq!(results.collect::<Value>(), expected);
 
     let stale = json!({"KV": {"Verb": "cas", "Key": "a", "Index": 1}});
-    let failed = txn(addr, &[stale, step("get-or-empty", "a"), step("get-or-empty", ""), step("get", "a")]).await;
-    let positions: Value = failed.json()["Errors"].as_array().unwrap().iter().map(|it| it["OpIndex"].clone()).collect();
+    let failed =
+        txn(addr, &[stale, step("get-or-empty", "a"), step("get-or-empty", ""), step("get", "a")]).await;
+    let positions: Value =
+        failed.json()["Errors"].as_array().unwrap().iter().map(|it| it["OpIndex"].clone()).collect();
     assert_eq!((failed.status, positions), (409, json!([0, 2, 3])));
 }
 

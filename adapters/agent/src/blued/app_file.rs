@@ -58,7 +58,8 @@ impl AppFile {
         }
         let so_far = self.changes.load(Ordering::Relaxed);
         let apps: Vec<_> = apps.list(Instant::now());
-        let apps: Vec<Saved<&App>> = apps.iter().map(|(app, owner)| Saved { app: &**app, owner: owner.clone() }).collect();
+        let apps: Vec<Saved<&App>> =
+            apps.iter().map(|(app, owner)| Saved { app: &**app, owner: owner.clone() }).collect();
         // Serialising strings cannot fail.
         let text = serde_json::to_string(&apps).unwrap_or_default();
         files::replace(path.clone(), text).await?;
@@ -91,7 +92,8 @@ mod tests {
         file.write(&apps).await.unwrap();
         assert_eq!(file.open(path.clone()).unwrap(), []);
         let app = App { addr: "a".into(), providers: vec!["x".into()], consumers: vec!["y".into()] };
-        let owner = Some(Owner { token: "anonymous".into(), address: Some([192, 0, 2, 1].into()), read_only: true });
+        let owner =
+            Some(Owner { token: "anonymous".into(), address: Some([192, 0, 2, 1].into()), read_only: true });
         apps.put(Arc::new(app.clone()), owner.clone(), Instant::now() + Duration::from_secs(60), 0);
         let (first, second) = tokio::join!(file.write(&apps), file.write(&apps));
         first.and(second).unwrap();

@@ -110,7 +110,13 @@ impl Apps {
     }
 
     /// Inserts or replaces an app. Returns whether its deadline is the earliest.
-    pub(super) fn put(&self, app: Arc<App>, owner: Option<Owner>, deadline: Instant, incarnation: u64) -> bool {
+    pub(super) fn put(
+        &self,
+        app: Arc<App>,
+        owner: Option<Owner>,
+        deadline: Instant,
+        incarnation: u64,
+    ) -> bool {
         lock(&self.0).insert(Entry { app, owner, deadline, incarnation, announced: None })
     }
 

@@ -32,8 +32,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     // String flags cannot fail to parse.
     let sources = config::Flags::parse(files.chain(directories)).unwrap_or_default();
     let settings = sources.read().map_err(|error| Failure::Line(error.to_string()))?;
+    let rpc_addr = config::expand_address_template(&settings.rpc_addr).context("Invalid 'rpc_addr'")?;
     let has_files = !(flags.config_file.is_empty() && flags.config_dir.is_empty());
-    let rpc = if has_files { flags.rpc.or(&settings.rpc_addr, &settings.rpc_auth) } else { flags.rpc };
+    let rpc = if has_files { flags.rpc.or(&rpc_addr, &settings.rpc_auth) } else { flags.rpc };
     let client = rpc.connect(terminal).await?;
     client.reload().await.context("Error reloading")?;
     terminal.line("Configuration reloaded")?;

@@ -129,7 +129,9 @@ fn wrapping(input: &str) -> Option<&'static str> {
     } else if matches!(serde_json::from_str(input), Ok(Value::Object(_) | Value::Array(_))) {
         Some("it is a JSON document; extract the secret first, for example with `jq -r .SecretID`")
     } else if input.starts_with("Secret: ") || input.starts_with("SecretID: ") {
-        Some("it starts with a label, which would become part of the secret; pass only the text after the colon")
+        Some(
+            "it starts with a label, which would become part of the secret; pass only the text after the colon",
+        )
     } else {
         None
     }

@@ -75,7 +75,9 @@ impl AccessConfig {
         for stanza in stanzas.iter().filter(|stanza| stanza.kind == "policy") {
             let added = read_policy(stanza.body).and_then(|rules| tokens.add_policy(stanza.name, rules));
             added.map_err(|fault| stanza.error(&fault))?;
-            config.rule_warnings.extend(tokens.policies[stanza.name].iter().filter_map(|rule| stanza.warning(rule)));
+            config
+                .rule_warnings
+                .extend(tokens.policies[stanza.name].iter().filter_map(|rule| stanza.warning(rule)));
         }
         for stanza in stanzas.iter().filter(|stanza| stanza.kind == "token") {
             let added = read_token(stanza.name, stanza.body).and_then(|spec| tokens.add_token(spec));

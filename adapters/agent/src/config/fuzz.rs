@@ -50,12 +50,14 @@ fn address_template(text: &str) {
     // The second form reaches the argument's parser without the fuzzer having to guess the function's name.
     for text in [text, &format!("{{{{ GetInterfaceIP {text} }}}}")] {
         let Ok(template) = Template::parse(text) else { continue };
-        let host = [IpAddr::from([10, 0, 0, 1]), IpAddr::from([0x2600, 0, 0, 0, 0, 0, 0, 1_u16])].map(|ip| HostAddress {
-            interface: "eth0".to_owned(),
-            ip,
-            prefix_len: 24,
-            is_up: true,
-            has_default_route: true,
+        let host = [IpAddr::from([10, 0, 0, 1]), IpAddr::from([0x2600, 0, 0, 0, 0, 0, 0, 1_u16])].map(|ip| {
+            HostAddress {
+                interface: "eth0".to_owned(),
+                ip,
+                prefix_len: 24,
+                is_up: true,
+                has_default_route: true,
+            }
         });
         if let Ok(address) = template.evaluate(&host) {
             let ip = resolve_with_port(&address, 1).map(|addr| addr.ip());

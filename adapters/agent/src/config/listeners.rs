@@ -147,7 +147,9 @@ fn https_addr(settings: &Settings, has_certificate: bool) -> Result<Option<Socke
     }
     let addr = guarded_address(settings, "HTTPS", &settings.https_addr, HTTPS_PORT, true)?;
     if !has_certificate {
-        return Err("-https-addr requires a certificate: set -http-cert-file and -http-key-file as well".to_owned());
+        return Err(
+            "-https-addr requires a certificate: set -http-cert-file and -http-key-file as well".to_owned()
+        );
     }
     Ok(Some(addr))
 }
@@ -195,12 +197,19 @@ fn guarded_address(
     let addr =
         net::resolve_with_port(text, port).map_err(|error| format!("Invalid {what} address: {error}"))?;
     let has_rules = || AccessConfig::new(settings).is_ok_and(|access| access.is_enforced());
-    if !addr.ip().is_loopback() && settings.http_token.is_empty() && !tls && !settings.http_open && !has_rules() {
+    if !addr.ip().is_loopback()
+        && settings.http_token.is_empty()
+        && !tls
+        && !settings.http_open
+        && !has_rules()
+    {
         let or_tls = match what {
-"HTTP" if settings.https_addr.is_empty() => ", enable TLS with -http-cert-file and -http-key-file",
-"HTTP" => ", bind -http-addr to 127.0.0.1 so that other hosts use -https-addr",
-_ => "",
-};
+            "HTTP" if settings.https_addr.is_empty() => {
+                ", enable TLS with -http-cert-file and -http-key-file"
+            }
+            "HTTP" => ", bind -http-addr to 127.0.0.1 so that other hosts use -https-addr",
+            _ => "",
+        };
         return Err(format!(
             "{what} on {addr} can be reached from other hosts, so anyone could register and deregister services: \
              set -http-token, configure ACLs (`access`){or_tls}, or set -http-open to accept the risk"
@@ -302,7 +311,9 @@ mod tests {
         assert_eq!(of("", "[::1]:1", "").unwrap(), "[::1]:1");
         assert_eq!(of("unix:///run/a.sock", "127.0.0.1", "").unwrap(), "127.0.0.1:8501");
         assert_eq!(of("0.0.0.0", "", "").unwrap(), "0.0.0.0:8500");
-        assert!(of("0.0.0.0", "0.0.0.0", "t").unwrap().contains("'http_addr' (0.0.0.0:8500) serves plain HTTP"));
+        assert!(
+            of("0.0.0.0", "0.0.0.0", "t").unwrap().contains("'http_addr' (0.0.0.0:8500) serves plain HTTP")
+        );
         assert!(of("", "0.0.0.0", "").unwrap().contains("can read everything"));
         let exposed = of("0.0.0.0", "0.0.0.0", "").unwrap_err();
         assert!(exposed.starts_with("HTTP on 0.0.0.0:8500 can be reached"), "{exposed}");

@@ -41,8 +41,8 @@ pub use self::registry::{RegistryConfig, StoreConfig};
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use self::resolve::Live;
-pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
 pub(crate) use self::resolve::resolve_with_levels;
+pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
 pub(crate) use self::seeds::{SeedHost, SeedList, seed_host};
 pub use self::settings::dns_settings::DnsSettings;
 pub use self::settings::sections::{

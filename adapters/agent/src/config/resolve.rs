@@ -222,7 +222,8 @@ fn rpc_addr(settings: &Settings) -> Result<String, ConfigError> {
     if socket_path(text).is_some() {
         return Ok(text.to_owned());
     }
-    let invalid = |advice| ConfigError::Setting { key: "rpc_addr", reason: format!("Invalid 'rpc_addr': {advice}") };
+    let invalid =
+        |advice| ConfigError::Setting { key: "rpc_addr", reason: format!("Invalid 'rpc_addr': {advice}") };
     let addr = template::expand(text).map_err(|error| invalid(error.to_string()))?;
     net::reject_secret(&addr).map_err(invalid)?;
     Ok(addr.into_owned())

@@ -111,7 +111,9 @@ pub(crate) struct SeedList {
 impl SeedList {
     /// Splits the arguments of a join command.
     pub(crate) fn of_command(seeds: &[String]) -> SeedList {
-        SeedList::new(seeds, "", |seed| parse(seed).map(|_| seed.to_owned()).map_err(|error| error.to_string()))
+        SeedList::new(seeds, "", |seed| {
+            parse(seed).map(|_| seed.to_owned()).map_err(|error| error.to_string())
+        })
     }
 
     /// Splits the value of a configuration key, and expands its address templates.

@@ -171,7 +171,8 @@ fn compile(pattern: &str) -> Option<Regex> {
 }
 
 fn host_addresses() -> Result<Vec<HostAddress>, TemplateError> {
-    let all = if_addrs::get_if_addrs().map_err(|error| TemplateError::Interfaces(reason(&error).to_string()))?;
+    let all =
+        if_addrs::get_if_addrs().map_err(|error| TemplateError::Interfaces(reason(&error).to_string()))?;
     // On systems without this file, no interface is preferred.
     let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
     let default = default_interface(&routes);
@@ -227,7 +228,10 @@ fn is_private(ip: IpAddr) -> bool {
         ip.is_unique_local()
             || matches!(
                 ip.segments(),
-                [0x64, 0xff9b, 0, 0, 0, 0, ..] | [0x100, 0, 0, 0, ..] | [0x2001, 0..=0x1ff, ..] | [0x2002, ..]
+                [0x64, 0xff9b, 0, 0, 0, 0, ..]
+                    | [0x100, 0, 0, 0, ..]
+                    | [0x2001, 0..=0x1ff, ..]
+                    | [0x2002, ..]
             )
     };
     match ip {
@@ -299,7 +303,11 @@ mod tests {
             ("fc00::1/64", true, false),
         ] {
             let found = |text| evaluate(text, &[("eth0", network)]).is_ok();
-            assert_eq!((found("{{GetPrivateIP}}"), found("{{GetPublicIP}}")), (is_private, is_public), "{network}");
+            assert_eq!(
+                (found("{{GetPrivateIP}}"), found("{{GetPublicIP}}")),
+                (is_private, is_public),
+                "{network}"
+            );
         }
     }
 

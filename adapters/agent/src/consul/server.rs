@@ -273,7 +273,9 @@ impl Server {
             (Some(http), Some(https), Some(tls)) => {
                 tasks.extend(serve_with_https(http, https, api, limits, style, tls));
             }
-            (http, https, tls) => tasks.extend(http.or(https).map(|only| serve(only, api, limits, style, tls))),
+            (http, https, tls) => {
+                tasks.extend(http.or(https).map(|only| serve(only, api, limits, style, tls)))
+            }
         }
         Ok(Server { addr, https_addr, tasks, process, certificates })
     }

@@ -88,7 +88,9 @@ impl StartError {
             StartError::Listen { error: ListenError::Unix { path, source }, .. } => {
                 socket_hint(&path.display().to_string(), source)
             }
-            StartError::ListenHttps(ListenError::Bind { addr, source, .. }) => bind_hint("-https-addr", *addr, source),
+            StartError::ListenHttps(ListenError::Bind { addr, source, .. }) => {
+                bind_hint("-https-addr", *addr, source)
+            }
             StartError::Stop { start, .. } => start.hint(),
             _ => None,
         }

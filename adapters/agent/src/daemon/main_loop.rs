@@ -194,8 +194,8 @@ impl MainLoop<'_> {
             Ok(done) => done,
             Err(error) => {
                 if let Some(hint) = self.outputs.error(&error, error.hint()) {
- self.outputs.errors.plain(&hint);
-}
+                    self.outputs.errors.plain(&hint);
+                }
                 self.outputs.out.error("Failed to reload configs");
                 return Err(error);
             }

@@ -117,7 +117,9 @@ impl Console {
     fn push_text(&self, prefix: &str, text: &str) {
         match self.format() {
             Format::Text => self.push(prefix, text),
-            Format::Json => text.lines().filter(|line| !line.trim().is_empty()).for_each(|line| self.headline(line)),
+            Format::Json => {
+                text.lines().filter(|line| !line.trim().is_empty()).for_each(|line| self.headline(line))
+            }
         }
     }
 

@@ -191,11 +191,17 @@ impl Log {
         fields: &[(&'static str, &str)],
     ) {
         let text = text.to_string();
-        let fields = fields.iter().map(|(key, value)| (*key, value.chars().take(FIELD_CHARS_MAX).collect())).collect();
+        let fields =
+            fields.iter().map(|(key, value)| (*key, value.chars().take(FIELD_CHARS_MAX).collect())).collect();
         let mut state = lock(&self.0.state);
         let record = Record::new(&mut state.clock, level, source, format_args!("{}", LogText(&text)));
         for name in self.add(&mut state, Record { fields, ..record }) {
-            let record = Record::new(&mut state.clock, Level::Warn, "agent.ipc", format_args!("Dropping logs to {name}"));
+            let record = Record::new(
+                &mut state.clock,
+                Level::Warn,
+                "agent.ipc",
+                format_args!("Dropping logs to {name}"),
+            );
             self.add(&mut state, record);
         }
     }
@@ -231,7 +237,8 @@ impl Log {
     pub(crate) fn subscribe_as(&self, format: Format, level: Level, name: String) -> Subscription {
         let (lines, live) = mpsc::channel(SUBSCRIBER_LINES);
         let mut state = lock(&self.0.state);
-        let backlog = state.ring.iter().filter(|it| it.line.level >= level).map(|it| it.render(format)).collect();
+        let backlog =
+            state.ring.iter().filter(|it| it.line.level >= level).map(|it| it.render(format)).collect();
         state.subscribers.push(Subscriber { level, format, name, lines, lagging: false });
         Subscription { backlog, live }
     }

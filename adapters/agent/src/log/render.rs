@@ -164,13 +164,18 @@ impl Renderer {
             self.log.write_with(Level::Info, "agent", format_args!("Received event: {text}"), fields);
         };
         match event {
-            Event::Members(event) => log(format_args!("{}", event.kind), &[("event", &event.kind.to_string())]),
+            Event::Members(event) => {
+                log(format_args!("{}", event.kind), &[("event", &event.kind.to_string())])
+            }
             Event::User(event) => log(
                 format_args!("user-event: {}", EscapedText(&event.name)),
                 &[("event", "user"), ("name", &event.name)],
             ),
             Event::Query(query) => {
-                log(format_args!("query: {}", EscapedText(&query.name)), &[("event", "query"), ("name", &query.name)]);
+                log(
+                    format_args!("query: {}", EscapedText(&query.name)),
+                    &[("event", "query"), ("name", &query.name)],
+                );
             }
             _ => {}
         }
@@ -196,7 +201,8 @@ impl Renderer {
         let (name, ip) = (EscapedText(member.name()), member.addr().ip());
         let log = |text: Arguments<'_>| {
             let (event, address) = (kind.to_string(), member.addr().to_string());
-            let fields = [("event", event.as_str()), ("member", member.name()), ("address", address.as_str())];
+            let fields =
+                [("event", event.as_str()), ("member", member.name()), ("address", address.as_str())];
             self.log.write_with(Level::Info, "serf", text, &fields);
         };
         match kind {

@@ -15,7 +15,11 @@ fn keeps_serf_lines(console: &Console) -> bool {
 }
 
 pub(super) fn starting(console: &Console) {
-    console.headline(if keeps_serf_lines(console) { "Starting Serf agent..." } else { "Starting Tidings agent..." });
+    console.headline(if keeps_serf_lines(console) {
+        "Starting Serf agent..."
+    } else {
+        "Starting Tidings agent..."
+    });
 }
 
 pub(super) fn running(console: &Console, config: &AgentConfig, agent: &Agent) {
@@ -73,7 +77,12 @@ fn details(config: &AgentConfig, agent: &Agent) -> Vec<Detail> {
     let all = [
         ("Version", "version", Version, Some(version::with_commit())),
         ("Node name", "node_name", Quoted, Some(core.name.to_string())),
-        ("Cluster name", "cluster_name", Quoted, Some(core.security.label.clone()).filter(|it| !it.is_empty())),
+        (
+            "Cluster name",
+            "cluster_name",
+            Quoted,
+            Some(core.security.label.clone()).filter(|it| !it.is_empty()),
+        ),
         ("Bind addr", "bind_addr", Quoted, text(Some(agent.control().node().local_addr()))),
         ("Advertise addr", "advertise_addr", Unaligned, text(config.advertise)),
         ("RPC addr", "rpc_addr", Quoted, Some(config.rpc_addr.clone())),
@@ -83,14 +92,21 @@ fn details(config: &AgentConfig, agent: &Agent) -> Vec<Detail> {
         ("Rest addr", "rest_addr", Quoted, text(agent.rest().map(|rest| rest.addr()))),
         ("DNS addr", "dns_addr", Quoted, text(agent.dns().map(|dns| dns.addr()))),
         ("WAN addr", "wan_addr", Quoted, text(agent.wan_addr())),
-        ("Data directory", "data_dir", Quoted, registry.data_dir.as_ref().map(|dir| dir.display().to_string())),
+        (
+            "Data directory",
+            "data_dir",
+            Quoted,
+            registry.data_dir.as_ref().map(|dir| dir.display().to_string()),
+        ),
         ("Encrypted", "encrypted", Bare, Some((!core.security.keys.is_empty()).to_string())),
         ("Snapshot", "snapshot", Bare, Some(core.snapshot.to_string())),
         ("Profile", "profile", Bare, Some(config.profile.clone())),
         ("Message Compression Enabled", "compression", Bare, Some(core.packet.compression.to_string())),
         ("mDNS cluster", "mdns_cluster", Bare, config.mdns.as_ref().map(|mdns| mdns.cluster.clone())),
     ];
-    all.into_iter().filter_map(|(label, key, style, value)| Some(Detail { label, key, style, value: value? })).collect()
+    all.into_iter()
+        .filter_map(|(label, key, style, value)| Some(Detail { label, key, style, value: value? }))
+        .collect()
 }
 
 /// The URL of the web UI for a browser on this host. It prefers HTTPS unless plain HTTP stays on the loopback.

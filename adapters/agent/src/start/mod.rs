@@ -13,7 +13,9 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
-use crate::config::{FlagError, Flags, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels};
+use crate::config::{
+    FlagError, Flags, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
+};
 use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
@@ -139,7 +141,8 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         tokio::spawn(child_process::reap_orphans());
     }
     let console = &outputs.out;
-    let mut config = resolve_with_levels(&settings, &mut |level, notice| console.headline_with(level, notice, &[]))?;
+    let mut config =
+        resolve_with_levels(&settings, &mut |level, notice| console.headline_with(level, notice, &[]))?;
     check_start_join(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
         console.warning(

@@ -38,7 +38,8 @@ pub(super) fn transact(
         Ok(results) => missing.into_iter().for_each(|(at, key)| results.insert(at, empty_entry(key))),
         // The preview is wrong after a write that failed. Only that write is to blame.
         Err(failed) => failed.retain(|failed| {
-            !(or_empty.contains(&failed.at) && matches!(failed.failure, Failure::Missing(_) | Failure::Exists(_)))
+            !(or_empty.contains(&failed.at)
+                && matches!(failed.failure, Failure::Missing(_) | Failure::Exists(_)))
         }),
     }
     (outcome, commit)
@@ -46,7 +47,15 @@ pub(super) fn transact(
 
 /// An entry that has only a key.
 pub(super) const fn empty_entry(key: Bytes) -> Entry {
-    Entry { key, value: Bytes::new(), flags: 0, lock_index: 0, session: None, create_index: 0, modify_index: 0 }
+    Entry {
+        key,
+        value: Bytes::new(),
+        flags: 0,
+        lock_index: 0,
+        session: None,
+        create_index: 0,
+        modify_index: 0,
+    }
 }
 
 /// Which keys exist partway through a transaction, assuming that every operation succeeds.

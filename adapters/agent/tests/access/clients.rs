@@ -39,7 +39,8 @@ fn hidden_keys_look_like_missing_ones() {
         assert_eq!(response.headers["x-tidings-hidden"], "key=all");
         assert_eq!(node.get(token, "/v1/kv/?keys").json(), json!([]));
     }
-    let steps = ["secret/a", "secret/b", "public/c"].map(|key| json!({"KV": {"Verb": "get-or-empty", "Key": key}}));
+    let steps =
+        ["secret/a", "secret/b", "public/c"].map(|key| json!({"KV": {"Verb": "get-or-empty", "Key": key}}));
     let results = &node.call("reader", "PUT", "/v1/txn", &json!(steps).to_string()).json()["Results"];
     assert_eq!((results.as_array().unwrap().len(), &results[0]["KV"]["Key"]), (1, &json!("public/c")));
 }
@@ -102,11 +103,13 @@ fn a_login_is_rejected_with_the_alternatives() {
 
 #[test]
 fn a_deny_rule_with_a_wildcard_is_reported_at_check_and_reload() {
-    let warning = r#"Warning: policy "ci": the rule key_prefix "secret/*" { policy = "deny" } probably does not"#;
+    let warning =
+        r#"Warning: policy "ci": the rule key_prefix "secret/*" { policy = "deny" } probably does not"#;
     let node = Node::start("alpha", &config::<&str>(&[]), &[]);
     assert_eq!(node.reload(&config(&[("ci", r#"key_prefix "secret/*" { policy = "deny" }"#)])).status, 200);
     node.process.wait_for(warning, 1);
-    let (status, printed) = start_alpha(node.dir.path(), &["-check-config", "-config-file=config.json"]).end();
+    let (status, printed) =
+        start_alpha(node.dir.path(), &["-check-config", "-config-file=config.json"]).end();
     assert!(status == Some(0) && printed.contains(warning), "{printed}");
 }
 
@@ -136,7 +139,8 @@ fn token_create_rejects_text_around_a_secret() {
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
         command.args(["token", "create", "-stdin", "ci"]);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         child.stdin.take().unwrap().write_all(input.replace('@', &secret("ci")).as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -152,12 +156,17 @@ fn register_app(node: &Node, token: &str, addr: &str, providers: &[&str]) -> Res
 
 fn is_live(node: &Node, addr: &str) -> bool {
     let path = format!("/msd/refresh/{}", STANDARD.encode(addr));
-    read_answer(&mut open(node.process.shown("Rest addr"), OPERATOR, "GET", &path, &[], "")).json()["isLive"] == true
+    read_answer(&mut open(node.process.shown("Rest addr"), OPERATOR, "GET", &path, &[], "")).json()["isLive"]
+        == true
 }
 
 #[test]
 fn an_app_that_only_consumes_cannot_replace_another_clients_app() {
-    let rules = config(&[("anonymous", LOOKUP), ("reader", LOOKUP), ("web", r#"service "web" { policy = "write" }"#)]);
+    let rules = config(&[
+        ("anonymous", LOOKUP),
+        ("reader", LOOKUP),
+        ("web", r#"service "web" { policy = "write" }"#),
+    ]);
     let alpha = Node::start("alpha", &rules, &["-rest-addr=127.0.0.1:0"]);
     for _ in 0..2 {
         assert_eq!(register_app(&alpha, "reader", "app-1", &[]).status, 201);
@@ -181,7 +190,11 @@ fn an_app_that_only_consumes_cannot_replace_another_clients_app() {
 
 #[test]
 fn anonymous_apps_do_not_use_up_the_room_of_others() {
-    let node = Node::start("alpha", &config(&[("anonymous", LOOKUP), ("reader", LOOKUP)]), &["-rest-addr=127.0.0.1:0"]);
+    let node = Node::start(
+        "alpha",
+        &config(&[("anonymous", LOOKUP), ("reader", LOOKUP)]),
+        &["-rest-addr=127.0.0.1:0"],
+    );
     let rest: SocketAddr = node.process.shown("Rest addr");
     for n in 0..1024 {
         let app = json!({ "addr": format!("app-{n}") }).to_string();

@@ -84,7 +84,16 @@ fn errors_give_advice_without_quoting_a_secret() {
     files.push((format!("keyring_file = \"{KEY}\""), "looks like a key"));
     files.push((KEY.to_owned(), "needs a value at line"));
     files.push((format!("{KEY}\nui = true"), "line 2"));
-    for key in ["advertise", "rpc_addr", "http_addr", "https_addr", "rest_addr", "dns_addr", "wan_bind", "wan_advertise"] {
+    for key in [
+        "advertise",
+        "rpc_addr",
+        "http_addr",
+        "https_addr",
+        "rest_addr",
+        "dns_addr",
+        "wan_bind",
+        "wan_advertise",
+    ] {
         files.push((format!("{key} = \"http://user:S3CRET@host:1\""), "without credentials"));
     }
     let flags = [

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Parser;
 use serde_json::Value;
 use tidings_client::consul::HealthEntry;
-use tidings_client::discovery::{self, Discovery};
+use tidings_client::discovery::Discovery;
 use tidings_core::registry::check::Health;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -96,10 +96,10 @@ async fn from_agent(client: &HttpClient, name: &str, flags: &Flags) -> Result<Op
 async fn from_store(store: &Discovery, name: &str, flags: &Flags) -> Result<Option<Value>, Failure> {
     let start = Instant::now();
     let query = flags.tag.iter().fold(all_instances(name), |query, tag| query.tag(tag));
-    let query = if flags.passing { query.health(discovery::Health::Passing) } else { query };
+    let query = if flags.passing { query.health(Health::Passing) } else { query };
     let mut view = store.list(query).await?;
     while let Some(wait) = flags.wait
-        && view.available().iter().all(|instance| instance.health == discovery::Health::Critical)
+        && view.available().iter().all(|instance| instance.health == Health::Critical)
     {
         let left = wait.saturating_sub(start.elapsed());
         let Ok(changed) = timeout(left, store.wait_for_change(&view)).await else { return Ok(None) };

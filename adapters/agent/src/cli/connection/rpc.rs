@@ -1,5 +1,8 @@
 //! The flags of the commands that operate an agent, and their choice between Serf's RPC and the control API.
 
+use std::io::Write as _;
+use std::sync::Once;
+
 use clap::Args;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -116,6 +119,7 @@ impl RpcFlags {
             OpenError::Failed(_) => false,
         };
         if is_for_others && let Ok(client) = self.connect_rpc(self.common.token_of_flags()?, terminal).await {
+            warn_of_fallback(&url);
             return Ok(client);
         }
         let hint = "this address comes from $TIDINGS_HTTP_ADDR or $CONSUL_HTTP_ADDR; to use RPC instead, pass -rpc-addr";
@@ -142,6 +146,16 @@ impl RpcFlags {
         }
         connected.map(Client::Rpc).context("Error connecting to Serf agent")
     }
+}
+
+fn warn_of_fallback(url: &str) {
+    // Some commands connect several times.
+    static WARNED: Once = Once::new();
+    let warning = format!(
+        "{url} does not offer the control API, so this command uses RPC at {DEFAULT_ADDR}. To silence this warning, set \
+         $TIDINGS_RPC_ADDR"
+    );
+    WARNED.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}"));
 }
 
 /// The environment's token, if it may be sent to this RPC address. RPC is not encrypted, and the variables are often set

@@ -151,7 +151,8 @@ fn a_deny_rule_that_misses_its_target_gets_a_warning() {
         (r#"event "/deploy/""#, None),
     ] {
         let warnings = |level: &str| {
-            let text = format!("access {{\npolicy \"p\" {{ {rule} {{ policy = \"{level}\" }} acl = \"deny\" }} }}");
+            let text =
+                format!("access {{\npolicy \"p\" {{ {rule} {{ policy = \"{level}\" }} acl = \"deny\" }} }}");
             read(&[("a.hcl", &text)]).unwrap().rule_warnings
         };
         let found = warnings("deny");
@@ -177,7 +178,8 @@ fn expired_tokens_cost_about_as_much_as_valid_ones() {
         runs.min().unwrap()
     };
     let tomorrow = chrono::Utc::now() + std::time::Duration::from_secs(24 * 3600);
-    let ((valid_time, _), (expired_time, expired)) = (load(&tomorrow.to_rfc3339()), load("2020-01-01T00:00:00Z"));
+    let ((valid_time, _), (expired_time, expired)) =
+        (load(&tomorrow.to_rfc3339()), load("2020-01-01T00:00:00Z"));
     assert_eq!(expired.len(), 1000);
     assert!(expired[999].1.ends_with("line 2001"), "{:?}", expired[999]);
     assert!(expired_time < 20 * valid_time, "{expired_time:?}, against {valid_time:?}");

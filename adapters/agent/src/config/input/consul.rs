@@ -6,8 +6,7 @@ const NO_RAFT: &str = "remove it; Tidings does not use Raft";
 const NO_MESH: &str = "remove it; Tidings has no service mesh";
 const NO_SERVER_TLS: &str =
     "remove it; traffic between agents is encrypted with `encrypt_key` instead of TLS";
-const NO_LOG_FILE: &str =
-    "remove it; the agent logs to stdout, and to syslog if `enable_syslog` is set";
+const NO_LOG_FILE: &str = "remove it; the agent logs to stdout, and to syslog if `enable_syslog` is set";
 const NO_SEGMENTS: &str = "remove it; Tidings has no network segments or admin partitions";
 const NO_NODE_ID: &str = "remove it; the node ID is generated automatically and stored in `data_dir`";
 const NOT_NEEDED: &str = "remove it; Tidings has no equivalent setting";

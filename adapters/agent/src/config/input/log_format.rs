@@ -20,14 +20,19 @@ impl LogFormatArguments {
         let (mut found, known) = (Self::default(), Flags::all());
         let mut words = words.into_iter();
         while let Some(word) = words.next() {
-            let find = |name: &str| known.iter().find(|it| it.name == name).map(|it| (it.name, it.value.is_empty()));
+            let find =
+                |name: &str| known.iter().find(|it| it.name == name).map(|it| (it.name, it.value.is_empty()));
             let next = || words.next().map(|value| value.as_ref().to_owned());
             match flag_syntax::read(word.as_ref(), find, next) {
                 Ok(Argument::Flag("log-json", value)) => {
                     found.has_json_flag = value.is_none_or(|value| go::parse_bool(&value) == Some(true));
                 }
-                Ok(Argument::Flag("config-file", Some(path))) => found.sources.push(Source::File(PathBuf::from(path))),
-                Ok(Argument::Flag("config-dir", Some(path))) => found.sources.push(Source::Dir(PathBuf::from(path))),
+                Ok(Argument::Flag("config-file", Some(path))) => {
+                    found.sources.push(Source::File(PathBuf::from(path)))
+                }
+                Ok(Argument::Flag("config-dir", Some(path))) => {
+                    found.sources.push(Source::Dir(PathBuf::from(path)))
+                }
                 _ => {}
             }
         }

@@ -78,7 +78,9 @@ pub(crate) fn is_enabled(sources: &[Source], key: &str) -> bool {
         .filter(|path| path.is_file())
         .filter_map(|path| file::parse_as(&path, &file::read_text(&path).ok()?).ok());
     values.any(|value| {
-        file::entries(&value).iter().any(|(name, value)| name.eq_ignore_ascii_case(key) && value.as_bool() == Some(true))
+        file::entries(&value)
+            .iter()
+            .any(|(name, value)| name.eq_ignore_ascii_case(key) && value.as_bool() == Some(true))
     })
 }
 

@@ -128,7 +128,8 @@ pub(crate) async fn read_store(
     what: ReadTarget,
 ) -> Result<ReadResult, Response> {
     // A stale read from etcd has no bound on its age, so it cannot honor `max_stale`.
-    let stale = params.consistency().map_err(Response::bad)? == "stale" && params.non_empty("max_stale").is_none();
+    let stale =
+        params.consistency().map_err(Response::bad)? == "stale" && params.non_empty("max_stale").is_none();
     let waiting = params.waiting().map_err(Response::bad)?;
     let since = waiting.and_then(|waiting| Some(WaitOptions { index: waiting.index()?, end: waiting.end() }));
     Ok(api.store_backend()?.read(what, since, stale).await?)

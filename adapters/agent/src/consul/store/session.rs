@@ -291,7 +291,8 @@ fn checks(fields: &mut Fields) -> Result<Checks, DecodeError> {
         of_services.push(check.text(&["ID"])?);
     }
     let has_default = legacy.as_ref().is_none_or(|legacy| !legacy.is_empty());
-    let of_node = of_node.unwrap_or_else(|| has_default.then(|| SERF_HEALTH.to_owned()).into_iter().collect());
+    let of_node =
+        of_node.unwrap_or_else(|| has_default.then(|| SERF_HEALTH.to_owned()).into_iter().collect());
     // Consul does not list `serfHealth` twice.
     let is_redundant = |legacy: &Vec<String>| *legacy == [SERF_HEALTH] && of_node.contains(&legacy[0]);
     let legacy = legacy.filter(|legacy| !is_redundant(legacy)).unwrap_or_default();

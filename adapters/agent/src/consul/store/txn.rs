@@ -57,11 +57,8 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     let TransactionRequest { mut keys, mut registry, writes } = parsed;
     let caller = &request.caller;
     // Keys are authorized where the store is.
-    let mut refused = if api.store_backend.is_some() {
-        authorize_keys(caller, &mut keys)
-    } else {
-        Vec::new()
-    };
+    let mut refused =
+        if api.store_backend.is_some() { authorize_keys(caller, &mut keys) } else { Vec::new() };
     let has_registry = !registry.is_empty();
     if has_registry {
         api.catalog.synced().await;

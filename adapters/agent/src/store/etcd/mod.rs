@@ -116,7 +116,11 @@ impl Etcd {
     ///
     /// # Errors
     /// Only [`StoreError::Unknown`] may have changed something.
-    pub(crate) async fn transact(&self, operations: Vec<Operation>, or_empty: &[usize]) -> Result<Outcome, StoreError> {
+    pub(crate) async fn transact(
+        &self,
+        operations: Vec<Operation>,
+        or_empty: &[usize],
+    ) -> Result<Outcome, StoreError> {
         Ok(self.backend.transact(&operations, or_empty).await?)
     }
 

@@ -32,7 +32,11 @@ impl Backend {
     ///
     /// # Errors
     /// Only [`EtcdError::Unknown`] may have changed something.
-    pub(super) async fn transact(&self, operations: &[Operation], or_empty: &[usize]) -> Result<Outcome, EtcdError> {
+    pub(super) async fn transact(
+        &self,
+        operations: &[Operation],
+        or_empty: &[usize],
+    ) -> Result<Outcome, EtcdError> {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let mut pause = Duration::from_millis(1);
         let mut key_lock = self.key_locks.next(operations, false, deadline).await;
@@ -52,7 +56,11 @@ impl Backend {
                 let (outcome, commit) = or_empty::transact(&mut store, Time::ZERO, &checked, or_empty);
                 let Some(commit) = commit else { return Ok(outcome) };
                 let change = self.change(operations, &found, &store, &commit, &lingering);
-                let answer = self.client.txn(&change, RetryPolicy::Once).await.map_err(|error| explain_size(error, &change))?;
+                let answer = self
+                    .client
+                    .txn(&change, RetryPolicy::Once)
+                    .await
+                    .map_err(|error| explain_size(error, &change))?;
                 if answer.succeeded {
                     return Ok(outcome.map(|results| settled(results, &commit, answer.revision())));
                 }

@@ -127,10 +127,15 @@ impl Local {
         }
     }
 
-    pub(super) async fn transact(&self, operations: Vec<Operation>, or_empty: &[usize]) -> Result<Outcome, StoreError> {
+    pub(super) async fn transact(
+        &self,
+        operations: Vec<Operation>,
+        or_empty: &[usize],
+    ) -> Result<Outcome, StoreError> {
         let (outcome, wait) = {
             let mut state = self.shared.lock();
-            let (outcome, commit) = or_empty::transact(&mut state.working, self.shared.now(), &operations, or_empty);
+            let (outcome, commit) =
+                or_empty::transact(&mut state.working, self.shared.now(), &operations, or_empty);
             (outcome, self.shared.settle(&mut state, commit))
         };
         wait.durable().await?;
@@ -327,7 +332,9 @@ impl State {
                     entries.push(entry.clone());
                 }
             }
-            ReadTarget::Locks => entries.extend(self.holders.keys().filter_map(|key| store.get(key)).cloned()),
+            ReadTarget::Locks => {
+                entries.extend(self.holders.keys().filter_map(|key| store.get(key)).cloned())
+            }
             ReadTarget::Session(id) => sessions.extend(store.session(*id).cloned()),
             ReadTarget::Sessions => sessions.extend(store.sessions().cloned()),
         }

@@ -32,7 +32,10 @@ async fn a_transaction_is_as_large_as_etcd_allows() {
         for verb in ["get-or-empty", "cas", "set", "get", "get-or-empty", "delete"] {
             let response = repeat(addr, verb, "plain", 128, "").await;
             assert_eq!(response.status, 200, "{verb}: {}", response.text());
-            assert_eq!(response.json()["Results"].as_array().unwrap().len(), if verb == "delete" { 0 } else { 128 });
+            assert_eq!(
+                response.json()["Results"].as_array().unwrap().len(),
+                if verb == "delete" { 0 } else { 128 }
+            );
         }
         for verb in ["lock", "unlock"] {
             assert_eq!(repeat(addr, verb, "few", 64, &session).await.status, 200, "{verb}");
