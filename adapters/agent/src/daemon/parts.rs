@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use super::config_services::ConfigServices;
 use super::error::{Interface, ReloadError, ServicesError, StartError};
-use crate::catalog::{self, LiveCatalog};
+use crate::catalog::LiveCatalog;
 use crate::checks::ProbeQueue;
 use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
 use crate::consul::{self, MemberRequests};
@@ -240,7 +240,7 @@ impl Parts {
 
     /// Replaces the services and checks from configuration files: all of them or none.
     async fn define(&self, defined: &Arc<Defined>, log: &Log) -> Result<(), ServicesError> {
-        for warning in defined.services.values().flat_map(catalog::warnings) {
+        for warning in defined.warnings() {
             log.warn("agent", format_args!("{warning}"));
         }
         match &self.services {
