@@ -22,7 +22,7 @@ use super::catalog::reading::ListFilter;
 use crate::access::{Need, Resource};
 use crate::catalog::json;
 use crate::filter::selectors;
-use crate::log::Level;
+use crate::log::{Format, Level};
 use crate::operations::stats;
 use crate::util::quote::redacted;
 use crate::util::version::{COMMIT, VERSION as OWN_VERSION};
@@ -231,7 +231,9 @@ pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Response {
     let Some(level) = level else {
         return Response::bad(format!("Bad request: Unknown log level: {name}"));
     };
-    let lines = api.control.log().subscribe(level, "an HTTP monitor client".into()).live;
+    let json = params.has("logjson");
+    let format = if json { Format::Json } else { Format::Text };
+    let lines = api.control.log().subscribe_as(format, level, "an HTTP monitor client".into()).live;
     let lines = authorize::while_allowed(lines, request.caller.clone(), Need::Read(Resource::Agent));
-    Response::new(StatusCode::OK, Body::Log { lines, json: params.has("logjson") })
+    Response::new(StatusCode::OK, Body::Log { lines, json })
 }
