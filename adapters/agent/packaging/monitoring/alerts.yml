@@ -59,7 +59,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The store of cluster {{ $labels.job }} has not been backed up for more than 4 hours"
+          summary: "The store of cluster {{ $labels.job }} has no recent backup"
           description: >-
             Check the backup job, and run `tidings backup FILE` by hand to see why it fails.
 

@@ -1,10 +1,11 @@
-//! Client libraries made for Consul, unchanged, against two real agents of ours.
+//! Libraries and programs made for Consul, unchanged, against real agents.
 //!
 //! What is needed to run them is named by variables; `.ci/run` and `.ci/long` make it:
 //! * `TIDINGS_PYTHON_CONSUL2` and `TIDINGS_PY_CONSUL`: Python interpreters that have the package of
 //!   that name, each running `clients/python.py`;
 //! * `TIDINGS_PATRONI`: one that has Patroni, for `clients/failover.py`, which needs PostgreSQL as well;
-//! * `TIDINGS_RUST_CLIENTS`: the program built from `clients/rust`.
+//! * `TIDINGS_RUST_CLIENTS`: the program built from `clients/rust`;
+//! * `TIDINGS_VAULT` and `TIDINGS_NOMAD`: those programs, for `clients/vault.py` and `clients/nomad.py`, which need root.
 //!
 //! Without one its test is skipped with a message; where `CI` is set it fails.
 
@@ -42,18 +43,35 @@ fn runs(client: &mut Command) {
     let (_alpha, gossip, alpha) = start(dir.path(), "alpha", None);
     let (bravo, _, other) = start(dir.path(), "bravo", Some(&gossip));
     bravo.wait_for("EventMemberJoin: alpha", 1);
-    let output = client.args([alpha, other]).output().unwrap();
+    succeeds(client.args([alpha, other]));
+}
+
+fn succeeds(client: &mut Command) {
+    let output = client.output().unwrap();
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     let (printed, errors) = (text(&output.stdout), text(&output.stderr));
     assert!(output.status.success(), "{printed}{errors}");
     assert_eq!(printed.lines().last(), Some("done"), "{printed}{errors}");
 }
 
+fn path_of(script: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(script)
+}
+
+/// Runs a script that starts its own agents, without and with ACLs, in namespaces that have only a loopback interface.
+fn offline(variable: &str, script: &str) {
+    let Some(program) = given(variable) else { return };
+    for mode in ["open", "acl"] {
+        let mut command = Command::new("unshare");
+        command.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "python3", "-B"]);
+        succeeds(command.arg(path_of(script)).arg(env!("CARGO_BIN_EXE_tidings")).arg(&program).arg(mode));
+    }
+}
+
 fn python(variable: &str, script: &str) {
     if let Some(python) = given(variable) {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(script);
         let mut command = Command::new(python);
-        command.arg(script).env("PYTHONDONTWRITEBYTECODE", "1");
+        command.arg(path_of(script)).env("PYTHONDONTWRITEBYTECODE", "1");
         runs(command.env("ADDRESSES", format!("{} {}", own_ip(), own_ip())));
     }
 }
@@ -79,4 +97,16 @@ fn crates_for_consul_run_unchanged() {
     if let Some(program) = given("TIDINGS_RUST_CLIENTS") {
         runs(&mut Command::new(program));
     }
+}
+
+#[test]
+#[ignore = "takes a minute, and needs Vault: `.ci/long clients` runs it"]
+fn real_vault_fails_over() {
+    offline("TIDINGS_VAULT", "vault.py");
+}
+
+#[test]
+#[ignore = "takes a minute, and needs Nomad: `.ci/long clients` runs it"]
+fn real_nomad_deploys_a_job() {
+    offline("TIDINGS_NOMAD", "nomad.py");
 }

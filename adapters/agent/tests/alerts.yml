@@ -1,0 +1,81 @@
+# Unit tests of the alerting rules, for `promtool test rules`. `.ci/long alerts` runs them.
+rule_files: [../packaging/monitoring/alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: failed nodes are named, and the unnamed ones are counted
+    interval: 1m
+    input_series:
+      - { series: 'tidings_serf_members_failed{job="prod", instance="a"}', values: "4x10" }
+      - { series: 'tidings_serf_member_down{job="prod", instance="a", node="db1"}', values: "1x10" }
+      - { series: 'tidings_serf_member_down{job="prod", instance="b", node="db1"}', values: "1x10" }
+      - { series: 'tidings_serf_member_down{job="prod", instance="a"}', values: "3x10" }
+      - { series: 'tidings_serf_member_down{job="healthy", instance="c"}', values: "0x10" }
+      - { series: 'tidings_serf_members_failed{job="old", instance="d"}', values: "2x10" }
+    alert_rule_test:
+      - alertname: TidingsMemberFailed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { job: prod, node: db1, severity: warning }
+            exp_annotations:
+              summary: Node db1 failed in cluster prod
+              description: &members >-
+                Run `tidings members -status=failed` to list the failed members, then restart their agents. If a host is
+                permanently gone, remove it with `tidings force-leave NAME`.
+          - exp_labels: { job: prod, severity: warning }
+            exp_annotations: { summary: 3 unnamed node(s) failed in cluster prod, description: *members }
+          - exp_labels: { job: old, severity: warning }
+            exp_annotations: { summary: 2 unnamed node(s) failed in cluster old, description: *members }
+
+  - name: a service is unavailable only if all agents agree
+    interval: 1m
+    input_series:
+      - { series: 'tidings_catalog_service_down{job="prod", instance="a"}', values: "0x10" }
+      - { series: 'tidings_catalog_service_down{job="prod", instance="b"}', values: "5x10" }
+      - { series: 'tidings_catalog_service_down{job="prod", instance="a", service="web"}', values: "1x10" }
+      - { series: 'tidings_catalog_service_down{job="prod", instance="b", service="web"}', values: "1x10" }
+      - { series: 'tidings_catalog_service_down{job="prod", instance="b", service="db"}', values: "1x10" }
+    alert_rule_test:
+      - alertname: TidingsServiceUnavailable
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: prod, service: web, severity: critical }
+            exp_annotations:
+              summary: All instances of service web are critical in cluster prod
+              description: Run `tidings health -state=critical` to list the failing checks.
+
+  - name: a store outage names the store host
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_hosts{job="prod", instance="a"}', values: "1x10" }
+      - { series: 'tidings_store_hosts_failed{job="prod", instance="a"}', values: "1x10" }
+      - { series: 'tidings_store_host_info{job="prod", instance="a", node="db1"}', values: "1x10" }
+    alert_rule_test:
+      - alertname: TidingsStoreUnavailable
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { job: prod, severity: critical }
+            exp_annotations:
+              summary: The store (KV, sessions and locks) is unavailable in cluster prod, store host db1
+              description: >-
+                The store host is down or has left, the store was replaced by a new one, or more than one agent is hosting
+                a store. Run `tidings kv list` to see the cause and how to fix it.
+
+  - name: only a cluster with a store needs recent backups
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_hosts{job="stale"}', values: "1x300" }
+      - { series: 'tidings_store_last_backup_timestamp_seconds{job="stale"}', values: "60x300" }
+      - { series: 'tidings_store_hosts{job="fresh"}', values: "1x300" }
+      - { series: 'tidings_store_last_backup_timestamp_seconds{job="fresh"}', values: "0+60x300" }
+      - { series: 'tidings_store_hosts{job="none"}', values: "0x300" }
+      - { series: 'tidings_store_last_backup_timestamp_seconds{job="none"}', values: "0x300" }
+    alert_rule_test:
+      - { alertname: TidingsBackupStale, eval_time: 3h50m, exp_alerts: [] }
+      - alertname: TidingsBackupStale
+        eval_time: 4h10m
+        exp_alerts:
+          - exp_labels: { job: stale, severity: warning }
+            exp_annotations:
+              summary: The store of cluster stale has no recent backup
+              description: Check the backup job, and run `tidings backup FILE` by hand to see why it fails.
