@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use self::fixture::Fixture;
 use crate::support::web::Response;
 
-const WAIT: Duration = Duration::from_millis(40);
+const WAIT: Duration = Duration::from_millis(25);
 /// Attempts to get two responses between which nothing changed in the background.
 const ATTEMPTS: usize = 10;
 /// Responses that differ every time, so that only their status is compared.

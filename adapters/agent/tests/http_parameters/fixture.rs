@@ -82,6 +82,8 @@ impl Fixture {
         let dir = tempfile::tempdir().unwrap();
         let mut rules = config(&[("deployer", r#"key "deploy" { policy = "read" }"#)]);
         rules["access"]["token"]["deployer"]["services"] = json!(["web"]);
+        // Without it, the agent warns that local commands need a token.
+        rules["rpc_auth"] = json!(secret("rpc"));
         let file = dir.path().join("access.json");
         std::fs::write(&file, rules.to_string()).unwrap();
         let file = format!("-config-file={}", file.display());
