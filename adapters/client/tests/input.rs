@@ -19,6 +19,18 @@ async fn registrations_that_no_store_could_keep_are_refused() {
         (Registration::new(&long, 80), "the service name is 201 bytes long; at most 200"),
         (web().id("a\nb"), r#"the instance ID "a\nb" is invalid"#),
         (web().host("h/x"), "use an IP address or a host name, without a port"),
+        (web().host("h:80"), "use an IP address or a host name, without a port"),
+        (web().host("[::1]"), "write an IPv6 address without brackets"),
+        (web().check_interval(Duration::ZERO), "the check interval must be between 1 s and 8 hours, got 0ns"),
+        (web().check_interval(Duration::MAX), "the check interval must be between 1 s and 8 hours"),
+        (
+            web().check_interval(Duration::from_secs(6)).ttl(Duration::from_secs(17)),
+            "a third of the TTL (17s)",
+        ),
+        (
+            web().deregister_after(Duration::ZERO),
+            "the deregistration timeout must be between 1 s and 30 days",
+        ),
         (web().ttl(Duration::from_millis(999)), "the TTL must be between 1 s and 1 day, got 999ms"),
         (web().ttl(Duration::from_secs(86_401)), "the TTL must be between 1 s and 1 day"),
         (web().attribute("", "x"), "attribute names must not be empty"),
@@ -34,7 +46,14 @@ async fn registrations_that_no_store_could_keep_are_refused() {
     let other = kept.replace(Registration::new("db", 80).host("h")).unwrap_err().to_string();
     assert_eq!(other, r#"cannot change the service name from "web" to "db": register "db" separately"#);
     assert!(kept.replace(web().attribute("k", "x".repeat(64 << 10))).is_err());
+    for update in [Registration::check_interval, Registration::deregister_after] {
+        let error = kept.replace(update(web().attribute("k", "v"), Duration::from_secs(2))).unwrap_err();
+        assert!(error.to_string().ends_with("register the instance again instead"), "{error}");
+    }
     assert!(kept.instance().attributes.is_empty(), "nothing has changed");
+    for host in ["::1", "fe80::1%eth0", "::ffff:10.0.0.1"] {
+        kept.replace(web().host(host)).unwrap();
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -45,6 +64,11 @@ async fn invalid_elections_report_the_reason() {
         (discovery.election("a/b"), r#"the election name "a/b" is invalid"#),
         (discovery.election("a").ttl(Duration::from_secs(1)), "must be between 2 s and 1 hour, got 1s"),
         (discovery.election("a").ttl(Duration::from_secs(3601)), "must be between 2 s and 1 hour, got 3601s"),
+        (discovery.election("a").attribute("k", "v"), "has attributes but no address"),
+        (discovery.election("a").address("h", 80).proposal("me"), "both a proposal and an address"),
+        (discovery.election("a").address("", 80), "the candidate's host is missing"),
+        (discovery.election("a").address("h:80", 80), "without a port"),
+        (discovery.election("a").address("h", 80).attribute("k", "x".repeat(64 << 10)), "at most 65536"),
     ] {
         let error = election.lead().await.unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");

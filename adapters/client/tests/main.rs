@@ -3,6 +3,7 @@
 mod agents;
 mod balance;
 mod client_talks;
+mod disconnects;
 mod discovery;
 mod faults;
 mod fuzz;

@@ -1,5 +1,6 @@
 //! Leader election.
 
+mod proposal;
 mod task;
 
 use std::fmt;
@@ -12,8 +13,10 @@ use tidings_core::discovery::{Candidate, ElectionState};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+use self::proposal::Proposal;
 use self::task::Task;
 use super::clock::{Clock, seed};
+use super::disconnect::OnDisconnect;
 use super::error::Error;
 use super::leaders::Leaders;
 use super::store::agent::Lock;
@@ -44,7 +47,8 @@ pub struct Election {
     name: String,
     /// The result of validating the name.
     valid: Result<(), Error>,
-    proposal: Vec<u8>,
+    proposal: Proposal,
+    on_disconnect: Option<OnDisconnect>,
     ttl: Duration,
     last_error: watch::Sender<Option<Error>>,
 }
@@ -53,7 +57,8 @@ impl Election {
     pub(super) fn new(store: Arc<dyn Store>, name: &str) -> Election {
         let valid = instance::name("the election name", name);
         let (ttl, last_error) = (Duration::from_secs(15), watch::Sender::new(None));
-        Election { store, name: name.to_owned(), valid, proposal: Vec::new(), ttl, last_error }
+        let (proposal, on_disconnect) = (Proposal::default(), None);
+        Election { store, name: name.to_owned(), valid, proposal, on_disconnect, ttl, last_error }
     }
 
     /// The lock under a prefix, at the agent that the variables name, with up to `holders` holders and this session name.
@@ -80,18 +85,72 @@ impl Election {
         self
     }
 
-    /// The value that observers see while this candidate leads: its address, for instance.
+    /// The value that observers see while this candidate leads. To publish a host and a port, use
+    /// [`address`](Self::address) instead. A candidate cannot have both.
     #[must_use]
     pub fn proposal(mut self, who: impl Into<Vec<u8>>) -> Self {
-        self.proposal = who.into();
+        self.proposal.bytes = who.into();
+        self
+    }
+
+    /// Publishes this candidate's host and port while it leads. Observers read them with
+    /// [`Leader::instance`](super::Leader::instance).
+    ///
+    /// ```
+    /// use tidings_client::discovery::{Discovery, store::memory::Memory};
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let discovery = Discovery::with_store(Memory::new());
+    /// let leadership = discovery.election("db").address("10.0.0.7", 5432).attribute("zone", "a").lead().await?;
+    ///
+    /// let mut leaders = discovery.election("db").observe();
+    /// leaders.next().await;
+    /// let primary = leaders.current().and_then(|leader| leader.instance()).expect("a leader with an address");
+    /// assert_eq!(primary.addr(), "10.0.0.7:5432");
+    /// assert_eq!(primary.attributes["zone"], "a");
+    /// # Ok(leadership.resign().await?)
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn address(mut self, host: impl Into<String>, port: u16) -> Self {
+        self.proposal.address = Some((host.into(), port));
+        self
+    }
+
+    /// Publishes an attribute along with the candidate's [`address`](Self::address). The last value of a key wins.
+    #[must_use]
+    pub fn attribute(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.proposal.attributes.insert(key.into(), value.into());
+        self
+    }
+
+    /// Calls `callback` with the reason whenever a candidate fails to renew its lease or loses the lease, whether the
+    /// candidate is leading or waiting.
+    ///
+    /// The callback runs once per outage. It does not run before the candidate has joined the election, or after the
+    /// candidate resigns. It runs on tokio's blocking thread pool, so renewals continue if it blocks or panics.
+    ///
+    /// A leader keeps its leadership through a short outage. To stop work when leadership ends, use [`Leadership::run`]
+    /// or [`Leadership::lost`].
+    ///
+    /// ```
+    /// use tidings_client::discovery::{Discovery, store::memory::Memory};
+    ///
+    /// let discovery = Discovery::with_store(Memory::new());
+    /// let election = discovery.election("cleaner").on_disconnect(|error| eprintln!("disconnected: {error}"));
+    /// ```
+    #[must_use]
+    pub fn on_disconnect(mut self, callback: impl FnMut(&Error) + Send + 'static) -> Self {
+        self.on_disconnect = Some(OnDisconnect::new(callback));
         self
     }
 
     /// Joins the election, and waits until this candidate leads. Dropping the future withdraws it.
     ///
     /// # Errors
-    /// The store refuses, or does not support elections. While it is unavailable, this waits, and
-    /// [`last_error`](Self::last_error) has the reason.
+    /// A setting is invalid, or the store refuses or does not support elections. While the store is unavailable, this
+    /// waits, and [`last_error`](Self::last_error) has the reason.
     pub async fn lead(&self) -> Result<Leadership, Error> {
         self.lead_unless(std::future::pending::<()>()).await?.ok_or(Error::Gone)
     }
@@ -110,12 +169,13 @@ impl Election {
                 self.ttl
             )));
         }
+        let proposal = self.proposal.encode(&self.name)?;
         let ttl = elections(&*self.store)?.safe_time(self.ttl);
         let (guard, guard_rx) = watch::channel(());
         let (state_tx, mut state) = watch::channel(State::default());
         let clock = Clock::start();
         let candidate = Candidate::new(ttl, seed(), clock.now());
-        tokio::spawn(Task::new(self.clone(), clock, candidate, state_tx).run(guard_rx));
+        tokio::spawn(Task::new(self.clone(), proposal.into(), clock, candidate, state_tx).run(guard_rx));
         let mut cancel = std::pin::pin!(cancel);
         loop {
             let now = state.borrow_and_update().clone();

@@ -4,13 +4,23 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use tokio::net::lookup_host;
 
-/// Environment variables that name the host, by priority.
-const VARIABLES: [&str; 2] = ["EXTERNAL_IP", "HOST"];
+use super::error::Error;
+use super::instance::check_host;
 
-/// The host that the environment gives.
-pub(super) fn given(env: impl Fn(&str) -> Option<String>) -> Option<String> {
-    let values = VARIABLES.into_iter().filter_map(env);
-    values.map(|host| host.trim().to_owned()).find(|host| !host.is_empty())
+/// The host that the environment specifies, or an empty string.
+///
+/// Some shells set `HOST` by themselves, so it does not override the node address that an agent supplies.
+pub(super) fn from_env(is_agent: bool, env: impl Fn(&str) -> Option<String>) -> Result<String, Error> {
+    let names: &[&str] = if is_agent { &["EXTERNAL_IP"] } else { &["EXTERNAL_IP", "HOST"] };
+    for name in names {
+        let value = env(name).unwrap_or_default();
+        let host = value.trim();
+        if !host.is_empty() {
+            check_host(host).map_err(|error| Error::Invalid(format!("{name}: {error}")))?;
+            return Ok(host.to_owned());
+        }
+    }
+    Ok(String::new())
 }
 
 /// The local address on the route to a store. With `outwards`, an external address replaces a loopback one. `None`: there
@@ -50,13 +60,16 @@ mod tests {
 
     #[test]
     fn the_environment_names_the_host() {
-        assert_eq!(
-            given(|name| (name == "HOST").then(|| "web-1.example\n".into())).unwrap(),
-            "web-1.example"
-        );
+        let only_host = |name: &str| (name == "HOST").then(|| "web-1.example\n".to_owned());
+        assert_eq!(from_env(false, only_host).unwrap(), "web-1.example");
+        assert_eq!(from_env(true, only_host).unwrap(), "");
         let both = |name: &str| Some(if name == "HOST" { "other" } else { "10.0.0.7" }.to_owned());
-        assert_eq!(given(both).unwrap(), "10.0.0.7");
-        assert_eq!(given(|_| Some(" ".into())), None);
+        for is_agent in [false, true] {
+            assert_eq!(from_env(is_agent, both).unwrap(), "10.0.0.7");
+            assert_eq!(from_env(is_agent, |_| Some(" ".into())).unwrap(), "");
+            let error = from_env(is_agent, |_| Some("10.0.0.7:80".into())).unwrap_err().to_string();
+            assert!(error.starts_with(r#"EXTERNAL_IP: "10.0.0.7:80" is not a valid host"#), "{error}");
+        }
     }
 
     #[tokio::test]

@@ -1,18 +1,22 @@
 //! Service instances and their registrations.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 pub use tidings_core::registry::check::Health;
 pub use tidings_core::registry::service::Weights;
 
+use super::disconnect::OnDisconnect;
 use super::error::Error;
+use super::timing::Timing;
 
 /// Bytes of a name or an ID.
 const NAME_MAX: usize = 200;
 /// Bytes of all attributes and tags of an instance, so that a list of a thousand is read quickly.
 const METADATA_MAX: usize = 64 << 10;
+/// How long an agent keeps a critical instance by default. This is Consul's minimum.
+pub(super) const DEFAULT_DEREGISTER_AFTER: Duration = Duration::from_secs(60);
 
 /// One of the programs that offer a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +44,12 @@ pub struct Instance {
     pub created: u64,
     /// The URL for health probes. Stores do not return it.
     pub health_url: Option<String>,
+    /// The registration's [check interval](Registration::check_interval), for a store that is an agent. Stores do not
+    /// return it.
+    pub check_interval: Option<Duration>,
+    /// The registration's [deregistration timeout](Registration::deregister_after), for a store that is an agent.
+    /// Stores do not return it.
+    pub deregister_after: Option<Duration>,
     /// A random number that distinguishes registrations with the same ID. Stores do not return it.
     pub(super) registration: u64,
 }
@@ -64,6 +74,8 @@ impl Instance {
             weights: Weights::default(),
             created: 0,
             health_url: None,
+            check_interval: None,
+            deregister_after: None,
             registration: 0,
         }
     }
@@ -91,6 +103,23 @@ impl Instance {
         )))
     }
 
+    /// Checks the host, the attributes and the tags against the limits that apply in all stores.
+    pub(super) fn check_contents(&self) -> Result<(), Error> {
+        let Instance { id, host, attributes, tags, .. } = self;
+        check_host(host)?;
+        let words = attributes.iter().flat_map(|(key, value)| [key, value]).chain(tags);
+        let bytes: usize = words.map(String::len).sum();
+        if bytes > METADATA_MAX {
+            return Err(Error::Invalid(format!(
+                "the attributes and tags of {id:?} total {bytes} bytes; at most {METADATA_MAX} are allowed"
+            )));
+        }
+        if attributes.contains_key("") {
+            return Err(Error::Invalid("attribute names must not be empty".to_owned()));
+        }
+        Ok(())
+    }
+
     /// The identity of the instance, independent of its metadata.
     pub(super) fn key(&self) -> (&str, Option<&str>) {
         (&self.id, self.node.as_deref())
@@ -113,19 +142,22 @@ impl Instance {
 #[must_use = "a registration does nothing until it is passed to `Discovery::register`"]
 pub struct Registration {
     pub(super) instance: Instance,
-    pub(super) ttl: Duration,
+    pub(super) timing: Timing,
     pub(super) health: Option<SocketAddr>,
+    pub(super) on_disconnect: Option<OnDisconnect>,
 }
 
 impl Registration {
     /// An instance of a service that listens on `port`.
     ///
-    /// Its ID is random, and its host is: `$EXTERNAL_IP`, or else `$HOST`, or else the address of this machine from which
-    /// the store is reached. With an agent on this machine it is the address of its node. A heartbeat is sent every 5 s,
-    /// and the TTL is 15 s.
+    /// By default, the ID is random, a heartbeat is sent every 5 s, and the TTL is 15 s.
+    ///
+    /// The default host is `$EXTERNAL_IP`. If that variable is not set, an agent on this machine supplies the address
+    /// of its node, and stores other than agents use `$HOST`. In all other cases, the host is the address from which
+    /// this machine reaches the store.
     pub fn new(service: impl Into<String>, port: u16) -> Self {
         let instance = Instance::new(service, "", "", port);
-        Registration { instance, ttl: Duration::from_secs(15), health: None }
+        Registration { instance, timing: Timing::default(), health: None, on_disconnect: None }
     }
 
     /// Sets the ID. If several programs register with it, clients see the latest. Another takes over when that one ends;
@@ -160,9 +192,63 @@ impl Registration {
         self
     }
 
-    /// How long the store keeps it without a heartbeat: 1 s to a day. Three heartbeats are sent per TTL.
+    /// How long the store keeps it without a heartbeat: 1 s to a day. Three heartbeats are sent per TTL, unless you set
+    /// a [`check_interval`](Self::check_interval).
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.ttl = ttl;
+        self.timing.ttl = Some(ttl);
+        self
+    }
+
+    /// Sets the time between heartbeats, and between an agent's probes of the [health endpoint](Self::health).
+    ///
+    /// The interval must be between 1 s and 8 hours, and at most a third of the [TTL](Self::ttl). If you do not set a
+    /// TTL, the TTL is three intervals.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use tidings_client::discovery::Registration;
+    ///
+    /// let service = Registration::new("web", 8080)
+    ///     .check_interval(Duration::from_secs(5))
+    ///     .ttl(Duration::from_secs(30));
+    /// ```
+    pub fn check_interval(mut self, interval: Duration) -> Self {
+        self.timing.check_interval = Some(interval);
+        self
+    }
+
+    /// Sets how long an agent or an embedded member keeps the instance after its check turns critical, like Consul's
+    /// `DeregisterCriticalServiceAfter`. The timeout must be between 1 s and 30 days. The default is one minute, and
+    /// Consul raises shorter timeouts to one minute.
+    ///
+    /// Other stores remove an instance as soon as its TTL expires, so [`register`](super::Discovery::register) returns
+    /// [`Error::Unsupported`] for them.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use tidings_client::discovery::Registration;
+    ///
+    /// let service = Registration::new("web", 8080).deregister_after(Duration::from_secs(30));
+    /// ```
+    pub fn deregister_after(mut self, timeout: Duration) -> Self {
+        self.timing.deregister_after = Some(timeout);
+        self
+    }
+
+    /// Calls `callback` with the reason whenever the [status](super::ServiceHandle::link) changes from `Up` to
+    /// `Doubtful` or `Gone`. That happens when a heartbeat fails, when an agent's probes stop, and when the store has
+    /// lost the instance or another program has replaced it. The library keeps trying to restore the registration.
+    ///
+    /// The callback runs once per outage. It does not run before the store first accepts the registration, or after you
+    /// deregister. It runs on tokio's blocking thread pool, so heartbeats continue if it blocks or panics.
+    ///
+    /// ```
+    /// use tidings_client::discovery::Registration;
+    ///
+    /// let service = Registration::new("web", 8080).on_disconnect(|error| eprintln!("web is disconnected: {error}"));
+    /// ```
+    pub fn on_disconnect(mut self, callback: impl FnMut(&Error) + Send + 'static) -> Self {
+        self.on_disconnect = Some(OnDisconnect::new(callback));
         self
     }
 
@@ -175,32 +261,29 @@ impl Registration {
 
     /// Checks the limits that apply in all stores.
     pub(super) fn check(&self) -> Result<(), Error> {
-        let Instance { service, id, host, attributes, tags, .. } = &self.instance;
-        name("the service name", service)?;
-        name("the instance ID", id)?;
-        if host.chars().any(|c| c.is_whitespace() || c.is_control() || c == '/') {
-            return Err(Error::Invalid(format!(
-                "{host:?} is not a valid host: use an IP address or a host name, without a port"
-            )));
-        }
-        if !(Duration::from_secs(1)..=Duration::from_secs(86_400)).contains(&self.ttl) {
-            return Err(Error::Invalid(format!("the TTL must be between 1 s and 1 day, got {:?}", self.ttl)));
-        }
+        name("the service name", &self.instance.service)?;
+        name("the instance ID", &self.instance.id)?;
+        self.timing.check()?;
         if self.instance.weights.passing == 0 {
             return Err(Error::Invalid("the passing weight must be between 1 and 65535, got 0".to_owned()));
         }
-        let words = attributes.iter().flat_map(|(key, value)| [key, value]).chain(tags);
-        let bytes: usize = words.map(String::len).sum();
-        if bytes > METADATA_MAX {
-            return Err(Error::Invalid(format!(
-                "the attributes and tags of {id:?} total {bytes} bytes; at most {METADATA_MAX} are allowed"
-            )));
-        }
-        if attributes.contains_key("") {
-            return Err(Error::Invalid("attribute names must not be empty".to_owned()));
-        }
-        Ok(())
+        self.instance.check_contents()
     }
+}
+
+/// Checks that a host can be combined with a port. An empty host passes.
+pub(super) fn check_host(host: &str) -> Result<(), Error> {
+    let without_zone = host.split_once('%').map_or(host, |(address, _)| address);
+    let advice = if host.starts_with('[') {
+        "write an IPv6 address without brackets or a port"
+    } else if host.chars().any(|c| c.is_whitespace() || c.is_control() || c == '/')
+        || host.contains(':') && without_zone.parse::<Ipv6Addr>().is_err()
+    {
+        "use an IP address or a host name, without a port"
+    } else {
+        return Ok(());
+    };
+    Err(Error::Invalid(format!("{host:?} is not a valid host: {advice}")))
 }
 
 /// Checks a name that becomes a part of a path in most stores.

@@ -59,6 +59,9 @@
 //! **Your process is paused.** When the process resumes, its registrations are restored immediately and its watches
 //! report what changed. A leader loses its leadership if the pause was too long.
 //!
+//! To run code when the connection to the store is lost, use [`Registration::on_disconnect`] or
+//! [`Election::on_disconnect`].
+//!
 //! # Custom stores
 //!
 //! To add a backend, implement [`store::Store`]. A store only has to read and write records, because
@@ -66,6 +69,7 @@
 
 mod address;
 mod clock;
+mod disconnect;
 mod election;
 #[cfg(feature = "tower")]
 mod endpoints;
@@ -82,6 +86,7 @@ mod query;
 mod registered;
 mod rotation;
 pub mod store;
+mod timing;
 mod view;
 mod watch;
 
@@ -183,7 +188,8 @@ impl Discovery {
     /// for the store's answer.
     ///
     /// # Errors
-    /// The registration is invalid, its health address cannot be bound, or there is no tokio runtime.
+    /// The registration is invalid, the store does not support one of its settings, its health address cannot be bound,
+    /// or there is no tokio runtime.
     pub fn register(&self, service: Registration) -> Result<ServiceHandle, Error> {
         runtime()?;
         let mut service = service;
@@ -192,13 +198,20 @@ impl Discovery {
         }
         service.instance.registration = clock::random();
         let store = &self.0.store;
-        if service.instance.host.is_empty() && !store.is_agent() {
-            service.instance.host = host::given(|name| std::env::var(name).ok()).unwrap_or_default();
+        if service.instance.host.is_empty() {
+            service.instance.host = host::from_env(store.is_agent(), |name| std::env::var(name).ok())?;
         }
         service.check()?;
+        if service.timing.deregister_after.is_some() && !store.is_agent() {
+            return Err(Error::Unsupported(
+                "this store does not support `deregister_after`, because it removes an instance as soon as the TTL \
+                 expires: set `ttl` instead, or use a tidings:// or consul:// store"
+                    .to_owned(),
+            ));
+        }
         store.check(&service.instance)?;
         let health = service.health.map(HealthServer::start).transpose()?;
-        let registered = ServiceHandle::start(store.clone(), service.instance, service.ttl, health);
+        let registered = ServiceHandle::start(store.clone(), service, health);
         let mut own = self.0.own.lock().unwrap_or_else(PoisonError::into_inner);
         own.retain(|weak| weak.instance().is_some());
         own.push(registered.downgrade());

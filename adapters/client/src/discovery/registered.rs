@@ -2,19 +2,21 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
+use tidings_core::Time;
 use tidings_core::discovery::{self as machine, Outcome, Registrar, RegistrationRequest};
 use tokio::sync::watch;
 use tokio::time::sleep_until;
 
 use super::clock::{Clock, seed};
+use super::disconnect::OnDisconnect;
 use super::error::Error;
 use super::health::HealthServer;
 use super::host;
 use super::instance::{Instance, Registration};
 use super::store::{Lease, Store};
 use super::timed;
+use super::timing::Timing;
 
 /// The status of a registration, as far as this process knows.
 #[derive(Clone, Debug)]
@@ -43,6 +45,7 @@ pub struct ServiceHandle {
     link: watch::Receiver<RegistrationStatus>,
     progress: watch::Receiver<Progress>,
     store: Arc<dyn Store>,
+    timing: Timing,
 }
 
 #[doc(hidden)]
@@ -51,6 +54,7 @@ pub type Registered = ServiceHandle;
 
 struct DesiredState {
     instance: Arc<Instance>,
+    on_disconnect: Option<OnDisconnect>,
     is_leaving: bool,
 }
 
@@ -67,28 +71,30 @@ struct Progress {
 impl ServiceHandle {
     pub(super) fn start(
         store: Arc<dyn Store>,
-        instance: Instance,
-        ttl: Duration,
+        service: Registration,
         health: Option<HealthServer>,
     ) -> ServiceHandle {
+        let Registration { instance, timing, on_disconnect, .. } = service;
         let (desired, desired_rx) =
-            watch::channel(DesiredState { instance: Arc::new(instance), is_leaving: false });
+            watch::channel(DesiredState { instance: Arc::new(instance), on_disconnect, is_leaving: false });
         let (link_tx, link) = watch::channel(RegistrationStatus::Starting);
         let (progress_tx, progress) = watch::channel(Progress::default());
         let clock = Clock::start();
         let task = Task {
             store: store.clone(),
             clock,
-            registrar: Registrar::new(ttl, seed(), clock.now()),
-            ttl,
+            registrar: Registrar::new(timing.effective_ttl(), seed(), clock.now()),
+            timing,
             lease: None,
+            stored: None,
+            heartbeat_at: None,
             error: Arc::new(Error::Gone),
             health,
             link: link_tx,
             progress: progress_tx,
         };
         tokio::spawn(task.run(desired_rx));
-        ServiceHandle { desired, link, progress, store }
+        ServiceHandle { desired, link, progress, store, timing }
     }
 
     /// Waits until the store has accepted the registration.
@@ -111,10 +117,12 @@ impl ServiceHandle {
         WeakRegistration { desired_rx: self.desired.subscribe(), progress: self.progress.clone() }
     }
 
-    /// Updates the registration. ID, TTL and health check stay the same. Clients see one change.
+    /// Updates the registration. ID, TTL and health check stay the same. Clients see one change. The
+    /// [`on_disconnect`](Registration::on_disconnect) callback stays too, unless `service` has a new one.
     ///
     /// # Errors
-    /// The registration is invalid, or names another service. Nothing has changed.
+    /// The registration is invalid, names another service, or sets a different check interval or deregistration
+    /// timeout. Nothing has changed.
     pub fn replace(&self, mut service: Registration) -> Result<(), Error> {
         let (old, new) = (self.desired.borrow().instance.clone(), &mut service.instance);
         if new.service != old.service {
@@ -129,10 +137,12 @@ impl ServiceHandle {
             new.host.clone_from(&old.host);
         }
         service.check()?;
+        self.timing.check_unchanged(&service.timing)?;
         self.store.check(&service.instance)?;
         self.desired.send_if_modified(|desired| {
             let is_new = *desired.instance != service.instance;
             desired.instance = Arc::new(service.instance);
+            desired.on_disconnect = service.on_disconnect.or(desired.on_disconnect.take());
             is_new
         });
         Ok(())
@@ -172,9 +182,13 @@ pub(super) struct WeakRegistration {
 impl WeakRegistration {
     /// `None`: it was withdrawn.
     pub(super) fn instance(&self) -> Option<Arc<Instance>> {
-        let is_kept = self.desired_rx.has_changed().is_ok() && !self.desired_rx.borrow().is_leaving;
-        is_kept.then(|| located(&self.desired_rx.borrow(), &self.progress.borrow()))
+        is_wanted(&self.desired_rx).then(|| located(&self.desired_rx.borrow(), &self.progress.borrow()))
     }
+}
+
+/// Whether the program still holds the handle and has not deregistered.
+fn is_wanted(desired_rx: &watch::Receiver<DesiredState>) -> bool {
+    desired_rx.has_changed().is_ok() && !desired_rx.borrow().is_leaving
 }
 
 /// The instance with the host that was found, if the program gave none.
@@ -190,9 +204,13 @@ struct Task {
     store: Arc<dyn Store>,
     clock: Clock,
     registrar: Registrar,
-    ttl: Duration,
+    timing: Timing,
     lease: Option<Lease>,
-    /// The error of the last failed request.
+    /// The instance that the store is known to have on the lease.
+    stored: Option<Arc<Instance>>,
+    /// When the check interval calls for a heartbeat, if that is before the registrar would send one.
+    heartbeat_at: Option<Time>,
+    /// The error of the last request. If that request succeeded, the registration can only have expired.
     error: Arc<Error>,
     health: Option<HealthServer>,
     link: watch::Sender<RegistrationStatus>,
@@ -206,13 +224,12 @@ impl Task {
         while !self.registrar.is_over() {
             if let Some(request) = self.registrar.poll_request(self.clock.now()) {
                 let instance = desired_rx.borrow().instance.clone();
-                last = self.send(request, &instance).await;
-                let outcome = last.as_ref().map_or_else(Error::outcome, |()| Outcome::Done);
-                self.registrar.handle_outcome(self.clock.now(), outcome);
-                self.publish(&last);
+                last = self.perform(request, &instance).await;
+                self.publish(&last, &desired_rx);
                 continue;
             }
-            let next = self.registrar.poll_timeout().map(|time| self.clock.instant(time));
+            let next = self.registrar.poll_timeout().into_iter().chain(self.heartbeat_at).min();
+            let next = next.map(|time| self.clock.instant(time));
             let timer = async {
                 match next {
                     Some(next) => sleep_until(next).await,
@@ -225,7 +242,14 @@ impl Task {
                     let now = self.clock.now();
                     if is_leaving { self.registrar.leave(now) } else { self.registrar.replace(now) }
                 }
-                () = timer => self.publish(&Ok(())),
+                () = timer => {
+                    let now = self.clock.now();
+                    // The registrar responds with a write, which `perform` reduces to a heartbeat.
+                    if self.heartbeat_at.take_if(|at| *at <= now).is_some() {
+                        self.registrar.replace(now);
+                    }
+                    self.publish(&Ok(()), &desired_rx);
+                }
             }
         }
         let withdrawn = match last {
@@ -235,7 +259,29 @@ impl Task {
         self.progress.send_modify(|progress| progress.withdrawn = Some(withdrawn));
     }
 
-    async fn send(&mut self, request: RegistrationRequest, instance: &Instance) -> Result<(), Error> {
+    /// Sends a request and reports the outcome to the registrar. Writing an unchanged instance takes only a heartbeat.
+    async fn perform(&mut self, request: RegistrationRequest, instance: &Arc<Instance>) -> Result<(), Error> {
+        let sent = self.clock.now();
+        let is_unchanged = request == RegistrationRequest::Put && self.stored.as_ref() == Some(instance);
+        let result =
+            self.send(if is_unchanged { RegistrationRequest::Keep } else { request }, instance).await;
+        let outcome = match &result {
+            Ok(()) => Outcome::Done,
+            // The registrar puts a registration in doubt only if a write fails.
+            Err(Error::Gone) if is_unchanged => Outcome::Failed,
+            Err(error) => error.outcome(),
+        };
+        self.registrar.handle_outcome(self.clock.now(), outcome);
+        // After a failure, the registrar's backoff decides when to retry.
+        self.heartbeat_at = None;
+        if result.is_ok() {
+            self.heartbeat_at = self.timing.shortened_interval().map(|interval| sent + interval);
+            self.error = Arc::new(Error::Gone);
+        }
+        result
+    }
+
+    async fn send(&mut self, request: RegistrationRequest, instance: &Arc<Instance>) -> Result<(), Error> {
         let (store, lease) = (self.store.clone(), self.lease.clone());
         let time_limit = self.registrar.patience();
         let response = async {
@@ -248,8 +294,11 @@ impl Task {
                     {
                         return Err(error);
                     }
-                    let instance = self.located(instance).await;
-                    self.lease = Some(store.put(&instance, self.ttl).await?);
+                    let located = self.located(instance).await;
+                    // A write that gets no response may still have been applied.
+                    self.stored = None;
+                    self.lease = Some(store.put(&located, self.timing.effective_ttl()).await?);
+                    self.stored = Some(instance.clone());
                     Ok(())
                 }
                 (RegistrationRequest::Keep, Some(lease)) => store.keep(lease).await,
@@ -259,12 +308,12 @@ impl Task {
         };
         let outcome = timed(time_limit, response).await;
         if outcome == Err(Error::Gone) {
-            self.lease = None;
+            (self.lease, self.stored) = (None, None);
         }
         outcome
     }
 
-    /// Fills in host and health URL from the current address of this machine.
+    /// Fills in the host and the health URL from this machine's current address, and the settings of an agent's check.
     async fn located(&self, instance: &Instance) -> Instance {
         let mut instance = instance.clone();
         let is_agent = self.store.is_agent();
@@ -273,6 +322,10 @@ impl Task {
             instance.host = own.map(|ip| ip.to_string()).unwrap_or_default();
             self.progress.send_modify(|progress| progress.host.clone_from(&instance.host));
         }
+        if is_agent {
+            instance.check_interval = self.timing.check_interval;
+            instance.deregister_after = self.timing.deregister_after;
+        }
         if let Some(server) = self.health.as_ref().filter(|_| is_agent) {
             instance.health_url = Some(server.url(host::towards(self.store.address(), false).await));
         }
@@ -280,7 +333,7 @@ impl Task {
     }
 
     /// Publishes the status after a response or a timer.
-    fn publish(&mut self, last: &Result<(), Error>) {
+    fn publish(&mut self, last: &Result<(), Error>, desired_rx: &watch::Receiver<DesiredState>) {
         if let Err(error) = last {
             self.error = Arc::new(error.clone());
         }
@@ -294,11 +347,24 @@ impl Task {
             machine::RegistrationStatus::Gone => RegistrationStatus::Gone(self.error.clone()),
         };
         let was_accepted = matches!(link, RegistrationStatus::Up);
+        let was_up = matches!(*self.link.borrow(), RegistrationStatus::Up);
+        let disconnect = match &link {
+            RegistrationStatus::Doubtful(error) | RegistrationStatus::Gone(error) if was_up => {
+                Some(error.clone())
+            }
+            _ => None,
+        };
         self.link.send_if_modified(|old| {
             let is_new = std::mem::discriminant(old) != std::mem::discriminant(&link);
             *old = link;
             is_new
         });
+        if let Some(error) = disconnect
+            && is_wanted(desired_rx)
+            && let Some(callback) = &desired_rx.borrow().on_disconnect
+        {
+            callback.call(Error::clone(&error));
+        }
         let refusal = Some(&*self.error).filter(|error| error.is_final() && last.is_err());
         self.progress.send_if_modified(|progress| {
             let is_new = !matches!(progress.accepted, Some(Ok(()))) && (was_accepted || refusal.is_some());
@@ -309,11 +375,11 @@ impl Task {
         });
     }
 
-    /// An error if the agent has sent no health probe for three intervals.
+    /// An error if the agent has sent no health probe for a TTL.
     fn probes_overdue(&self) -> Option<Error> {
         let server = self.health.as_ref().filter(|_| self.store.is_agent())?;
         let silence = server.since_last_probe();
-        (silence > self.ttl).then(|| {
+        (silence > self.timing.effective_ttl()).then(|| {
             let reason = format!("it has not probed the health endpoint for {} s", silence.as_secs());
             Error::unreachable("the agent", reason)
         })

@@ -69,6 +69,10 @@ impl Place for Alpha {
         Some(Duration::from_secs(10))
     }
 
+    fn keeps_critical_instances(&self) -> bool {
+        true
+    }
+
     fn suffer(&mut self, trouble: Trouble) -> bool {
         match trouble {
             Trouble::Stop => self.server.process().signal("STOP"),
@@ -177,6 +181,52 @@ async fn an_agent_probes_health() {
     put(alpha.http, &format!("/v1/agent/service/deregister/{id}"), "").await;
     until_async("it is registered again", async || ports(&discovery, "web").await == [80]).await;
     web.leave().await.unwrap();
+}
+
+#[tokio::test]
+async fn an_agent_probes_at_the_check_interval() {
+    async fn wait_for_check(http: SocketAddr, field: &str, text: &str) {
+        until_async(text, async || {
+            let checks = get(http, "/v1/agent/checks").await.json();
+            checks.as_object().unwrap().values().any(|check| check[field].as_str().unwrap().contains(text))
+        })
+        .await;
+    }
+    let alpha = Alpha::start();
+    let (discovery, http) = (alpha.discovery(), alpha.http);
+    let _web = suite::crash_after(async move || {
+        let web = Registration::new("web", 80).ttl(LONG).check_interval(Duration::from_secs(1));
+        let web = discovery.register(web.health("127.0.0.1:0".parse().unwrap())).unwrap();
+        wait_for_check(http, "Output", "alive").await;
+        web
+    })
+    .await;
+    // By default, the agent would probe every 200 s.
+    let failed = wait_for_check(http, "Status", "critical");
+    timeout(Duration::from_secs(10), failed).await.expect("the agent probes every second");
+}
+
+#[tokio::test]
+async fn external_ip_is_the_default_address_at_an_agent() {
+    let alpha = Alpha::start();
+    for (id, variable, flags, expected) in [
+        ("a", "EXTERNAL_IP", &[][..], "192.0.2.7"),
+        ("b", "EXTERNAL_IP", &["-address=web.example"], "web.example"),
+        ("c", "HOST", &[], ""),
+        ("d", "EXTERNAL_IP", &["-keep", "cat"], "192.0.2.7"),
+        ("e", "EXTERNAL_IP", &["-keep", "-address=web.example", "cat"], "web.example"),
+        ("f", "HOST", &["-keep", "cat"], ""),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
+        command.args(["register", "-name=web", &format!("-id={id}"), &format!("-http-addr={}", alpha.http)]);
+        command.args(flags).env_remove("EXTERNAL_IP").env(variable, "192.0.2.7");
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+        let find = async || alpha.get("/v1/agent/services").await[id].clone();
+        until_async(id, async || !find().await.is_null()).await;
+        assert_eq!(find().await["Address"], expected, "{variable} {flags:?}");
+        // Waiting closes stdin, which ends `cat`.
+        assert!(child.wait().unwrap().success());
+    }
 }
 
 #[tokio::test]

@@ -27,6 +27,10 @@ impl Place for Member {
         None
     }
 
+    fn keeps_critical_instances(&self) -> bool {
+        true
+    }
+
     fn suffer(&mut self, _: Trouble) -> bool {
         false
     }

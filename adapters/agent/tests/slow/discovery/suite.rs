@@ -2,6 +2,7 @@
 
 mod elections;
 mod processes;
+mod settings;
 mod troubles;
 
 use std::time::Duration;
@@ -31,6 +32,11 @@ pub(crate) trait Place: Send + 'static {
     /// The TTL of a seat that is to be free soon after its leader has died. `None`: it holds no elections.
     fn seat_ttl(&self) -> Option<Duration> {
         Some(Duration::from_secs(6))
+    }
+
+    /// Whether an instance turns critical when its TTL expires, instead of being removed at once.
+    fn keeps_critical_instances(&self) -> bool {
+        false
     }
 
     /// Does this to the store, and returns when that is done. It may block. `false`: it cannot be done to this one.
@@ -71,7 +77,10 @@ pub(crate) async fn quiet(place: &impl Place) {
         the_last_registration_has_the_id(place),
         processes::one_that_is_killed_is_forgotten(place),
         processes::one_that_stood_still_is_back(place),
+        settings::the_next_heartbeat_reports_a_replacement(place),
+        settings::a_critical_instance_is_removed_after_its_timeout(place),
         elections::candidates_take_turns(place),
+        elections::observers_read_the_leader_as_an_instance(place),
         elections::a_killed_leader_is_followed(place),
         elections::a_leader_that_stood_still_has_lost(place),
     );
@@ -82,6 +91,14 @@ pub(crate) async fn quiet(place: &impl Place) {
 /// A service with its name as the ID.
 fn service(name: &str, ttl: Duration) -> Registration {
     Registration::new(name, 80).host("h").id(name).ttl(ttl)
+}
+
+/// Runs a program on its own runtime, then stops all its tasks as a crash would. A registration that the program
+/// returns is not deregistered.
+pub(crate) async fn crash_after<T: Send + 'static>(program: impl AsyncFnOnce() -> T + Send + 'static) -> T {
+    let run =
+        || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(program());
+    tokio::task::spawn_blocking(run).await.unwrap()
 }
 
 /// Waits until something is so.

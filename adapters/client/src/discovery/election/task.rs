@@ -1,6 +1,7 @@
 //! The task that sends a candidate's requests to the store.
 
 use std::pin::Pin;
+use std::sync::Arc;
 
 use tidings_core::Time;
 use tidings_core::discovery::{Candidate, ElectionRequest, ElectionState, Outcome};
@@ -15,6 +16,8 @@ use crate::discovery::timed;
 
 pub(super) struct Task {
     election: Election,
+    /// The encoded proposal.
+    proposal: Arc<[u8]>,
     clock: Clock,
     candidate: Candidate,
     seat: Option<Lease>,
@@ -25,6 +28,8 @@ pub(super) struct Task {
     turn_error: Option<Error>,
     /// The current wait for leadership began before the request in flight.
     is_turn_older: bool,
+    /// The store has confirmed the lease since the last disconnect.
+    is_connected: bool,
 }
 
 /// A request in flight. It yields the lease if it created one.
@@ -34,12 +39,24 @@ type LeadFuture = Pin<Box<dyn Future<Output = Result<u64, Error>> + Send>>;
 impl Task {
     pub(super) fn new(
         election: Election,
+        proposal: Arc<[u8]>,
         clock: Clock,
         candidate: Candidate,
         state_tx: watch::Sender<State>,
     ) -> Task {
         let (seat, request_error, turn_error) = (None, None, None);
-        Task { election, clock, candidate, seat, state_tx, request_error, turn_error, is_turn_older: false }
+        Task {
+            election,
+            proposal,
+            clock,
+            candidate,
+            seat,
+            state_tx,
+            request_error,
+            turn_error,
+            is_turn_older: false,
+            is_connected: false,
+        }
     }
 
     pub(super) async fn run(mut self, mut guard_rx: watch::Receiver<()>) {
@@ -58,6 +75,10 @@ impl Task {
                 }
             }
             self.publish(None);
+            // A leader that was paused loses its lease without a failed request.
+            if self.candidate.standing(now) == ElectionState::Lost {
+                self.disconnect(now, &Error::unreachable("the store", "the lease was not renewed in time"));
+            }
             if self.candidate.is_over() {
                 return;
             }
@@ -79,6 +100,10 @@ impl Task {
                     let now = self.clock.now();
                     self.candidate.handle_turn(now, answer.as_ref().copied().map_err(Error::outcome));
                     if let Err(error) = answer {
+                        // Other errors of this wait do not affect the lease.
+                        if error == Error::Gone {
+                            self.disconnect(now, &error);
+                        }
                         self.give_up(now, error);
                     }
                 }
@@ -98,11 +123,24 @@ impl Task {
             Ok(seat) => {
                 self.seat = seat.or(self.seat.take());
                 self.candidate.handle_outcome(now, Outcome::Done);
+                // A late response does not restore lost leadership.
+                self.is_connected |= self.candidate.standing(now) != ElectionState::Lost;
             }
             Err(error) => {
                 self.candidate.handle_outcome(now, error.outcome());
+                self.disconnect(now, &error);
                 self.give_up(now, error);
             }
+        }
+    }
+
+    /// Calls the program's callback if this error starts an outage.
+    fn disconnect(&mut self, now: Time, error: &Error) {
+        if std::mem::take(&mut self.is_connected)
+            && self.candidate.standing(now) != ElectionState::Resigned
+            && let Some(callback) = &self.election.on_disconnect
+        {
+            callback.call(error.clone());
         }
     }
 
@@ -118,11 +156,12 @@ impl Task {
     fn send(&self, request: ElectionRequest) -> RequestFuture {
         let (election, seat, time_limit) =
             (self.election.clone(), self.seat.clone(), self.candidate.patience());
+        let proposal = self.proposal.clone();
         let in_flight = async move {
             let elections = elections(&*election.store)?;
             match (request, &seat) {
                 (ElectionRequest::Stand, _) => {
-                    return elections.stand(&election.name, &election.proposal, election.ttl).await.map(Some);
+                    return elections.stand(&election.name, &proposal, election.ttl).await.map(Some);
                 }
                 (ElectionRequest::Resign, Some(seat)) => elections.resign(seat).await?,
                 (_, Some(seat)) => elections.hold(seat).await?,

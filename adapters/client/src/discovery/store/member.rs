@@ -19,12 +19,10 @@ use tokio::time::{Instant, timeout_at};
 use super::agent::instance_key::{InstanceKey, own_id};
 use super::{Boxed, Lease, Store, Version};
 use crate::discovery::error::Error;
-use crate::discovery::instance::Instance;
+use crate::discovery::instance::{DEFAULT_DEREGISTER_AFTER, Instance};
 
 /// How long a read waits for a change.
 const WAIT: Duration = Duration::from_secs(55);
-/// An instance that is no longer renewed is critical after its TTL, and removed after this time.
-const CRITICAL_MAX: Duration = Duration::from_secs(60);
 /// Time-out and response size limit of a health probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_MAX: usize = 64 << 10;
@@ -145,7 +143,7 @@ impl Member {
             name: "alive".into(),
             status: Some(Health::Passing),
             probe: Probe::Ttl(ttl),
-            deregister_after: CRITICAL_MAX,
+            deregister_after: instance.deregister_after.unwrap_or(DEFAULT_DEREGISTER_AFTER),
             ..CheckSpec::default()
         };
         let (id, checks) = (text(&instance_key.id), vec![check]);

@@ -10,7 +10,7 @@ mod exhibitor;
 #[cfg(feature = "member")]
 pub mod member;
 pub mod memory;
-mod record;
+pub(super) mod record;
 #[cfg(feature = "zookeeper")]
 pub(super) mod zookeeper;
 
@@ -90,7 +90,9 @@ pub trait Store: Send + Sync + 'static {
     }
 
     /// Whether the store is a node's agent: it fills in missing hosts, and probes [`health_url`](Instance::health_url)
-    /// instead of expecting heartbeats.
+    /// instead of expecting heartbeats. An agent must also apply the instance's
+    /// [`check_interval`](Instance::check_interval) and [`deregister_after`](Instance::deregister_after), or reject
+    /// them.
     fn is_agent(&self) -> bool {
         false
     }
@@ -114,7 +116,7 @@ pub trait Store: Send + Sync + 'static {
 /// The leader of an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// The value that it proposed.
+    /// The value that it proposed. If it published an address, [`instance`](Self::instance) decodes this value.
     pub proposal: Vec<u8>,
     /// The fencing token. It grows with every leader.
     pub token: u64,

@@ -21,16 +21,20 @@ struct Record {
 }
 
 pub(super) fn write(instance: &Instance) -> Vec<u8> {
+    to_json(instance).to_string().into_bytes()
+}
+
+pub(in crate::discovery) fn to_json(instance: &Instance) -> Value {
     let Instance { host, port, attributes, tags, weights, .. } = instance;
     let mut record = json!({ "address": host, "port": port, "attributes": attributes, "tags": tags });
     if *weights != Weights::default() {
         record["weights"] = json!({ "passing": weights.passing, "warning": weights.warning });
     }
-    record.to_string().into_bytes()
+    record
 }
 
 /// `None`: this is the record of something else.
-pub(super) fn read(service: &str, id: &str, json: &[u8]) -> Option<Instance> {
+pub(in crate::discovery) fn read(service: &str, id: &str, json: &[u8]) -> Option<Instance> {
     let Record { address, port, attributes, tags, weights } = serde_json::from_slice(json).ok()?;
     let mut instance = Instance::new(service, id, address, port);
     (instance.attributes, instance.tags) = (attributes.unwrap_or_default(), tags.unwrap_or_default());

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde_json::Value;
 use tidings_client::discovery::{Election, Leaders, Leadership};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -68,6 +69,32 @@ pub(crate) async fn candidates_take_turns(place: &impl Place) {
     assert!(d.token() > token, "{} after {token}", d.token());
     d.resign().await.unwrap();
     leads(&mut leaders, None).await;
+}
+
+pub(crate) async fn observers_read_the_leader_as_an_instance(place: &impl Place) {
+    if place.seat_ttl().is_none() {
+        return;
+    }
+    let db = || place.discovery().election("db").ttl(SEAT);
+    let mut leaders = db().observe();
+    // Programs in other languages and older releases see this value.
+    let stored = r#"{"address":"::1","attributes":{"zone":"süd"},"port":5432,"service":"db","tags":[]}"#;
+    let stored: Value = serde_json::from_str(stored).unwrap();
+    let leadership = db().address("::1", 5432).attribute("zone", "süd").lead().await.unwrap();
+    until("the leader is visible", async || leaders.current().is_some()).await;
+    let leader = leaders.current().unwrap();
+    assert_eq!(serde_json::from_slice::<Value>(&leader.proposal).unwrap(), stored);
+    let found = leader.instance().unwrap();
+    assert_eq!((&*found.service, &*found.id, &*found.host, found.port), ("db", "[::1]:5432", "::1", 5432));
+    assert_eq!((&*found.attributes["zone"], found.created), ("süd", leadership.token()));
+    leadership.resign().await.unwrap();
+
+    for plain in ["10.0.0.7:5432", r#"{"service":"db"}"#] {
+        let leadership = db().proposal(plain).lead().await.unwrap();
+        leads(&mut leaders, Some(plain)).await;
+        assert_eq!(leaders.current().unwrap().instance(), None);
+        leadership.resign().await.unwrap();
+    }
 }
 
 /// Waits until a process prints this with a token, which has to be greater than another one.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tidings_client::discovery::{Discovery, Error, RegistrationStatus, ServiceHandle, Watch};
+use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Place, SHORT, TIMEOUT, Trouble, next, service, until};
@@ -55,7 +56,13 @@ async fn suffer<P: Place>(mut place: P, trouble: Trouble) -> (P, bool) {
 
 /// One thing after the other is done to the store.
 pub(crate) async fn all(place: impl Place) {
-    let early = place.discovery().register(service("early", SHORT)).unwrap();
+    let (sender, mut disconnects) = unbounded_channel();
+    let callback = |who: &'static str| {
+        let sender = sender.clone();
+        move |_: &Error| sender.send(who).unwrap_or_default()
+    };
+    let early = service("early", SHORT).on_disconnect(callback("service"));
+    let early = place.discovery().register(early).unwrap();
     let mut listener = Listener::new(&place.discovery(), "early");
     is_back(&place, &early, &mut listener).await;
 
@@ -71,8 +78,12 @@ pub(crate) async fn all(place: impl Place) {
         sleep(SHORT).await;
     }
 
+    while disconnects.try_recv().is_ok() {}
     let leadership = match place.seat_ttl() {
-        Some(ttl) => Some(place.discovery().election("early").ttl(ttl).lead().await.unwrap()),
+        Some(ttl) => {
+            let election = place.discovery().election("early").ttl(ttl).on_disconnect(callback("leader"));
+            Some(election.lead().await.unwrap())
+        }
         None => None,
     };
     is_back(&place, &early, &mut listener).await;
@@ -92,6 +103,8 @@ pub(crate) async fn all(place: impl Place) {
     sleep_until(long_after).await;
     assert!(matches!(*early.link().borrow(), RegistrationStatus::Gone(_)), "{early:?}");
     assert!(!matches!(*late.link().borrow(), RegistrationStatus::Up), "{late:?}");
+    let disconnected: BTreeSet<&str> = std::iter::from_fn(|| disconnects.try_recv().ok()).collect();
+    assert_eq!(disconnected, BTreeSet::from(["leader", "service"]));
     let view = listener.watch.view();
     assert!(view.available().len() == 1 && view.stale_since().is_some(), "{view:?}");
     let (place, _) = suffer(place, Trouble::Start).await;

@@ -7,12 +7,10 @@ use serde_json::{Value, json};
 
 use crate::consul::{HealthEntry, Node, Service};
 use crate::discovery::error::Error;
-use crate::discovery::instance::{Health, Instance, Weights};
+use crate::discovery::instance::{DEFAULT_DEREGISTER_AFTER, Health, Instance, Weights};
 
 use super::instance_key::{InstanceKey, own_id};
 
-/// An instance whose check fails is removed after this time, Consul's minimum.
-const CRITICAL_MAX: &str = "1m";
 /// Consul's limits for metadata.
 const PAIRS_MAX: usize = 64;
 const KEY_MAX: usize = 128;
@@ -54,11 +52,11 @@ pub(super) fn registration(
     let mut check = json!({
         "CheckID": instance_key.check(),
         "Status": "passing",
-        "DeregisterCriticalServiceAfter": CRITICAL_MAX,
+        "DeregisterCriticalServiceAfter": written(instance.deregister_after.unwrap_or(DEFAULT_DEREGISTER_AFTER)),
     });
     match &instance.health_url {
         Some(url) => {
-            let interval = written((ttl / 3).max(Duration::from_secs(1)));
+            let interval = written(instance.check_interval.unwrap_or(ttl / 3).max(Duration::from_secs(1)));
             (check["HTTP"], check["Timeout"], check["Interval"]) =
                 (json!(url), json!(interval), json!(interval));
         }
