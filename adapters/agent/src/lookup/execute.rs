@@ -7,7 +7,7 @@ use tidings_client::consul::{HealthEntry, Pairs, worst};
 use tidings_core::registry::check::Health;
 use tokio::time::timeout;
 
-use super::near::Near;
+use super::near::{self, Near, Source};
 use super::query::{Criteria, Failover, PreparedQuery, QueryDns};
 use super::{LookupError, Lookups, instances, template};
 use crate::access::{Caller, Credentials, Need, Resource};
@@ -21,8 +21,12 @@ const FAILOVER_TIME: Duration = Duration::from_secs(2);
 pub(crate) struct Options<'a> {
     /// Replaces the query's `Near`.
     pub(crate) near: Option<&'a str>,
+    /// Where the client is, for `_ip`.
+    pub(crate) source: Option<Source>,
     pub(crate) only_passing: bool,
-    /// Keeps the catalog's order.
+    /// Selects only instances in the service mesh.
+    pub(crate) connect: bool,
+    /// Keeps the catalog's order, unless `near` is given.
     pub(crate) is_unshuffled: bool,
 }
 
@@ -45,7 +49,7 @@ impl Lookups {
     pub(crate) fn resolve_query(&self, name: &str) -> Result<PreparedQuery, LookupError> {
         let query = self.queries.find(name).ok_or(LookupError::UnknownQuery)?;
         if query.is_template() {
-            template::rendered(&query, name).map_err(LookupError::Template)
+            template::rendered(query, name, &self.queries.regexps).map_err(LookupError::Template)
         } else {
             Ok(query)
         }
@@ -62,9 +66,17 @@ impl Lookups {
         caller.check(Need::Sees(&[Resource::Service, Resource::Node]), "")?;
         let PreparedQuery { service: mut criteria, dns, .. } = self.resolve_query(name)?;
         criteria.only_passing |= options.only_passing;
-        let near = if options.is_unshuffled { "" } else { options.near.unwrap_or(&criteria.near) };
-        let near = Near::to(self, near).await;
+        let near = options.near.unwrap_or(if options.is_unshuffled { "" } else { &criteria.near });
         let datacenter = self.federation.datacenter();
+        if criteria.connect || options.connect {
+            // There is no service mesh, here or in any remote datacenter.
+            let (service, datacenter) = (criteria.service, datacenter.to_owned());
+            return Ok(Execution { service, dns, datacenter, ..Execution::default() });
+        }
+        let near = match near {
+            near::CLIENT => Near::to_client(self, caller, options.source).await,
+            node => Near::to(self, node).await,
+        };
         let nodes: Vec<HealthEntry> = {
             let catalog = self.catalog.catalog();
             let mut found: Vec<_> = instances(&catalog, caller, &criteria.service).collect();

@@ -5,6 +5,8 @@
 //! |---|---|
 //! | `remote` | lookups in remote datacenters, through the cache of their responses |
 //! | `query`, `template`, `queries` | a prepared query, templates, and the queries that this agent knows |
+//! | `query_set`, `query_files`, `query_history` | sets of queries in memory and on disk, and their recent changes |
+//! | `regexps` | the compiled regular expressions of templates |
 //! | `execute` | executes a prepared query, with failover to remote datacenters |
 //! | `near`, `external_coordinates` | sorting by distance |
 
@@ -13,6 +15,10 @@ pub(crate) mod external_coordinates;
 pub(crate) mod near;
 pub(crate) mod queries;
 pub(crate) mod query;
+mod query_files;
+pub(crate) mod query_history;
+pub(crate) mod query_set;
+mod regexps;
 pub(crate) mod remote;
 pub(crate) mod template;
 

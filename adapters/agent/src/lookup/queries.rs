@@ -4,64 +4,51 @@
 //! when they were made. `consul::query::replication` keeps the first up to date, and hands the second over.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::query::PreparedQuery;
+use super::query_files::{SharedFiles, encode_list, parse_list, write_in_background};
+use super::query_history::History;
+use super::query_set::{Changes, Draft, QuerySet};
+use super::regexps::Regexps;
 use crate::persist::data_dir::SHARED_QUERIES;
 use crate::store::first_index;
 use crate::util::errors::FileError;
 use crate::util::files;
 use crate::util::mutex::lock;
 
-pub(crate) const QUERIES_MAX: usize = 4096;
-
-/// Queries by ID.
-pub(crate) type QuerySet = BTreeMap<String, PreparedQuery>;
-
 pub(crate) struct Queries {
     own: Mutex<Arc<QuerySet>>,
-    shared: Mutex<Arc<QuerySet>>,
+    shared: Mutex<QuerySet>,
     /// The change index. It starts above that of any earlier run.
     pub(crate) changed: watch::Sender<u64>,
-    /// The file of the own queries; that of the shared ones lies beside it.
+    /// The file of the own queries.
     path: Option<PathBuf>,
-    /// One change at a time, so that memory and disk agree.
-    write_lock: tokio::sync::Mutex<()>,
-    /// One read of the store at a time, so that an older state never replaces a newer one.
-    pub(crate) load_lock: tokio::sync::Mutex<()>,
-}
-
-/// The queries of a list that have an ID.
-pub(crate) fn by_id(list: impl IntoIterator<Item = PreparedQuery>) -> QuerySet {
-    list.into_iter().filter(|query| !query.id.is_empty()).map(|query| (query.id.clone(), query)).collect()
-}
-
-fn read(path: Option<&Path>) -> Mutex<Arc<QuerySet>> {
-    let text = path.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
-    // One by one, so that a query that was edited by hand cannot hide the others.
-    let list = serde_json::from_str::<Vec<Value>>(&text).unwrap_or_default();
-    Mutex::new(Arc::new(by_id(list.into_iter().filter_map(|query| serde_json::from_value(query).ok()))))
-}
-
-async fn write(path: Option<PathBuf>, queries: &QuerySet) -> Result<(), FileError> {
-    let Some(path) = path else { return Ok(()) };
-    files::replace(path, json!(queries.values().collect::<Vec<_>>()).to_string()).await
+    /// Locked for every change of either kind, so that memory and disk agree.
+    shared_files: tokio::sync::Mutex<Option<SharedFiles>>,
+    /// The versions of the shared queries. Locked while the store is read, so that an older state never replaces a newer
+    /// one.
+    pub(crate) history: tokio::sync::Mutex<History>,
+    pub(super) regexps: Regexps,
 }
 
 impl Queries {
-    /// Loads the queries from this file and the one beside it, if there are any.
+    /// Loads the queries from this file and the ones beside it, if there are any.
     pub(crate) fn new(path: Option<PathBuf>) -> Self {
+        let own = path.as_ref().and_then(|path| std::fs::read(path).ok()).unwrap_or_default();
+        let (shared_files, shared) =
+            path.as_ref().map(|path| SharedFiles::open(path.with_file_name(SHARED_QUERIES))).unzip();
         Queries {
-            own: read(path.as_deref()),
-            shared: read(path.as_ref().map(|path| path.with_file_name(SHARED_QUERIES)).as_deref()),
+            own: Mutex::new(Arc::new(parse_list(&own))),
+            shared: Mutex::new(shared.unwrap_or_default()),
             changed: watch::Sender::new(first_index()),
             path,
-            write_lock: tokio::sync::Mutex::default(),
-            load_lock: tokio::sync::Mutex::default(),
+            shared_files: tokio::sync::Mutex::new(shared_files),
+            history: tokio::sync::Mutex::default(),
+            regexps: Regexps::default(),
         }
     }
 
@@ -69,13 +56,20 @@ impl Queries {
         Arc::clone(&lock(&self.own))
     }
 
-    pub(crate) fn shared(&self) -> Arc<QuerySet> {
-        Arc::clone(&lock(&self.shared))
+    /// Reads the copy of the store's queries.
+    pub(crate) fn with_shared<T>(&self, read: impl FnOnce(&QuerySet) -> T) -> T {
+        read(&lock(&self.shared))
     }
 
-    pub(crate) fn all(&self) -> QuerySet {
-        let (shared, own) = (self.shared(), self.own());
-        shared.iter().chain(&*own).map(|(id, query)| (id.clone(), query.clone())).collect()
+    /// All queries, in order of their IDs.
+    pub(crate) fn all(&self) -> Vec<PreparedQuery> {
+        let (own, shared) = (self.own(), lock(&self.shared));
+        let all: BTreeMap<_, _> = shared.iter().chain(own.iter()).map(|query| (&query.id, query)).collect();
+        all.into_values().cloned().collect()
+    }
+
+    pub(crate) fn get(&self, id: &str) -> Option<PreparedQuery> {
+        self.own().get(id).cloned().or_else(|| lock(&self.shared).get(id).cloned())
     }
 
     /// Finds a query by ID, then by name, then the template with the longest matching prefix. Names are
@@ -84,64 +78,58 @@ impl Queries {
         if name.is_empty() {
             return None;
         }
-        let (own, shared) = (self.own(), self.shared());
-        let all = || own.values().chain(shared.values());
-        let named = |query: &&PreparedQuery| query.name.eq_ignore_ascii_case(name);
-        let covers = |query: &&PreparedQuery| {
-            let begins = |head: &str| head.eq_ignore_ascii_case(&query.name);
-            query.is_template() && name.get(..query.name.len()).is_some_and(begins)
+        let (own, shared, lower) = (self.own(), lock(&self.shared), name.to_ascii_lowercase());
+        let named = || own.named(&lower).or_else(|| shared.named(&lower));
+        let template = || {
+            let mut prefixes = (0..=lower.len()).rev().filter_map(|len| lower.get(..len));
+            prefixes.find_map(|prefix| own.template(prefix).or_else(|| shared.template(prefix)))
         };
-        let template = || all().rev().filter(covers).max_by_key(|query| query.name.len());
-        own.get(name).or_else(|| shared.get(name)).or_else(|| all().find(named)).or_else(template).cloned()
+        own.get(name).or_else(|| shared.get(name)).or_else(named).or_else(template).cloned()
     }
 
-    /// Applies a change of the own queries once it is on disk. It is given its index.
+    /// Applies a change of the own queries once it is on disk.
     pub(crate) async fn change_own(
         &self,
-        change: impl FnOnce(&mut QuerySet, u64) -> Result<(), String>,
+        change: impl FnOnce(&mut Draft<'_>) -> Result<(), String>,
     ) -> Result<(), String> {
-        let _guard = self.write_lock.lock().await;
+        let _guard = self.shared_files.lock().await;
         let (mut own, index) = (QuerySet::clone(&self.own()), *self.changed.borrow() + 1);
-        change(&mut own, index)?;
-        write(self.path.clone(), &own).await.map_err(|error| error.to_string())?;
+        let mut draft = Draft::new(&own, index);
+        change(&mut draft)?;
+        let Draft { changes, .. } = draft;
+        own.apply(changes);
+        if let Some(path) = self.path.clone() {
+            let json = encode_list(&own);
+            let written = write_in_background(path, move |path| files::replace_now(path, &json)).await;
+            written.map_err(|error| error.to_string())?;
+        }
         *lock(&self.own) = Arc::new(own);
         self.changed.send_replace(index);
         Ok(())
     }
 
-    /// Replaces the copy of the store's queries.
+    /// Updates the copy of the store's queries, and sets its version. `history` is the locked [`Self::history`].
     ///
     /// # Errors
-    /// The file cannot be written. The new queries are used nevertheless.
-    pub(crate) async fn set_shared(&self, shared: QuerySet) -> Result<(), FileError> {
-        let _guard = self.write_lock.lock().await;
-        if *self.shared() == shared {
+    /// The files cannot be written. The changes take effect nevertheless.
+    pub(crate) async fn change_shared(
+        &self,
+        history: &mut History,
+        version: String,
+        changes: Changes,
+    ) -> Result<(), FileError> {
+        let mut files = self.shared_files.lock().await;
+        // Nothing is awaited between these two lines, so the version is right even if the caller is canceled.
+        history.advance(version, changes.keys().cloned().collect());
+        lock(&self.shared).apply(changes.clone());
+        if changes.is_empty() {
             return Ok(());
         }
-        let newest = shared.values().filter_map(|query| query.modify_index).max().unwrap_or(0);
-        let shared = Arc::new(shared);
-        *lock(&self.shared) = Arc::clone(&shared);
+        let newest = changes.values().flatten().filter_map(|query| query.modify_index).max().unwrap_or(0);
         self.changed.send_modify(|index| *index = newest.max(*index + 1));
-        write(self.path.as_ref().map(|path| path.with_file_name(SHARED_QUERIES)), &shared).await
+        match &mut *files {
+            Some(files) => files.save(&changes, || self.with_shared(encode_list)).await,
+            None => Ok(()),
+        }
     }
-}
-
-/// Adds or replaces a query, unless another has its name.
-pub(crate) fn put(all: &mut QuerySet, id: &str, query: &PreparedQuery, index: u64) -> Result<(), String> {
-    let name = &query.name;
-    let is_named = |other: &PreparedQuery| {
-        // Many queries may be unnamed, but only one can be the catch-all template.
-        other.name.eq_ignore_ascii_case(name)
-            && (!name.is_empty() || query.is_template() && other.is_template())
-    };
-    if all.values().any(|other| is_named(other) && other.id != id) {
-        return Err(format!("name '{name}' aliases an existing query name"));
-    }
-    if all.len() >= QUERIES_MAX && !all.contains_key(id) {
-        return Err(format!("this agent has reached its limit of {QUERIES_MAX} prepared queries"));
-    }
-    let create_index = all.get(id).unwrap_or(query).create_index.or(Some(index));
-    let query = PreparedQuery { id: id.to_owned(), create_index, modify_index: Some(index), ..query.clone() };
-    all.insert(id.to_owned(), query);
-    Ok(())
 }

@@ -65,6 +65,17 @@ pub(crate) struct Criteria {
 pub(crate) struct Failover {
     pub(crate) nearest_n: i64,
     pub(crate) datacenters: Option<Vec<String>>,
+    /// A query with targets is stored with the same names in `datacenters`, the field that agents of every version use.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) targets: Vec<FailoverTarget>,
+    #[serde(flatten)]
+    pub(crate) other: Map<String, Value>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct FailoverTarget {
+    pub(crate) datacenter: String,
     #[serde(flatten)]
     pub(crate) other: Map<String, Value>,
 }
@@ -82,6 +93,15 @@ impl PreparedQuery {
     /// Whether it matches names by prefix.
     pub(crate) const fn is_template(&self) -> bool {
         !self.template.kind.is_empty()
+    }
+
+    /// The query as its client wrote it, without the datacenters that were copied from the failover targets.
+    pub(crate) fn into_client_form(mut self) -> Self {
+        let failover = &mut self.service.failover;
+        if !failover.targets.is_empty() {
+            failover.datacenters = None;
+        }
+        self
     }
 
     /// Replaces its token, which may be a secret.

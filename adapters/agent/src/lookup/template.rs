@@ -1,12 +1,15 @@
 //! Prepared query templates: one query for all names with a prefix, with strings interpolated from the requested name
 //! (`adapters/agent/docs/http.md#prepared-queries`).
 
-use regex::Regex;
-
 use super::query::PreparedQuery;
+use super::regexps::Regexps;
 
 /// The only template type.
 const KIND: &str = "name_prefix_match";
+/// Maximum bytes that variables add to one rendered query.
+const EXPANSION_MAX: usize = 64 << 10;
+/// Maximum bytes of a name that a regular expression is matched against. DNS names have at most 253.
+const NAME_MAX: usize = 1024;
 
 /// Validates a query's template.
 ///
@@ -17,16 +20,19 @@ pub(crate) fn check(query: &PreparedQuery) -> Result<(), String> {
     if kind != KIND {
         return Err(format!("Bad Template.Type '{kind}': only '{KIND}' is supported"));
     }
-    rendered(query, &query.name).map(drop)
+    rendered(query.clone(), &query.name, &Regexps::default()).map(drop)
 }
 
 /// Renders a template for one name.
 ///
 /// # Errors
-/// The template is invalid.
-pub(crate) fn rendered(query: &PreparedQuery, name: &str) -> Result<PreparedQuery, String> {
+/// The template is invalid, or the name or the result is too long.
+pub(super) fn rendered(mut query: PreparedQuery, name: &str, regexps: &Regexps) -> Result<PreparedQuery, String> {
     let regexp = Some(&*query.template.regexp).filter(|text| !text.is_empty());
-    let regexp = regexp.map(Regex::new).transpose().map_err(|error| format!("Bad Regexp: {error}"))?;
+    if regexp.is_some() && name.len() > NAME_MAX {
+        return Err(format!("the name is too long: a template with a Regexp accepts at most {NAME_MAX} bytes"));
+    }
+    let regexp = regexp.map(|text| regexps.get(text)).transpose().map_err(|why| format!("Bad Regexp: {why}"))?;
     let found = regexp.and_then(|regexp| regexp.captures(name));
     let groups = found.iter().flat_map(|found| found.iter());
     let prefix = &query.name;
@@ -37,15 +43,16 @@ pub(crate) fn rendered(query: &PreparedQuery, name: &str) -> Result<PreparedQuer
         suffix: name.get(prefix.len()..).unwrap_or_default(),
         matches: groups.map(|group| group.map_or("", |it| it.as_str())).collect(),
     };
-    let mut query = query.clone();
+    let mut room = EXPANSION_MAX;
     let it = &mut query.service;
     let lists =
         [&mut it.failover.datacenters, &mut it.ignored_checks, &mut it.tags].into_iter().flatten().flatten();
     let maps =
         [&mut it.node_meta, &mut it.service_meta].into_iter().flatten().flat_map(|map| map.values_mut());
-    for text in [&mut it.service, &mut it.near].into_iter().chain(lists).chain(maps) {
+    let targets = it.failover.targets.iter_mut().map(|target| &mut target.datacenter);
+    for text in [&mut it.service, &mut it.near].into_iter().chain(lists).chain(maps).chain(targets) {
         *text =
-            interpolated(text, &variables).map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
+            interpolated(text, &variables, &mut room).map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
     }
     if let Some(tags) = it.tags.as_mut().filter(|_| query.template.remove_empty_tags) {
         tags.retain(|tag| !tag.is_empty());
@@ -62,8 +69,8 @@ struct Variables<'a> {
     matches: Vec<&'a str>,
 }
 
-/// Expands each `${...}`; `$${` is a literal `${`.
-fn interpolated(text: &str, variables: &Variables<'_>) -> Result<String, String> {
+/// Expands each `${...}`; `$${` is a literal `${`. The bytes of the values are deducted from `room`.
+fn interpolated(text: &str, variables: &Variables<'_>, room: &mut usize) -> Result<String, String> {
     let mut out = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("${") {
@@ -74,8 +81,12 @@ fn interpolated(text: &str, variables: &Variables<'_>) -> Result<String, String>
             continue;
         }
         let (expression, after) = after.split_once('}').ok_or("'${' has no closing '}'")?;
+        let value = variables.value(expression.trim())?;
+        *room = room.checked_sub(value.len()).ok_or_else(|| {
+            format!("the template's variables expand to more than {} KiB", EXPANSION_MAX >> 10)
+        })?;
         out += before;
-        out += variables.value(expression.trim())?;
+        out += value;
         rest = after;
     }
     Ok(out + rest)
@@ -130,7 +141,7 @@ mod tests {
         ] {
             let query = template(regexp, service, &["${match(2)}", "fixed"]);
             assert_eq!(check(&query), Ok(()), "{service}");
-            let made = json!(rendered(&query, "geo-db-master").unwrap());
+            let made = json!(rendered(query, "geo-db-master", &Regexps::default()).unwrap());
             assert_eq!(made["Service"]["Service"], expected);
             let second = if regexp.contains("[^-]") { "master" } else { "" };
             assert_eq!(made["Service"]["NodeMeta"]["rack"], second);

@@ -41,5 +41,5 @@ pub(in crate::consul) fn shown(caller: &Caller, mut query: PreparedQuery) -> Opt
     if caller.is_enforced() {
         query.hide_token();
     }
-    caller.sees(Resource::Query, &query.name).then_some(query)
+    caller.sees(Resource::Query, &query.name).then(|| query.into_client_form())
 }

@@ -8,7 +8,9 @@ use crate::consul::catalog::reading::{ReadMetadata, with_headers};
 use crate::consul::remote_dc;
 use crate::lookup::LookupError;
 use crate::lookup::execute::{Execution, Options};
+use crate::lookup::near::{self, Source};
 use crate::lookup::remote::{TRANSLATE, UNSHUFFLED};
+use crate::util::go;
 use crate::web::EncodedJson;
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -29,6 +31,13 @@ fn limit(params: &Params) -> Result<usize, Response> {
     }
 }
 
+/// Parses `connect`. A parameter without a value is not set, as in Consul.
+fn connect(params: &Params) -> Result<bool, Response> {
+    let text = params.non_empty("connect").unwrap_or("false");
+    go::parse_bool(text)
+        .ok_or_else(|| Response::bad(format!("Invalid connect {text:?}: it must be true or false")))
+}
+
 impl From<LookupError> for Response {
     fn from(error: LookupError) -> Response {
         match error {
@@ -42,12 +51,14 @@ impl From<LookupError> for Response {
 pub(crate) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> Result<Response, Response> {
     let Request { params, caller, credentials, .. } = request;
     let limit = limit(params)?;
-    let (near, only_passing, is_unshuffled) =
-        (params.non_empty("near"), params.has("passing-only"), params.has(UNSHUFFLED));
-    let mut execution = api
-        .lookups
-        .execute(caller, *credentials, name, Options { near, only_passing, is_unshuffled })
-        .await?;
+    let options = Options {
+        near: params.non_empty("near"),
+        source: request.forwarded_for.or(credentials.from).map(Source::address),
+        only_passing: params.has("passing-only"),
+        connect: connect(params)?,
+        is_unshuffled: params.has(UNSHUFFLED),
+    };
+    let mut execution = api.lookups.execute(caller, *credentials, name, options).await?;
     execution.nodes.truncate(limit);
     if params.has(TRANSLATE) {
         execution.nodes.iter_mut().for_each(use_wan_addresses);
@@ -72,14 +83,18 @@ pub(crate) async fn execute_remotely(
     request: &Request,
     datacenter: &str,
 ) -> Result<Response, Response> {
-    let limit = limit(&request.params)?;
+    // Gateways of version 0.2.0 ignore `connect`.
+    let limit = if connect(&request.params)? { 0 } else { limit(&request.params)? };
     let params = request.params.clone().without(&["limit", "index", "wait", UNSHUFFLED]).with(UNSHUFFLED, "");
     let answer = remote_dc::copied(api, &Request { params, ..request.clone() }, datacenter).await?;
     let Response { status: StatusCode::OK, body: Body::Written(json), .. } = &answer else {
         return Ok(answer);
     };
     let Ok(mut execution) = serde_json::from_slice::<Execution>(json.plain()) else { return Ok(answer) };
-    api.lookups.shuffle(&mut execution.nodes);
+    // The remote datacenter sorts by distance only from its own nodes, and neither this agent nor the client is one.
+    if matches!(request.params.non_empty("near"), None | Some(near::AGENT | near::CLIENT)) {
+        api.lookups.shuffle(&mut execution.nodes);
+    }
     execution.nodes.truncate(limit);
     let json = response::written(&ReadMetadata::of(execution, "leader"));
     Ok(Response { body: Body::Written(EncodedJson::new(json)), ..answer })

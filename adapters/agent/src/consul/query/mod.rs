@@ -1,14 +1,19 @@
 //! `/v1/query...`: prepared queries (`adapters/agent/docs/http.md#prepared-queries`).
 //!
-//! Queries are kept in the store if there is one (`query_sync`), and otherwise at the agent that created them.
+//! Queries are kept in the store if there is one (`replication`), and otherwise at the agent that created them.
 
+mod body;
 pub(crate) mod execution;
+mod local_copy;
 pub(crate) mod replication;
+
+use std::borrow::Cow;
 
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde_json::json;
 
+pub(super) use self::body::read;
 use self::execution::execute;
 use self::replication::Place;
 use super::api::ConsulApi;
@@ -16,11 +21,9 @@ use super::authorize::query as authorize;
 use super::catalog::reading::{self, ReadMetadata};
 use super::unsupported;
 use crate::access::{Level, Resource};
-use crate::catalog::decode::Fields;
-use crate::catalog::registration::RegistrationError;
-use crate::lookup::queries::{QuerySet, put};
-use crate::lookup::query::{Criteria, Failover, PreparedQuery, QueryDns, Template};
-use crate::lookup::{LookupError, template};
+use crate::lookup::LookupError;
+use crate::lookup::query::PreparedQuery;
+use crate::lookup::query_set::Draft;
 use crate::store::forward::ForwardResult;
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
@@ -32,12 +35,13 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Respon
     match request.method {
         Method::POST => create(api, request).await,
         Method::GET => {
+            request.params.consistency().map_err(Response::bad)?;
             request.caller.on_list(Resource::Query);
             let all = || {
                 api.lookups
                     .queries
                     .all()
-                    .into_values()
+                    .into_iter()
                     .filter_map(|it| authorize::shown(&request.caller, it))
                     .collect()
             };
@@ -52,6 +56,9 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response
     api.catalog.synced().await;
     let argument = request.argument.as_str();
     let of = |suffix: &str| argument.strip_suffix(suffix).filter(|_| request.method == Method::GET);
+    if request.method == Method::GET {
+        request.params.consistency().map_err(Response::bad)?;
+    }
     if let Some(name) = of("/execute") {
         return execute(api, request, name).await;
     }
@@ -62,15 +69,14 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response
     }
     let level = if request.method == Method::GET { Level::Read } else { Level::Write };
     if request.method != Method::OPTIONS {
-        authorize::require(&request.caller, level, api.lookups.queries.all().get(argument), argument)?;
+        authorize::require(&request.caller, level, api.lookups.queries.get(argument).as_ref(), argument)?;
     }
     match request.method {
         Method::GET => {
             let one = || {
                 api.lookups
                     .queries
-                    .all()
-                    .remove(argument)
+                    .get(argument)
                     .and_then(|it| authorize::shown(&request.caller, it))
                     .into_iter()
                     .collect::<Vec<_>>()
@@ -83,7 +89,7 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response
         Method::PUT => update(api, request, argument).await,
         Method::DELETE => {
             let remove =
-                |all: &mut QuerySet, _| all.remove(argument).map(drop).ok_or_else(|| missing(argument));
+                |draft: &mut Draft<'_>| draft.remove(argument).then_some(()).ok_or_else(|| missing(argument));
             change(api, request, Some(argument), Response::done(), remove).await
         }
         _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
@@ -121,16 +127,26 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response
     authorize::require_new(&request.caller, &query)?;
     let id = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
     let answer = Response::json(json!({ "ID": id }));
-    change(api, request, None, answer, |all, index| put(all, &id, &query, index)).await
+    let request = for_store_host(request, &query);
+    change(api, &request, None, answer, |draft| draft.put(&id, &query, draft.index)).await
+}
+
+/// The request as it is forwarded. A store host of version 0.2.0 drops `Targets`, so it gets the stored form of the query,
+/// which also lists the targets in `Datacenters`.
+fn for_store_host<'a>(request: &'a Request, query: &PreparedQuery) -> Cow<'a, Request> {
+    if query.service.failover.targets.is_empty() {
+        return Cow::Borrowed(request);
+    }
+    Cow::Owned(Request { body: response::written(query).into(), ..request.clone() })
 }
 
 async fn update(api: &ConsulApi, request: &Request, id: &str) -> Result<Response, Response> {
     let query = read(&request.body)?;
     authorize::require_new(&request.caller, &query)?;
-    let replace = |all: &mut QuerySet, index| {
-        if all.contains_key(id) { put(all, id, &query, index) } else { Err(missing(id)) }
+    let replace = |draft: &mut Draft<'_>| {
+        if draft.get(id).is_some() { draft.put(id, &query, draft.index) } else { Err(missing(id)) }
     };
-    change(api, request, Some(id), Response::done(), replace).await
+    change(api, &for_store_host(request, &query), Some(id), Response::done(), replace).await
 }
 
 /// Applies a change where the query with this ID is, or where a new one belongs. `done`: the answer after it.
@@ -139,13 +155,13 @@ async fn change(
     request: &Request,
     id: Option<&str>,
     done: Response,
-    change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
+    change: impl Fn(&mut Draft<'_>) -> Result<(), String>,
 ) -> Result<Response, Response> {
     api.catalog.synced().await;
     api.control.store().synced().await;
     // This agent's own queries are not those of the agent that has forwarded the request.
     let is_own =
-        request.forwarded_by.is_none() && id.is_some_and(|id| api.lookups.queries.own().contains_key(id));
+        request.forwarded_by.is_none() && id.is_some_and(|id| api.lookups.queries.own().contains(id));
     match replication::place(api) {
         Place::Here(backend) if !is_own => replication::change(api, backend, change).await?,
         Place::Elsewhere(_) | Place::Unavailable if !is_own => {
@@ -154,71 +170,14 @@ async fn change(
             };
             if answer.status == StatusCode::OK {
                 // So that the client reads what it has written. After a failure the copy follows soon.
-                let _ = replication::load(api).await;
+                let _ = local_copy::load(api).await;
             }
             return Ok(answer);
         }
-        _ if !is_own && id.is_some_and(|id| api.lookups.queries.shared().contains_key(id)) => {
+        _ if !is_own && id.is_some_and(|id| api.lookups.queries.with_shared(|shared| shared.contains(id))) => {
             return Err(unsupported::store());
         }
         _ => api.lookups.queries.change_own(change).await.map_err(Response::refused)?,
     }
     Ok(done)
-}
-
-/// Parses a query, and fills in the defaults.
-pub(super) fn read(body: &[u8]) -> Result<PreparedQuery, RegistrationError> {
-    let invalid = |message: &str| RegistrationError::Refused(format!("Invalid prepared query: {message}"));
-    let mut fields = Fields::parse(body)?;
-    let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
-    if !fields.text(&["Session"])?.is_empty() {
-        return Err(invalid(
-            "tying a query to a session is not supported: omit Session, and delete the query when it is no \
-             longer needed",
-        ));
-    }
-    let mut template = fields.object(&["Template"])?.unwrap_or_default();
-    let template = Template {
-        kind: template.text(&["Type"])?,
-        regexp: template.text(&["Regexp"])?,
-        remove_empty_tags: template.boolean(&["RemoveEmptyTags"])?,
-        ..Template::default()
-    };
-    let mut service = fields.object(&["Service"])?.unwrap_or_default();
-    let of = service.text(&["Service"])?;
-    if of.is_empty() {
-        return Err(invalid("Must provide a Service name to query"));
-    }
-    let mut failover = service.object(&["Failover"])?.unwrap_or_default();
-    let mut dns = fields.object(&["DNS"])?.unwrap_or_default();
-    let ttl = dns.text(&["TTL"])?;
-    if !ttl.is_empty() && !matches!(crate::util::duration::parse_nanos(&ttl), Ok(0..)) {
-        return Err(RegistrationError::Refused(format!(
-            "Bad DNS TTL '{ttl}': it must be a duration such as 10s, and not negative"
-        )));
-    }
-    let list = |texts: Vec<String>| (!texts.is_empty()).then_some(texts);
-    let map = |pairs: Vec<(String, String)>| (!pairs.is_empty()).then(|| pairs.into_iter().collect());
-    let service = Criteria {
-        service: of,
-        failover: Failover {
-            nearest_n: failover.number(&["NearestN"])?.unwrap_or(0),
-            datacenters: list(failover.texts(&["Datacenters"])?),
-            ..Failover::default()
-        },
-        only_passing: service.boolean(&["OnlyPassing"])?,
-        ignored_checks: list(service.texts(&["IgnoreCheckIDs"])?),
-        near: service.text(&["Near"])?,
-        tags: list(service.texts(&["Tags"])?),
-        node_meta: map(service.pairs(&["NodeMeta"])?),
-        service_meta: map(service.pairs(&["ServiceMeta"])?),
-        connect: service.boolean(&["Connect"])?,
-        ..Criteria::default()
-    };
-    let dns = QueryDns { ttl, ..QueryDns::default() };
-    let query = PreparedQuery { name, token, template, service, dns, ..PreparedQuery::default() };
-    if query.is_template() {
-        template::check(&query).map_err(|why| invalid(&why))?;
-    }
-    Ok(query)
 }

@@ -3,38 +3,32 @@
 //! Each is a [reserved](tidings_core::store::RESERVED) entry. One more entry, the version, gets a new value with each
 //! change, which is conditional on it: so names stay unique, whichever agent writes. An agent with a store watches that
 //! entry. The others hold no request open: the store's agent gossips the version as a property, and they fetch the
-//! queries when it changes.
+//! changes when it changes (`local_copy`).
 
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::{Method, StatusCode};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidings_core::store::{Condition, Failed, Failure, Operation};
 use tokio::time::{Instant, sleep};
 
+pub(crate) use super::local_copy::PATH;
+use super::local_copy::{self, NO_VERSION, ask_store, keep, key, load, load_from_backend};
 use crate::consul::api::ConsulApi;
-use crate::lookup::queries::{QuerySet, by_id, put};
 use crate::lookup::query::PreparedQuery;
+use crate::lookup::query_set::{Changes, Draft, QuerySet};
 use crate::store::backup::QUERIES_VERSION;
-use crate::store::forward::ForwardResult;
 use crate::store::tracker::StoreState;
 use crate::store::{ReadTarget, StoreBackend, WaitOptions, first_index};
 use crate::web::request::Request;
 use crate::web::response::{self, Body, Response};
 
-/// The path at which the store's agent gives the queries to other members, and takes theirs. HTTP does not serve it.
-pub(crate) const PATH: &str = "/member/store/queries";
 /// The key of the version. The key of a query is this, a slash and its ID.
 const VERSION: &[u8] = QUERIES_VERSION;
 /// The property with the version. An agent of an earlier release lacks it, and cannot store queries.
 const PROPERTY: &str = "tidings.queries";
-/// The version of a store that never had a query.
-const NO_VERSION: &str = "none";
 /// Bytes of all queries in the store: every agent holds them.
 const BYTES_MAX: usize = 8 << 20;
 /// Queries and bytes that are handed over in one transaction.
@@ -73,162 +67,97 @@ pub(crate) fn is_change(request: &Request) -> bool {
     request.method != Method::GET && (request.path == "/v1/query" || request.path.starts_with("/v1/query/"))
 }
 
-/// The response at [`PATH`].
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct AllQueries {
-    version: String,
-    queries: Vec<PreparedQuery>,
-}
-
-struct Stored {
-    queries: QuerySet,
-    version: String,
-    /// The index of the version's entry; 0: there is none.
-    index: u64,
-}
-
-async fn read_stored(api: &ConsulApi, backend: &StoreBackend) -> Result<Stored, Response> {
-    // A second store must take no queries: they would be lost with it.
-    if api.announces() {
-        api.forwarder.check_only_holder().await?;
-    }
-    let mut entries = backend.read(ReadTarget::Prefix(VERSION.into()), None, false).await?.entries;
-    let version = entries.first().is_some_and(|entry| entry.key == VERSION).then(|| entries.remove(0));
-    Ok(Stored {
-        queries: by_id(entries.iter().filter_map(|entry| serde_json::from_slice(&entry.value).ok())),
-        version: version.as_ref().map_or(NO_VERSION.into(), |it| String::from_utf8_lossy(&it.value).into()),
-        index: version.map_or(0, |entry| entry.modify_index),
-    })
-}
-
-/// Applies a change to the queries in this agent's store. It is given its index, and may be called again.
+/// Applies a change to the queries in this agent's store. `change` is called again if another agent writes first.
 pub(crate) async fn change(
     api: &ConsulApi,
     backend: &StoreBackend,
-    change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
+    change: impl Fn(&mut Draft<'_>) -> Result<(), String>,
 ) -> Result<(), Response> {
-    let _guard = api.lookups.queries.load_lock.lock().await;
+    let queries = &api.lookups.queries;
+    let mut history = queries.history.lock().await;
     for _ in 0..ATTEMPTS {
-        let Stored { queries: before, index, .. } = read_stored(api, backend).await?;
-        let mut after = before.clone();
-        change(&mut after, first_index().max(*api.lookups.queries.changed.borrow() + 1))
-            .map_err(Response::refused)?;
-        // A query's token is never used, and must reach neither other agents nor a backup.
-        after.values_mut().for_each(PreparedQuery::hide_token);
-        let mut operations = writes(&before, &after)?;
-        if !operations.is_empty() {
-            operations.push(new_version(Condition::Index(index))?);
-            match backend.transact(operations).await?.err().and_then(|failed| failed.into_iter().next()) {
-                None => {}
-                Some(Failed { failure: Failure::SetStale(_), .. }) => continue,
-                Some(Failed { failure, .. }) => {
-                    return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()));
-                }
+        let version_index = load_from_backend(api, backend, &mut history).await?;
+        let index = first_index().max(*queries.changed.borrow() + 1);
+        let changes = queries.with_shared(|shared| validated(shared, index, &change))?;
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let version = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
+        let value = match backend {
+            // A store host of version 0.2.0 gossips the whole value, so it must stay short.
+            StoreBackend::Local(_) => version.clone().into(),
+            StoreBackend::Etcd(_) => history.publish(&version, changes.keys().cloned().collect()).into(),
+        };
+        let condition = Condition::Index(version_index);
+        let mut operations = writes(&changes);
+        operations.push(Operation::Put { key: VERSION.into(), value, flags: 0, condition });
+        match backend.transact(operations).await?.err().and_then(|failed| failed.into_iter().next()) {
+            None => {
+                keep(api, &mut history, version, changes).await;
+                return Ok(());
+            }
+            Some(Failed { failure: Failure::SetStale(_), .. }) => {}
+            Some(Failed { failure, .. }) => {
+                return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()));
             }
         }
-        keep(api, after).await;
-        return Ok(());
     }
     Err(Response::refused(
         "the change was not applied because other agents are updating prepared queries concurrently: try again",
     ))
 }
 
-fn new_version(condition: Condition) -> Result<Operation, Response> {
-    let version = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
-    Ok(Operation::Put { key: VERSION.into(), value: version.into(), flags: 0, condition })
-}
-
-fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Response> {
-    let key = |id: &str| Bytes::from([VERSION, b"/", id.as_bytes()].concat());
-    let deleted = before.keys().filter(|id| !after.contains_key(*id));
-    let mut operations: Vec<_> = deleted.map(|id| Operation::Delete { key: key(id), index: None }).collect();
-    let (mut bytes, mut is_written) = (0, false);
-    for (id, query) in after {
-        let value = response::written(query);
-        bytes += value.len();
-        if before.get(id) != Some(query) {
-            is_written = true;
-            operations.push(Operation::Put { key: key(id), value, flags: 0, condition: Condition::Always });
-        }
-    }
-    if is_written && bytes > BYTES_MAX {
+/// The changes that `change` makes to the store's queries, if they fit.
+fn validated(
+    shared: &QuerySet,
+    index: u64,
+    change: impl Fn(&mut Draft<'_>) -> Result<(), String>,
+) -> Result<Changes, Response> {
+    let mut draft = Draft::new(shared, index);
+    change(&mut draft).map_err(Response::refused)?;
+    let Draft { mut changes, .. } = draft;
+    // A query's token is never used, and must reach neither other agents nor a backup.
+    changes.values_mut().flatten().for_each(PreparedQuery::hide_token);
+    if changes.values().any(Option::is_some) && shared.bytes_after(&changes) > BYTES_MAX {
         let message = format!(
             "prepared queries would exceed the total size limit of {} MiB: delete some prepared queries first",
             BYTES_MAX >> 20
         );
         return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
-    Ok(operations)
+    Ok(changes)
 }
 
-async fn keep(api: &ConsulApi, queries: QuerySet) {
-    if let Err(error) = api.lookups.queries.set_shared(queries).await {
-        api.control
-            .log()
-            .error("store", format_args!("Failed to save the local copy of the prepared queries: {error}"));
-    }
-}
-
-/// Brings this agent's copy up to date, and returns its version.
-pub(crate) async fn load(api: &ConsulApi) -> Result<String, Response> {
-    let _guard = api.lookups.queries.load_lock.lock().await;
-    let (queries, version) = match &api.store_backend {
-        Some(backend) => read_stored(api, backend).await.map(|stored| (stored.queries, stored.version))?,
-        None => {
-            let all: AllQueries = ask_store(api, Request::of_agent(Method::GET, PATH.into())).await?;
-            (by_id(all.queries), all.version)
+fn writes(changes: &Changes) -> Vec<Operation> {
+    let write = |(id, query): (&String, &Option<PreparedQuery>)| match query {
+        Some(query) => {
+            Operation::Put { key: key(id), value: response::written(query), flags: 0, condition: Condition::Always }
         }
+        None => Operation::Delete { key: key(id), index: None },
     };
-    let copy = api.lookups.queries.shared();
-    if version == NO_VERSION && !copy.is_empty() {
-        // The store is a new one. Names that clients look up must not be lost with its predecessor.
-        let count = copy.len();
-        api.control.log().warn(
-            "store",
-            format_args!("The cluster has a new store, so this agent is uploading its cached prepared queries ({count} \
-                in total)"),
-        );
-        let take_back = |own: &mut QuerySet, _| {
-            copy.iter().for_each(|(id, query)| _ = own.entry(id.clone()).or_insert_with(|| query.clone()));
-            Ok(())
-        };
-        api.lookups.queries.change_own(take_back).await.map_err(Response::refused)?;
-    }
-    keep(api, queries).await;
-    Ok(version)
-}
-
-async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Request) -> Result<T, Response> {
-    match api.forwarder.answer(false, &request).await {
-        ForwardResult::Forwarded(Response { status: StatusCode::OK, body: Body::Written(json), .. }) => {
-            serde_json::from_slice(json.plain()).map_err(|error| Response::refused(error.to_string()))
-        }
-        ForwardResult::Forwarded(refusal) => Err(refusal),
-        ForwardResult::Here | ForwardResult::NoStore => Err(crate::consul::unsupported::store()),
-    }
+    changes.iter().map(write).collect()
 }
 
 /// Answers another member at [`PATH`].
 pub(crate) async fn serve(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let backend = api.store_backend()?;
     if request.method == Method::GET {
-        let Stored { queries, version, .. } = read_stored(api, backend).await?;
-        return Ok(Response::json(json!(AllQueries { version, queries: queries.into_values().collect() })));
+        return local_copy::serve(api, backend, &request.params).await;
     }
-    let offered: Vec<PreparedQuery> =
+    let mut offered: Vec<PreparedQuery> =
         serde_json::from_slice(&request.body).map_err(|it| Response::bad(it.to_string()))?;
-    adopt(api, backend, &by_id(offered.into_iter().take(BATCH.0))).await?;
+    offered.truncate(BATCH.0);
+    adopt(api, backend, &offered).await?;
     Ok(Response::json(Value::Null))
 }
 
 /// Adds those queries to the store whose IDs and names are free.
-async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> Result<(), Response> {
-    change(api, backend, |all, index| {
-        for (id, query) in offered {
-            if !all.contains_key(id) && !query.service.service.is_empty() {
-                let _ = put(all, id, query, query.modify_index.unwrap_or(index).min(index));
+async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &[PreparedQuery]) -> Result<(), Response> {
+    change(api, backend, |draft| {
+        for query in offered.iter().filter(|query| !query.id.is_empty() && !query.service.service.is_empty()) {
+            if draft.get(&query.id).is_none() {
+                let index = query.modify_index.unwrap_or(draft.index).min(draft.index);
+                let _ = draft.put(&query.id, query, index);
             }
         }
         Ok(())
@@ -238,44 +167,50 @@ async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> R
 
 /// Offers this agent's own queries to the store, and drops those that it has taken. `offered`: those that it has left.
 async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), Response> {
-    let own = api.lookups.queries.own();
+    let queries = &api.lookups.queries;
+    let own = queries.own();
     let mut pending =
-        own.iter().filter(|(id, _)| !offered.contains(*id)).collect::<Vec<_>>().into_iter().peekable();
+        own.iter().filter(|query| !offered.contains(&query.id)).collect::<Vec<_>>().into_iter().peekable();
     while pending.peek().is_some() {
-        let (mut batch, mut bytes) = (QuerySet::new(), 0);
-        while let Some((id, query)) = pending.next_if(|_| batch.len() < BATCH.0 && bytes < BATCH.1) {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while let Some(query) = pending.next_if(|_| batch.len() < BATCH.0 && bytes < BATCH.1) {
             bytes += response::written(query).len();
-            batch.insert(id.clone(), query.clone());
+            batch.push(query.clone());
         }
         match offer(api, &batch).await {
             // The store is full, which a further attempt would not change.
             Err(refusal) if refusal.status == StatusCode::PAYLOAD_TOO_LARGE => {}
             result => result?,
         }
-        let shared = api.lookups.queries.shared();
-        let drop_taken = |own: &mut QuerySet, _| {
-            // One that a client has changed meanwhile stays.
-            own.retain(|id, query| !shared.contains_key(id) || batch.get(id) != Some(query));
+        let (taken, left): (Vec<_>, Vec<_>) =
+            queries.with_shared(|shared| batch.iter().partition(|query| shared.contains(&query.id)));
+        let drop_taken = |own: &mut Draft<'_>| {
+            for query in taken {
+                // One that a client has changed meanwhile stays.
+                if own.get(&query.id) == Some(query) {
+                    own.remove(&query.id);
+                }
+            }
             Ok(())
         };
-        api.lookups.queries.change_own(drop_taken).await.map_err(Response::refused)?;
-        for (id, query) in batch.iter().filter(|(id, _)| !shared.contains_key(*id)) {
-            let (name, why) = (&query.name, "the store is full or already has a query with that name");
+        queries.change_own(drop_taken).await.map_err(Response::refused)?;
+        for PreparedQuery { id, name, .. } in left {
+            let why = "the store is full or already has a query with that name";
             let advice = "To use the store's version instead, delete the query on this agent";
             let line = format_args!("Prepared query {name:?} ({id}) was not replicated: {why}. {advice}");
             api.control.log().warn("store", line);
         }
-        let own = api.lookups.queries.own();
-        offered.extend(batch.into_keys().filter(|id| own.contains_key(id)));
+        let own = queries.own();
+        offered.extend(batch.into_iter().map(|query| query.id).filter(|id| own.contains(id)));
     }
     Ok(())
 }
 
-async fn offer(api: &ConsulApi, batch: &QuerySet) -> Result<(), Response> {
+async fn offer(api: &ConsulApi, batch: &[PreparedQuery]) -> Result<(), Response> {
     if let Some(backend) = &api.store_backend {
         return adopt(api, backend, batch).await;
     }
-    let mut list: Vec<PreparedQuery> = batch.values().cloned().collect();
+    let mut list = batch.to_vec();
     list.iter_mut().for_each(PreparedQuery::hide_token);
     let body = response::written(&list).into();
     ask_store::<()>(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
@@ -291,7 +226,7 @@ pub(crate) async fn follow(api: Arc<ConsulApi>) {
             Place::Here(backend) => follow_backend(&api, backend, &mut offered).await,
             Place::Elsewhere(version) if known.as_ref() != Some(&version) => {
                 // A store that never had a query need not be asked.
-                let loaded = if version == NO_VERSION && api.lookups.queries.shared().is_empty() {
+                let loaded = if version == NO_VERSION && api.lookups.queries.with_shared(QuerySet::is_empty) {
                     Ok(())
                 } else {
                     load(&api).await.map(drop)
