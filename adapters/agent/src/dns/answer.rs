@@ -1,14 +1,16 @@
 //! Computes the answer to a DNS question from the catalog (`adapters/agent/docs/dns.md#records`).
 
+use std::cell::RefCell;
 use std::net::IpAddr;
 
 use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tidings_core::registry::check::Health;
 
 use super::host::{Host, Usable};
+use super::listed::Listings;
 use super::maps::Set;
 use super::name::Name;
-use super::question::{QueryTarget, query_target};
+use super::question::{ListedTarget, QueryTarget, query_target};
 use super::reach::{FOLLOWED_MAX, Reached, Target};
 use super::record::{Data, Rcode, Record, Reply, kind};
 use super::truncate::{RECORD_MIN, least};
@@ -62,6 +64,10 @@ pub(super) struct Lookup<'a> {
     pub(super) caller: &'a Caller,
     /// Records that could ever fit into the answer.
     pub(super) records_max: usize,
+    /// The prepared queries and remote names that have been looked up for this answer.
+    pub(super) listings: &'a Listings,
+    /// Collects the targets that registered addresses refer to, and that `listings` lacks.
+    pub(super) missing: RefCell<Set<ListedTarget>>,
 }
 
 impl Lookup<'_> {

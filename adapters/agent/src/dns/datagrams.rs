@@ -2,7 +2,7 @@
 //! choose another, and the client would drop the answer.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -24,6 +24,10 @@ pub(super) struct ClientAddrs {
 }
 
 impl ClientAddrs {
+    pub(super) const fn ip(&self) -> IpAddr {
+        self.from.ip()
+    }
+
     /// The transport to this client.
     pub(super) fn transport(&self) -> Transport {
         if self.from.ip().to_canonical().is_loopback() { Transport::Local } else { Transport::Udp }

@@ -1,5 +1,6 @@
 //! The DNS fuzz target: arbitrary queries against a small catalog.
 
+use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use tidings_core::{Command, Config, Input, Node, Time, Token};
 use super::answer::{Lookup, Outcome};
 use super::decode::HEAD;
 use super::encode::{Style, query};
+use super::listed::Listings;
 use super::name::Name;
 use super::request::{Parsed, Request, parse};
 use super::truncate::{SizeLimit, Transport, fitted};
@@ -75,6 +77,8 @@ fn answered(mode: u8, request: &Request) -> Vec<u8> {
         config: &config,
         caller: &Gate::new("fuzzed", Log::new(Level::Info, None)).identify(Credentials::DNS),
         records_max: room.records(),
+        listings: &Listings::default(),
+        missing: RefCell::default(),
     };
     let (Outcome::Reply(reply) | Outcome::NotAuthoritative(reply)) =
         lookup.answer(&request.name, request.kind);

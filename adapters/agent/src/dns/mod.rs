@@ -17,6 +17,7 @@
 //! | `reach` | addresses of nodes and instances, and their names |
 //! | `truncate`, `encode` | fits a reply into the size limit, and encodes it |
 //! | `recursor` | upstream servers for names outside the domain |
+//! | `loops` | detects recursors that forward back to this agent |
 //! | `respond` | from query bytes to response bytes |
 //! | `server` | sockets |
 //! | `multicast` | mDNS messages for discovery on the local network |
@@ -32,6 +33,7 @@ mod encode;
 pub(crate) mod fuzz;
 mod host;
 mod listed;
+mod loops;
 mod maps;
 pub(crate) mod multicast;
 mod name;

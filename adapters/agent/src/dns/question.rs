@@ -7,7 +7,7 @@ use super::name::Name;
 use super::zone::Zone;
 
 /// What a name stands for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum QueryTarget {
     /// A node, by its name in lower case.
     Node(String),
@@ -39,9 +39,18 @@ pub(super) fn query_target(zone: &Zone, name: &Name) -> QueryTarget {
     within(&labels, &zone.datacenter).unwrap_or(QueryTarget::Nothing)
 }
 
+/// A target that needs a lookup, with the remote datacenter that it is in, if any.
+pub(super) type ListedTarget = (Option<String>, QueryTarget);
+
+/// The prepared query that a name in the format of RFC 2782 stands for: `web` for `_web._tcp`, with any protocol.
+pub(super) fn rfc2782_query(name: &str) -> Option<&str> {
+    let (query, protocol) = name.strip_prefix('_')?.rsplit_once('.')?;
+    protocol.starts_with('_').then_some(query)
+}
+
 /// The target of a name that the catalog cannot answer: a prepared query, or anything with the name of another
 /// datacenter, which is returned, too. That datacenter may not exist.
-pub(super) fn listed_target(zone: &Zone, name: &Name) -> Option<(Option<String>, QueryTarget)> {
+pub(super) fn listed_target(zone: &Zone, name: &Name) -> Option<ListedTarget> {
     let labels = lower_case(name, zone.labels_before(name)?)?;
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
     match (within(&labels, &zone.datacenter), &labels[..]) {

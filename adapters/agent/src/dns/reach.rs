@@ -7,9 +7,10 @@ use std::net::IpAddr;
 
 use super::answer::Lookup;
 use super::host::{Host, Usable};
+use super::listed::Listing;
 use super::maps::Set;
 use super::name::Name;
-use super::question::{QueryTarget, query_target};
+use super::question::{QueryTarget, listed_target, query_target};
 use super::record::{Data, Record, kind};
 
 /// Maximum length of a chain of names.
@@ -88,7 +89,7 @@ impl Lookup<'_> {
                 // Names may form a loop.
                 query_target if depth < DEPTH && reached.followed < FOLLOWED_MAX => {
                     reached.followed += 1;
-                    self.follow(&query_target, depth + 1, reached);
+                    self.follow_name(&name, &query_target, depth + 1, reached);
                 }
                 _ => {}
             },
@@ -96,7 +97,26 @@ impl Lookup<'_> {
         }
     }
 
-    /// Resolves a name in the zone.
+    /// Resolves any name in the zone. `target` is what the name stands for in the local datacenter.
+    fn follow_name(&self, name: &Name, target: &QueryTarget, depth: usize, reached: &mut Reached) {
+        if !matches!(target, QueryTarget::Query(_) | QueryTarget::Nothing) {
+            return self.follow(target, depth, reached);
+        }
+        let Some(listed) = listed_target(self.zone, name) else { return };
+        match (&listed.1, self.listings.get(&listed)) {
+            (_, None) => _ = self.missing.borrow_mut().insert(listed),
+            (_, Some(Err(_))) => {}
+            (_, Some(Ok(Listing::Node(node)))) => self.follow_node(Host::Listed(node), depth, reached),
+            (address @ QueryTarget::Address(_), Some(Ok(_))) => self.follow(address, depth, reached),
+            (target, Some(Ok(listing))) => {
+                if let Some((found, ttl)) = self.listed_instances(target, listing) {
+                    self.follow_all(ttl, &found, depth, reached);
+                }
+            }
+        }
+    }
+
+    /// Resolves a target in the local catalog.
     pub(super) fn follow(&self, query_target: &QueryTarget, depth: usize, reached: &mut Reached) {
         let node = match query_target {
             QueryTarget::Service { name, tag } => {
@@ -137,7 +157,7 @@ impl Lookup<'_> {
     /// client.
     pub(super) fn addresses(&self, owner: &Name) -> impl Iterator<Item = Record> + use<> {
         let mut reached = Reached::new(kind::ANY, self.records_max);
-        self.follow(&query_target(self.zone, owner), 0, &mut reached);
+        self.follow_name(owner, &query_target(self.zone, owner), 0, &mut reached);
         reached.records(owner).into_iter().filter(|record| !matches!(record.data, Data::Cname(_)))
     }
 }

@@ -10,10 +10,12 @@ use tokio::time::timeout;
 
 use super::decode::{Content, Decoder, HEAD, Received};
 use super::encode::query;
+use super::loops::{LoopDetector, Looped};
 use super::name::Name;
-use super::record::{Edns, IN, Rcode, Record};
+use super::record::{Edns, IN, Rcode, Record, kind};
 use super::request::{Request, bit};
 use super::truncate::{SizeLimit, Transport};
+use crate::log::Log;
 
 /// Records taken from one answer; further ones are left out.
 const RECORDS_MAX: usize = 1000;
@@ -29,6 +31,14 @@ pub(super) struct Recursors {
     addrs: Vec<SocketAddr>,
     /// Time-out per server.
     timeout: Duration,
+    pub(super) loops: LoopDetector,
+}
+
+/// Why no recursor has answered.
+pub(super) enum Failure {
+    /// Every recursor sends the query back to this agent.
+    Looped,
+    Unavailable,
 }
 
 /// An upstream question. Each message for it gets a new ID.
@@ -48,36 +58,35 @@ impl Question<'_> {
 }
 
 impl Recursors {
-    pub(super) const fn new(addrs: Vec<SocketAddr>, timeout: Duration) -> Recursors {
-        Recursors { addrs, timeout }
+    pub(super) fn new(addrs: Vec<SocketAddr>, timeout: Duration, log: Log) -> Recursors {
+        Recursors { addrs, timeout, loops: LoopDetector::new(timeout / 4, log) }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
         self.addrs.is_empty()
     }
 
-    /// Forwards a client's question, and returns the first answer within the client's size limit; `None` if all servers
-    /// fail.
+    /// Forwards a client's question, and returns the first answer within the client's size limit.
     pub(super) async fn forward(
         &self,
         request: &Request,
         transport: Transport,
         room: SizeLimit,
-    ) -> Option<Vec<u8>> {
+    ) -> Result<Vec<u8>, Failure> {
         let payload = u16::try_from(room.bytes).unwrap_or(u16::MAX);
         let edns = request.edns.clone().map(|edns| Edns { payload: edns.payload.min(payload), ..edns });
         let bits = request.bits | bit::RECURSION_DESIRED;
         let question = Question { bits, name: &request.name, kind: request.kind, class: request.class, edns };
         let mut answer = self.query_servers(question, transport == Transport::Tcp).await?;
         answer[..2].copy_from_slice(&request.id.to_be_bytes());
-        Some(answer)
+        Ok(answer)
     }
 
     /// Resolves an external name to its addresses and CNAME chain; `None` if no server answers.
     pub(super) async fn resolve(&self, name: &Name, kind: u16) -> Option<Vec<Record>> {
         let edns = Some(Edns { payload: PAYLOAD, version: 0, dnssec: false, subnet: None });
         let question = |edns| Question { bits: bit::RECURSION_DESIRED, name, kind, class: IN, edns };
-        let mut answer = self.query_servers(question(edns), false).await?;
+        let mut answer = self.query_servers(question(edns), false).await.ok()?;
         if is_truncated(&answer) {
             answer = self.query_servers(question(None), true).await.unwrap_or(answer);
         }
@@ -85,20 +94,32 @@ impl Recursors {
     }
 
     /// Tries the servers in order until one answers, over TCP if the answer must be complete.
-    async fn query_servers(&self, mut question: Question<'_>, complete: bool) -> Option<Vec<u8>> {
-        for addr in &self.addrs {
-            let mut answer = self.exchange(*addr, &question, complete).await;
-            // A server that does not know EDNS, which may not even repeat the question (RFC 6891, section 7).
-            if question.edns.is_some() && answer.as_ref().is_some_and(|answer| is_not_understood(answer)) {
-                let edns = question.edns.take();
-                answer = self.exchange(*addr, &question, complete).await;
-                question.edns = edns;
-            }
-            if let Some(answer) = answer.filter(|answer| is_final(answer)) {
-                return Some(answer);
+    async fn query_servers(&self, question: Question<'_>, complete: bool) -> Result<Vec<u8>, Failure> {
+        let mut failure = Failure::Looped;
+        for &addr in &self.addrs {
+            let query = self.query_server(addr, &question, complete);
+            match self.loops.guard((addr, question.name), query, |probe| self.send_probe(addr, probe)).await {
+                Ok(Some(answer)) if is_final(&answer) => return Ok(answer),
+                Ok(_) => failure = Failure::Unavailable,
+                Err(Looped) => {}
             }
         }
-        None
+        Err(failure)
+    }
+
+    async fn query_server(&self, addr: SocketAddr, question: &Question<'_>, complete: bool) -> Option<Vec<u8>> {
+        let answer = self.exchange(addr, question, complete).await?;
+        // A server that does not know EDNS, which may not even repeat the question (RFC 6891, section 7).
+        if question.edns.is_some() && is_not_understood(&answer) {
+            return self.exchange(addr, &Question { edns: None, ..*question }, complete).await;
+        }
+        Some(answer)
+    }
+
+    /// Sends a loop probe. Its response does not matter.
+    async fn send_probe(&self, addr: SocketAddr, name: Name) {
+        let question = Question { bits: bit::RECURSION_DESIRED, name: &name, kind: kind::TXT, class: IN, edns: None };
+        self.exchange(addr, &question, false).await;
     }
 
     async fn exchange(&self, addr: SocketAddr, question: &Question<'_>, complete: bool) -> Option<Vec<u8>> {

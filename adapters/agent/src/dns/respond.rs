@@ -1,25 +1,30 @@
 //! From the bytes of a question to those of its answer.
 
+use std::cell::RefCell;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::answer::{Lookup, Outcome, is_address_query, soa};
 use super::counts::{Counts, QueryKind};
 use super::encode::Style;
-use super::listed::{self, Listing};
+use super::listed::{self, Client, Listing, Listings};
 use super::name::Name;
-use super::question::{QueryTarget, listed_target};
+use super::question::{ListedTarget, listed_target};
+use super::reach::FOLLOWED_MAX;
 use super::record::{Data, Rcode, Record, Reply, kind};
-use super::recursor::Recursors;
+use super::recursor::{Failure, Recursors};
 use super::request::{Parsed, Request, parse};
 use super::truncate::{SizeLimit, Transport, fitted};
-use super::zone::Zone;
-use crate::access::{Credentials, Gate};
+use super::zone::{Domain, Zone};
+use crate::access::{Caller, Credentials, Gate};
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
 use crate::lookup::Lookups;
+use crate::lookup::near::Source;
 
 /// Maximum external names resolved for one answer.
 const FOREIGN_MAX: usize = 8;
@@ -49,24 +54,37 @@ pub(super) enum Response {
 pub(super) struct PendingQuestion {
     request: Request,
     transport: Transport,
+    client: IpAddr,
     known: Resolution,
+}
+
+impl PendingQuestion {
+    /// Where the client is. A subnet with an empty prefix means that the client withholds it (RFC 7871, section 7.1.2).
+    fn source(&self) -> Source {
+        match self.request.edns.as_ref().and_then(|edns| edns.subnet) {
+            Some((addr, prefix @ 1..)) => Source::subnet(addr, prefix),
+            _ => Source::address(self.client),
+        }
+    }
 }
 
 /// How far a question was resolved locally.
 enum Resolution {
     /// The catalog is not synced yet.
     Early,
-    /// The question is for the recursors.
-    NotAuthoritative,
-    /// The name is that of a prepared query, or lies in this other datacenter.
-    Listed(Option<String>, QueryTarget),
+    /// The question is for the recursors. This is the reply if they all send it back.
+    NotAuthoritative(Reply),
+    /// The name is that of a prepared query, or lies in a remote datacenter.
+    Listed(ListedTarget),
+    /// The reply lacks the addresses of these prepared queries and remote names, which are registered as addresses.
+    Partial(Reply, Vec<ListedTarget>),
     /// Complete except for external names.
     Reply(Reply),
 }
 
 impl Responder {
     /// Answers as far as that can be done at once.
-    pub(super) fn respond(&self, bytes: &[u8], transport: Transport) -> Response {
+    pub(super) fn respond(&self, bytes: &[u8], transport: Transport, client: IpAddr) -> Response {
         let request = match parse(bytes) {
             Parsed::Nothing => return Response::Nothing,
             Parsed::Refused(head) => {
@@ -76,42 +94,42 @@ impl Responder {
             Parsed::Request(request) => request,
         };
         let reverse = request.kind == kind::PTR;
-        let (response, counted) = self.answered(request, transport);
+        let (response, counted) = self.answered(request, transport, client);
         let usual = if reverse { QueryKind::Address } else { QueryKind::Name };
         self.counts.count(counted.unwrap_or(usual));
         response
     }
 
     /// The answer to a question, and its metrics category if it was not answered from the catalog.
-    fn answered(&self, request: Request, transport: Transport) -> (Response, Option<QueryKind>) {
+    fn answered(&self, request: Request, transport: Transport, client: IpAddr) -> (Response, Option<QueryKind>) {
         if request.edns.as_ref().is_some_and(|edns| edns.version > 0) {
             let refusal = self.ready(&request, transport, Reply::failed(Rcode::BadVers));
             return (refusal, Some(QueryKind::Refused));
         }
-        let records_max = self.room(&request, transport).records();
         let caller = &self.gate.identify(Credentials::DNS);
-        let outcome = {
-            let catalog = &self.directory.catalog();
-            let (zone, config) = (&self.zone, &self.config);
-            let domain = zone.domain_of(&request.name);
-            let lookup = Lookup { catalog, zone, domain, config, caller, records_max };
+        let domain = self.zone.domain_of(&request.name);
+        let (outcome, missing) = self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
             lookup.answer(&request.name, request.kind)
-        };
+        });
         super::authorize::record(caller, &request.name);
         let others = !self.recursors.is_empty();
-        let later = |request, known| Response::Later(PendingQuestion { request, transport, known });
+        let later = |request, known| Response::Later(PendingQuestion { request, transport, client, known });
         match outcome {
             Outcome::Reply(_) if !self.directory.is_synced() => (later(request, Resolution::Early), None),
             Outcome::Reply(reply) if reply.rcode == Rcode::NxDomain => match self.listed(&request.name) {
                 Some(listed) => (later(request, listed), None),
                 None => (self.ready(&request, transport, reply), None),
             },
+            Outcome::Reply(reply) if !missing.is_empty() => (later(request, Resolution::Partial(reply, missing)), None),
             Outcome::Reply(reply) if others && self.foreign(&reply, request.kind).next().is_some() => {
                 (later(request, Resolution::Reply(reply)), None)
             }
             Outcome::Reply(reply) => (self.ready(&request, transport, reply), None),
-            Outcome::NotAuthoritative(_) if others => {
-                (later(request, Resolution::NotAuthoritative), Some(QueryKind::Others))
+            Outcome::NotAuthoritative(_) if self.recursors.loops.intercept_probe(&request.name) => {
+                (self.ready(&request, transport, Reply::failed(Rcode::NxDomain)), Some(QueryKind::Others))
+            }
+            Outcome::NotAuthoritative(reply) if others => {
+                (later(request, Resolution::NotAuthoritative(reply)), Some(QueryKind::Others))
             }
             Outcome::NotAuthoritative(reply) => {
                 let counted = (reply.rcode == Rcode::Refused).then_some(QueryKind::Refused);
@@ -120,52 +138,97 @@ impl Responder {
         }
     }
 
-    /// How a name that the catalog lacks may still exist.
-    fn listed(&self, name: &Name) -> Option<Resolution> {
-        let federation = &self.lookups.as_ref()?.federation;
-        let (datacenter, target) = listed_target(&self.zone, name)?;
-        let may_exist =
-            datacenter.as_ref().is_none_or(|name| !federation.is_settled() || federation.knows(name));
-        may_exist.then_some(Resolution::Listed(datacenter, target))
+    /// Computes a result from the catalog and `listings`. Also returns the targets that were needed but not listed.
+    fn with_lookup<T>(
+        &self,
+        (request, transport): (&Request, Transport),
+        caller: &Caller,
+        domain: &Domain,
+        listings: &Listings,
+        compute: impl FnOnce(&Lookup<'_>) -> T,
+    ) -> (T, Vec<ListedTarget>) {
+        let (catalog, records_max) = (&self.directory.catalog(), self.room(request, transport).records());
+        let (zone, config, missing) = (&self.zone, &self.config, RefCell::default());
+        let lookup = Lookup { catalog, zone, domain, config, caller, records_max, listings, missing };
+        let result = compute(&lookup);
+        (result, lookup.missing.take().into_iter().filter(|target| self.may_exist(target)).collect())
     }
 
-    async fn reply_from_lookup(
+    /// Whether a lookup could find the target.
+    fn may_exist(&self, (datacenter, _): &ListedTarget) -> bool {
+        self.lookups.as_ref().is_some_and(|lookups| {
+            let federation = &lookups.federation;
+            datacenter.as_ref().is_none_or(|name| !federation.is_settled() || federation.knows(name))
+        })
+    }
+
+    /// How a name that the catalog lacks may still exist.
+    fn listed(&self, name: &Name) -> Option<Resolution> {
+        listed_target(&self.zone, name).filter(|target| self.may_exist(target)).map(Resolution::Listed)
+    }
+
+    /// The reply to a question that needs lookups: for the `queried` name itself, for the `missing` targets of
+    /// registered addresses, and for the targets that their results refer to in turn.
+    async fn reply_from_lookups(
         &self,
         pending: &PendingQuestion,
-        datacenter: Option<&str>,
-        target: &QueryTarget,
+        queried: Option<&ListedTarget>,
+        mut missing: Vec<ListedTarget>,
     ) -> Reply {
         let Some(lookups) = &self.lookups else { return Reply::failed(Rcode::ServFail) };
-        let caller = &self.gate.identify(Credentials::DNS);
-        let listing = listed::look_up(lookups, caller, datacenter, target).await;
-        if datacenter.is_none() {
-            super::authorize::record(caller, &pending.request.name);
+        let caller = self.gate.identify(Credentials::DNS);
+        let client = Client { caller, source: pending.source(), deadline: Instant::now() + listed::TIMEOUT };
+        let mut listings = Listings::default();
+        if let Some(target @ (datacenter, _)) = queried {
+            listings.insert(target.clone(), listed::look_up(lookups, &client, target).await);
+            if datacenter.is_none() {
+                super::authorize::record(&client.caller, &pending.request.name);
+            }
         }
+        loop {
+            missing.truncate(FOLLOWED_MAX - listings.len());
+            listed::look_up_all(lookups, &client, missing, &mut listings).await;
+            let (reply, more) = self.reply_from_listings(pending, &client.caller, queried, &listings);
+            if more.is_empty() || listings.len() >= FOLLOWED_MAX {
+                // Resolvers would cache an empty answer, although the addresses may exist.
+                let has_failed = listings.values().any(|listing| matches!(listing, Err(Rcode::ServFail)));
+                return if has_failed && reply.answers.is_empty() { Reply::failed(Rcode::ServFail) } else { reply };
+            }
+            missing = more;
+        }
+    }
+
+    /// The reply as far as `listings` allow, and the targets that are still missing.
+    fn reply_from_listings(
+        &self,
+        PendingQuestion { request, transport, .. }: &PendingQuestion,
+        caller: &Caller,
+        queried: Option<&ListedTarget>,
+        listings: &Listings,
+    ) -> (Reply, Vec<ListedTarget>) {
+        let (question, domain) = ((request, *transport), self.zone.domain_of(&request.name));
+        let Some(((datacenter, target), listing)) = queried.and_then(|target| listings.get_key_value(target)) else {
+            return self.with_lookup(question, caller, domain, listings, |lookup| {
+                let (Outcome::Reply(reply) | Outcome::NotAuthoritative(reply)) =
+                    lookup.answer(&request.name, request.kind);
+                reply
+            });
+        };
         let listing = match listing {
             Ok(listing) => listing,
-            Err(Rcode::NxDomain) => {
-                let domain = self.zone.domain_of(&pending.request.name);
-                return Reply::negative(Rcode::NxDomain, soa(domain, &self.config));
-            }
-            Err(rcode) => return Reply::failed(rcode),
+            Err(Rcode::NxDomain) => return (Reply::negative(Rcode::NxDomain, soa(domain, &self.config)), Vec::new()),
+            Err(rcode) => return (Reply::failed(*rcode), Vec::new()),
         };
-        let datacenter =
-            if let Listing::Execution(it) = &listing { Some(&*it.datacenter) } else { datacenter };
-        let PendingQuestion { request, transport, .. } = pending;
-        let Some(domain) = &datacenter
-            .or(Some(&self.zone.datacenter))
-            .and_then(|name| self.zone.domain_of(&request.name).of_datacenter(name))
-        else {
-            return Reply::failed(Rcode::ServFail);
+        let datacenter = match listing {
+            Listing::Execution(execution) => &execution.datacenter,
+            _ => datacenter.as_ref().unwrap_or(&self.zone.datacenter),
         };
-        let (catalog, records_max) = (&self.directory.catalog(), self.room(request, *transport).records());
-        let (zone, config) = (&self.zone, &self.config);
-        Lookup { catalog, zone, domain, config, caller, records_max }.listed(
-            &request.name,
-            request.kind,
-            target,
-            &listing,
-        )
+        let Some(domain) = domain.of_datacenter(datacenter) else {
+            return (Reply::failed(Rcode::ServFail), Vec::new());
+        };
+        self.with_lookup(question, caller, &domain, listings, |lookup| {
+            lookup.listed(&request.name, request.kind, target, listing)
+        })
     }
 
     fn ready(&self, request: &Request, transport: Transport, reply: Reply) -> Response {
@@ -185,8 +248,12 @@ impl Responder {
 
     /// The answer from the catalog alone, when too many questions wait for other servers.
     pub(super) fn alone(&self, pending: PendingQuestion) -> Vec<u8> {
-        let PendingQuestion { request, transport, known } = pending;
-        let reply = if let Resolution::Reply(reply) = known { reply } else { Reply::failed(Rcode::ServFail) };
+        let PendingQuestion { request, transport, known, .. } = pending;
+        let reply = match known {
+            Resolution::Reply(reply) => reply,
+            Resolution::Partial(reply, _) if !reply.answers.is_empty() => reply,
+            _ => Reply::failed(Rcode::ServFail),
+        };
         self.written(&request, transport, reply)
     }
 
@@ -194,14 +261,18 @@ impl Responder {
     pub(super) async fn finish(&self, mut pending: PendingQuestion) -> Vec<u8> {
         if let Resolution::Early = pending.known {
             self.directory.synced().await;
-            match self.answered(pending.request, pending.transport).0 {
+            match self.answered(pending.request, pending.transport, pending.client).0 {
                 Response::Later(later) => pending = later,
                 Response::Ready(answer) => return answer,
                 Response::Nothing => return Vec::new(),
             }
         }
-        if let Resolution::Listed(datacenter, target) = &pending.known {
-            let reply = self.reply_from_lookup(&pending, datacenter.as_deref(), target).await;
+        let looked_up = match &pending.known {
+            Resolution::Listed(target) => Some(self.reply_from_lookups(&pending, Some(target), Vec::new()).await),
+            Resolution::Partial(_, missing) => Some(self.reply_from_lookups(&pending, None, missing.clone()).await),
+            _ => None,
+        };
+        if let Some(reply) = looked_up {
             let is_complete =
                 self.recursors.is_empty() || self.foreign(&reply, pending.request.kind).next().is_none();
             pending.known = Resolution::Reply(reply);
@@ -210,11 +281,14 @@ impl Responder {
             }
         }
         match &mut pending.known {
-            Resolution::Early | Resolution::NotAuthoritative | Resolution::Listed(..) => {
-                let PendingQuestion { request, transport, .. } = &pending;
-                let room = self.room(request, *transport);
-                let answer = self.recursors.forward(request, *transport, room).await;
-                answer.unwrap_or_else(|| self.alone(pending))
+            Resolution::Early | Resolution::Listed(_) | Resolution::Partial(..) => self.alone(pending),
+            Resolution::NotAuthoritative(reply) => {
+                let (request, transport) = (&pending.request, pending.transport);
+                match self.recursors.forward(request, transport, self.room(request, transport)).await {
+                    Ok(answer) => answer,
+                    Err(Failure::Looped) => self.written(request, transport, reply.clone()),
+                    Err(Failure::Unavailable) => self.alone(pending),
+                }
             }
             Resolution::Reply(reply) => {
                 self.complete(reply, &pending.request).await;

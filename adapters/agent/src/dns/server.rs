@@ -1,7 +1,7 @@
 //! The DNS server's UDP and TCP sockets.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
+use std::net::{IpAddr, SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -229,7 +229,7 @@ fn responder(
     let agent = directory.node().config().name.clone();
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
-    let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
+    let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout, gate.log().clone()));
     Ok(Responder { directory, zone, config, recursors, counts, gate, lookups })
 }
 
@@ -252,8 +252,9 @@ impl Serving {
         responder: &Arc<Responder>,
         query: &[u8],
         transport: Transport,
+        client: IpAddr,
     ) -> Option<PendingResponse<impl Future<Output = Vec<u8>> + use<>>> {
-        let pending = match responder.respond(query, transport) {
+        let pending = match responder.respond(query, transport, client) {
             Response::Nothing => return None,
             Response::Ready(answer) => return Some(PendingResponse::Ready(answer)),
             Response::Later(pending) => pending,
@@ -297,7 +298,7 @@ async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
                     break;
                 }
             };
-            match serving.respond(&responder, &query[..len], client.transport()) {
+            match serving.respond(&responder, &query[..len], client.transport(), client.ip()) {
                 None => {}
                 Some(PendingResponse::Ready(answer)) => socket.answer(client, &answer).await,
                 Some(PendingResponse::Recursive(answer)) => {
@@ -316,9 +317,9 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) if open.len() < serving.limits.streams => {
+                Ok((stream, client)) if open.len() < serving.limits.streams => {
                     // An error only closes the connection: the client disconnected, timed out or sent garbage.
-                    open.spawn(serve_connection(stream, Arc::clone(&serving)));
+                    open.spawn(serve_connection(stream, client.ip(), Arc::clone(&serving)));
                 }
                 Ok(_) => {}
                 // Probably temporary: no file descriptors are left, or the client has disconnected.
@@ -330,7 +331,7 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
 }
 
 /// Serves one TCP connection. Answers may overtake those that wait for a recursor (RFC 7766, section 6.2.1.1).
-async fn serve_connection(mut stream: TcpStream, serving: Arc<Serving>) -> io::Result<()> {
+async fn serve_connection(mut stream: TcpStream, client: IpAddr, serving: Arc<Serving>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let idle = serving.limits.idle;
     let (mut received, mut ended) = (BytesMut::new(), false);
@@ -338,7 +339,7 @@ async fn serve_connection(mut stream: TcpStream, serving: Arc<Serving>) -> io::R
     let mut deadline = Instant::now() + idle;
     loop {
         while let Some(query) = question(&mut received)? {
-            match serving.respond(&serving.responder(), &query, Transport::Tcp) {
+            match serving.respond(&serving.responder(), &query, Transport::Tcp, client) {
                 None => return Ok(()),
                 Some(PendingResponse::Ready(answer)) => send(&mut stream, &answer, idle).await?,
                 Some(PendingResponse::Recursive(answer)) => _ = waiting.spawn(answer),

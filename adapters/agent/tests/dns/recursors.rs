@@ -1,13 +1,19 @@
 //! Names outside our domain: which recursor is queried, and with what result.
 
+use std::collections::HashSet;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use hickory_proto::op::Message;
 use tidings::dns::Limits;
+use tidings::log::Level;
+use tidings::start::Agent;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::task::JoinSet;
 
-use super::client::{Question, dns, put, spec};
+use super::client::{Question, by_datagram, dns, put, spec};
 use super::hostile::{limited, receive, send};
 use crate::support::{Spec, agent, own_addr};
 
@@ -220,4 +226,71 @@ async fn a_question_that_waits_holds_up_no_other() {
     // The client may know what its address is.
     assert!(reported.contains(&expected("db.service.consul.", Some("CNAME"))), "{reported:?}");
     assert!(reported.contains(&expected("www.example.com.", None)), "{reported:?}");
+}
+
+/// A forwarder that sends every query to `agent`. With `merges` it holds back a query while an identical one is pending,
+/// as dnsmasq does. Returns the number of queries that it has received.
+fn forward_to(socket: UdpSocket, agent: SocketAddr, merges: bool) -> Arc<AtomicUsize> {
+    let (socket, count) = (Arc::new(socket), Arc::new(AtomicUsize::new(0)));
+    let counter = Arc::clone(&count);
+    tokio::spawn(async move {
+        let (mut buffer, mut seen) = ([0; 512], HashSet::new());
+        while let Ok((len, client)) = socket.recv_from(&mut buffer).await {
+            counter.fetch_add(1, Ordering::Relaxed);
+            let (socket, query) = (Arc::clone(&socket), buffer[..len].to_vec());
+            if seen.insert(query[12..].to_vec()) || !merges {
+                tokio::spawn(async move { socket.send_to(&by_datagram(agent, &query).await, client).await });
+            }
+        }
+    });
+    count
+}
+
+fn loop_warnings(agent: &Agent) -> Vec<String> {
+    let lines = agent.control().log().subscribe(Level::Warn, "test".into()).backlog;
+    lines.iter().map(|line| line.text.to_string()).filter(|text| text.contains("forwarding loop")).collect()
+}
+
+#[tokio::test]
+async fn a_forwarding_loop_is_cut_and_logged() {
+    for merges in [true, false] {
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let forwarder = socket.local_addr().unwrap();
+        let agent = agent(&impatient("alpha", "127.0.1.16", &[forwarder])).await;
+        let count = forward_to(socket, dns(&agent), merges);
+        assert_eq!(Question::of(&["-x", "10.9.9.9"]).send(forwarder).await.rcode(), "NXDOMAIN");
+        assert!(count.load(Ordering::Relaxed) < 40, "{count:?} queries");
+        let warnings = loop_warnings(&agent);
+        let expected = format!("recursor {forwarder} sends queries for 9.9.9.10.in-addr.arpa. back");
+        assert!(warnings.len() == 1 && warnings[0].contains(&expected), "{warnings:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_next_recursor_answers_after_a_loop() {
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let honest = upstream(|query| vec![answer_to(query, 0, [192, 0, 2, 1])]).await;
+    let agent = agent(&impatient("alpha", "127.0.1.17", &[socket.local_addr().unwrap(), honest])).await;
+    forward_to(socket, dns(&agent), false);
+    let answer = Question::of(&["www.example.com"]).send(dns(&agent)).await;
+    assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.1"]);
+    assert_eq!(loop_warnings(&agent).len(), 1);
+}
+
+#[tokio::test]
+async fn identical_queries_to_a_slow_recursor_are_not_a_loop() {
+    // Ignores the first attempt of each query.
+    let seen = Mutex::new(HashSet::new());
+    let slow = upstream(move |query| {
+        let is_retry = !seen.lock().unwrap().insert(query.to_vec());
+        Vec::from_iter(is_retry.then(|| answer_to(query, 0, [192, 0, 2, 1])))
+    })
+    .await;
+    let agent = agent(&impatient("alpha", "127.0.1.18", &[slow])).await;
+    let (mut clients, server) = (JoinSet::new(), dns(&agent));
+    for _ in 0..20 {
+        clients.spawn(async move { Question::of(&["www.example.com"]).send(server).await.answers().len() });
+    }
+    assert_eq!(clients.join_all().await, [1; 20]);
+    assert_eq!(loop_warnings(&agent), [""; 0]);
 }
