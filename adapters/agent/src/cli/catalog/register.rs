@@ -200,6 +200,9 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
     let agent = client.get("/v1/agent/self").await.ok()?;
     let count = |name: &str| agent["Stats"]["registry"][name].as_str()?.parse::<usize>().ok();
     let (held, max) = (count("own_records")?, count("own_records_max")?);
+    if let Some(why) = defined.api_rejection() {
+        return Some(why);
+    }
     let script = defined.checks.values().find(|check| check.probe.kind() == "script");
     if let Some(check) = script.filter(|_| agent["DebugConfig"]["EnableRemoteScriptChecks"] == false) {
         return Some(format!("check \"{}\": {SCRIPTS_OFF}", check.id));
