@@ -70,6 +70,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "fail",
             "health",
             "lock",
+            "maint",
             "nodes",
             "pass",
             "register",
@@ -79,17 +80,18 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "warn",
             "watch",
         ];
-        let (flag, default) = match command {
+        let (flag, defaults): (_, &[&str]) = match command {
             "keygen" | "version" => continue,
             // It calls no agent.
-            "token create" => ("--stdin", "[default: false]"),
-            "handlers add" | "handlers remove" => ("--rpc-addr <ADDR>", "127.0.0.1:7373"),
+            "token create" => ("--stdin", &["[default: false]"]),
+            "handlers add" | "handlers remove" => ("--rpc-addr <ADDR>", &["127.0.0.1:7373"]),
             _ if command.contains(' ') || over_http.contains(&command) => {
-                ("--http-addr <ADDR>", "127.0.0.1:8500")
+                ("--http-addr <ADDR>", &["the port defaults to 8500", "the agent on 127.0.0.1"])
             }
-            _ => ("--rpc-addr <ADDR>", "127.0.0.1:7373"),
+            _ => ("--rpc-addr <ADDR>", &["127.0.0.1:7373"]),
         };
-        assert!(help.contains(flag) && help.contains(default), "{help}");
+        let unwrapped = help.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(help.contains(flag) && defaults.iter().all(|default| unwrapped.contains(default)), "{help}");
     }
 }
 
