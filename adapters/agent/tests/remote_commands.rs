@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_test_support::wait::poll;
 
-use crate::support::{Process, start_alpha};
+use crate::support::{Process, own_addr, start_alpha};
 
 /// The operator's token in `access::config`.
 const TOKEN: &str = "the-secret-of-operator-for-tests";
@@ -59,6 +59,7 @@ impl Shell {
 struct Agent {
     process: Process,
     http: SocketAddr,
+    rpc: SocketAddr,
     dir: TempDir,
 }
 
@@ -69,15 +70,10 @@ impl Agent {
         fs::write(dir.path().join("tls.crt"), made.cert.pem()).unwrap();
         fs::write(dir.path().join("tls.key"), made.signing_key.serialize_pem()).unwrap();
         fs::write(dir.path().join("agent.json"), config.to_string()).unwrap();
-        let process = start_alpha(
-            dir.path(),
-            &[&["-http-addr=127.0.0.1:0", "-config-file=agent.json"], flags].concat(),
-        );
-        Agent { http: process.shown("HTTP addr"), process, dir }
-    }
-
-    fn rpc(&self) -> SocketAddr {
-        self.process.shown("RPC addr")
+        let rpc = own_addr();
+        let common = ["-http-addr=127.0.0.1:0", &format!("-rpc-addr={rpc}"), "-config-file=agent.json"];
+        let process = start_alpha(dir.path(), &[&common, flags].concat());
+        Agent { http: process.shown("HTTP addr"), rpc, process, dir }
     }
 }
 
@@ -137,8 +133,7 @@ handlers remove query:echo=cat |
 event -wait deploy v1 | Event 'deploy' dispatched
 event deploy v2 | Event 'deploy' dispatched
 apps | []
-routers | []
-sync alpha |
+routers | tidings-store
 register -name=web -port=80 -ttl=1m |
 warn service:web |
 fail service:web |
@@ -178,9 +173,14 @@ fn every_client_command_works_over_https_with_a_token() {
     let mut shell = anonymous;
     shell.variables.push(("TIDINGS_HTTP_TOKEN", TOKEN.to_owned()));
     shell.write("keys.json", r#"[{"key": "app/b", "flags": 0, "value": "Mg=="}]"#);
-    let mut lines = vec!["monitor".to_owned(), "watch".to_owned()];
+    let mut lines = ["monitor", "watch", "sync"].map(str::to_owned).to_vec();
     let (monitor, watch) = (shell.start("monitor"), shell.start("watch -prefix=app/"));
     monitor.wait_for("[INFO]", 1);
+    // The source's RPC gets a credential only if the user provides one for RPC.
+    let sync = format!("sync -http-addr={url} alpha");
+    assert_eq!(shell.run(&sync).unwrap(), "No router table is sync\n");
+    let synced = shell.command(&sync).env("TIDINGS_RPC_AUTH", TOKEN).output().unwrap();
+    assert!(synced.stdout.starts_with(b"Successfully sync"), "{synced:?}");
     let mut run = |line: &str, expected: &str| {
         let output = shell.run(line).unwrap();
         assert!(output.contains(expected), "{line}: {output}");
@@ -201,7 +201,7 @@ fn every_client_command_works_over_https_with_a_token() {
 
     let other = Agent::start(&json!({"encrypt_key": "ZmVkY2JhOTg3NjU0MzIxMA=="}), &["-node=beta"]);
     run(&format!("join {}", other.process.shown::<SocketAddr>("Bind addr")), "contacting 1 nodes");
-    Shell::new(&[]).run(&format!("leave -rpc-addr={}", other.rpc())).unwrap();
+    Shell::new(&[]).run(&format!("leave -rpc-addr={}", other.rpc)).unwrap();
     poll(|| {
         shell.run("members -status=left").and_then(|it| if it.contains("beta") { Ok(()) } else { Err(it) })
     });
@@ -238,9 +238,9 @@ async fn apps_and_routers_are_the_same_over_rpc_and_http() {
         crate::support::web::put(agent.process.shown("Rest addr"), "/msd/register", app).await.status,
         201
     );
-    let over_rpc = Shell::new(&[("SERF_RPC_ADDR", &agent.rpc())]);
+    let over_rpc = Shell::new(&[("SERF_RPC_ADDR", &agent.rpc)]);
     let over_http = Shell::new(&[("TIDINGS_HTTP_ADDR", &agent.http)]);
-    let synced = format!("Successfully sync router table from {}", agent.rpc());
+    let synced = format!("Successfully sync router table from {}", agent.rpc);
     for (line, expected) in [("apps", "app.example"), ("routers", "app.example"), ("sync alpha", &synced)] {
         let output =
             poll(|| over_http.run(line).and_then(|it| if it.contains(expected) { Ok(it) } else { Err(it) }));

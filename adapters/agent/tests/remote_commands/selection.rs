@@ -10,18 +10,18 @@ use crate::support::skipped;
 #[test]
 fn flags_override_variables_and_rpc_variables_override_http_variables() {
     let (alpha, beta) = (Agent::start(&json!({}), &[]), Agent::start(&json!({}), &["-node=beta"]));
-    let shell = Shell::new(&[("SERF_RPC_ADDR", &alpha.rpc()), ("TIDINGS_HTTP_ADDR", &beta.http)]);
+    let shell = Shell::new(&[("SERF_RPC_ADDR", &alpha.rpc), ("TIDINGS_HTTP_ADDR", &beta.http)]);
     assert!(shell.run("members").unwrap().starts_with("alpha"));
     assert!(shell.run("nodes").unwrap().starts_with("beta"));
     assert!(shell.run(&format!("members -http-addr={}", beta.http)).unwrap().starts_with("beta"));
-    let both = format!("members -http-addr={} -rpc-addr={}", beta.http, alpha.rpc());
+    let both = format!("members -http-addr={} -rpc-addr={}", beta.http, alpha.rpc);
     assert!(shell.run(&both).unwrap_err().contains("cannot be combined"));
 }
 
 #[test]
 fn a_token_works_over_rpc() {
     let agent = Agent::start(&with_acls(), &[]);
-    let mut shell = Shell::new(&[("TIDINGS_RPC_ADDR", &agent.rpc())]);
+    let mut shell = Shell::new(&[("TIDINGS_RPC_ADDR", &agent.rpc)]);
     shell.run("members").unwrap_err();
     shell.run(&format!("members -token={TOKEN}")).unwrap();
     shell.variables.push(("TIDINGS_HTTP_TOKEN", TOKEN.to_owned()));
@@ -44,7 +44,7 @@ fn a_warning_names_the_token_variable_that_overrides_a_token_file() {
     };
     let warning =
         "Warning: both CONSUL_HTTP_TOKEN and CONSUL_HTTP_TOKEN_FILE are set; using CONSUL_HTTP_TOKEN.";
-    for line in ["token self", "members", &format!("members -rpc-addr={}", agent.rpc())] {
+    for line in ["token self", "members", &format!("members -rpc-addr={}", agent.rpc)] {
         assert_eq!(stderr(line).matches(warning).count(), 1, "{line}");
     }
     assert_eq!(stderr(&format!("members -token={TOKEN}")), "");

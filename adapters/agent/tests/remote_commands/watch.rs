@@ -3,14 +3,12 @@
 use serde_json::{Value, json};
 use tidings_test_support::wait::poll;
 
-use super::{Agent, Shell};
+use super::{Agent, Shell, TOKEN, with_acls};
 use crate::support::own_addr;
-
-const STORE: [&str; 2] = ["-store", "-data-dir=data"];
 
 #[test]
 fn a_watch_follows_a_key_or_a_prefix() {
-    let agent = Agent::start(&json!({}), &STORE);
+    let agent = Agent::start(&json!({}), &["-store", "-data-dir=data"]);
     let shell = Shell::new(&[("TIDINGS_HTTP_ADDR", &agent.http)]);
     shell.run("kv put app/old 0").unwrap();
     shell.write("handler", "echo \"$TIDINGS_KEY $(cat)\"");
@@ -50,13 +48,13 @@ fn a_watch_follows_a_key_or_a_prefix() {
 #[test]
 fn a_watch_follows_another_datacenter() {
     let (wan, key) = (own_addr(), "-wan-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==");
-    let west = Agent::start(
-        &json!({}),
-        &[&STORE[..], &["-datacenter=west", key, &format!("-wan-bind={wan}")]].concat(),
-    );
+    // Gateways pass on KV requests only if they enforce ACLs.
+    let gateway = |flags: &[&str]| Agent::start(&with_acls(), &[&[key], flags].concat());
+    let west = gateway(&["-datacenter=west", &format!("-wan-bind={wan}"), "-store", "-data-dir=data"]);
     let east =
-        Agent::start(&json!({}), &[key, &format!("-wan-bind={}", own_addr()), &format!("-wan-join={wan}")]);
-    let [at_west, at_east] = [&west, &east].map(|agent| Shell::new(&[("TIDINGS_HTTP_ADDR", &agent.http)]));
+        gateway(&["-datacenter=east", &format!("-wan-bind={}", own_addr()), &format!("-wan-join={wan}")]);
+    let [at_west, at_east] = [&west, &east]
+        .map(|agent| Shell::new(&[("TIDINGS_HTTP_ADDR", &agent.http), ("TIDINGS_HTTP_TOKEN", &TOKEN)]));
     poll(|| at_east.run("nodes -datacenter=west"));
     let service = at_east.start("watch -datacenter=west web");
     let keys = at_east.start("watch -datacenter=west -prefix=app/ -format=json");
