@@ -29,8 +29,8 @@ END
 tidings agent -node=a -config-file=a.hcl -wan-encrypt="$(tidings keygen)" > a.log &
 await 'Log data' a.log; cat a.log
 tidings reload -config-file=a.hcl
-tidings agent -node=b -bind='{{ GetPrivateIP }}:1' -rpc-addr=off -join='{{ GetInterfaceIP "a0" }}' > b.log &
-await 'Log data' b.log; cat b.log; dns_queries
+tidings agent -node=b -bind='{{ GetPrivateIP }}:1' -rpc-addr=off -join='{{ GetInterfaceIP "a0" }}:7946' > b.log &
+await 'Log data' b.log; cat b.log
 "#;
     let Some(output) = host::run(&format!("{HOST}{script}")) else { return };
     assert_has(
