@@ -93,7 +93,6 @@ impl Defined {
     }
 
     /// Why the HTTP API would reject one of the stanzas, although a configuration file may contain it.
-    #[allow(dead_code, reason = "for `tidings register`")]
     pub(crate) fn api_rejection(&self) -> Option<String> {
         self.unsupported.iter().find(|(_, it)| it.is_rejected()).map(|(place, it)| format!("{place}: {it}"))
     }

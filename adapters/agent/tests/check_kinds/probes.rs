@@ -82,13 +82,16 @@ fn the_tls_server_name_is_sent_even_without_verification() {
 #[test]
 fn a_failing_check_is_a_warning_before_it_is_critical() {
     let agent = Agent::start();
-    let failing = json!({
-        "HTTP": format!("http://{}/", own_addr()), "DisableRedirects": true, "Interval": "1s", "Status": "passing",
-        "FailuresBeforeWarning": 1,
-    });
+    let listener = TcpListener::bind(own_addr()).unwrap();
+    let address = listener.local_addr().unwrap().to_string();
     for (name, critical) in [("patient", 1000), ("strict", 2)] {
-        agent.accepts(CHECK, &merged(json!({"Name": name, "FailuresBeforeCritical": critical}), &failing));
+        let check = json!({"Name": name, "TCP": address, "Interval": "1s", "FailuresBeforeWarning": 1});
+        agent.accepts(CHECK, &merged(check, &json!({"FailuresBeforeCritical": critical})));
     }
+    // The first result of a check counts regardless of the thresholds.
+    agent.wait_for_check("patient", "passing", "Success");
+    agent.wait_for_check("strict", "passing", "Success");
+    drop(listener);
     agent.wait_for_check("patient", "warning", "connection refused");
     agent.wait_for_check("strict", "critical", "connection refused");
 }

@@ -292,7 +292,7 @@ async fn an_ambiguous_ipv4_address_is_never_contacted() {
     let port = server().await.port();
     for (url, expected) in [
         (format!("http://0177.0.0.1:{port}/echo"), Health::Critical),
-        (format!("http://127.0.0.1:{port}/octal"), Health::Critical),
+        (format!("http://localhost:{port}/octal"), Health::Critical),
         (format!("http://127.0.0.001:{port}/echo"), Health::Passing),
     ] {
         let request = Request {
