@@ -84,9 +84,9 @@ const SESSION_FIELDS: &str = r#"
 {"NodeChecks": [], "Checks": ["disk"]} | {"NodeChecks": [], "Checks": ["disk"]}
 {"NodeChecks": ["disk"], "Checks": ["serfHealth"]} | {"NodeChecks": ["disk"], "Checks": ["serfHealth"]}
 {"ServiceChecks": [{"ID": "service:web", "Namespace": ""}]} | {"ServiceChecks": [{"ID": "service:web", "Namespace": ""}]}
-{"ServiceChecks": [{"ID": "service:web", "Namespace": "team"}]} | Namespace "team" is not supported
-{"Namespace": "team"} | Namespace "team" is not supported
-{"Partition": "team"} | Partition "team" is not supported
+{"ServiceChecks": [{"ID": "service:web", "Namespace": "team"}]} | Namespace is not supported
+{"Namespace": "team"} | Namespace is not supported
+{"Partition": "team"} | Partition is not supported
 {"Namespace": "", "Partition": null, "ServiceChecks": null} | {"Node": "alpha"}
 {"Namespace": "default", "Partition": "default"} | {"Node": "alpha"}
 "#;
@@ -97,8 +97,8 @@ const TRANSACTION_FIELDS: &str = r#"
 {"KV": {"Verb": "get", "Key": "a"}} | {"Value": "eA=="}
 {"KV": {"Verb": "cas", "Key": "a", "Index": 1}} | index is stale
 {"KV": {"Verb": "lock", "Key": "a", "Session": "SESSION"}} | {"Session": "SESSION"}
-{"KV": {"Verb": "set", "Key": "lost", "Namespace": "team"}} | Namespace "team" is not supported
-{"KV": {"Verb": "delete", "Key": "a", "Partition": "team"}} | Partition "team" is not supported
+{"KV": {"Verb": "set", "Key": "lost", "Namespace": "team"}} | Namespace is not supported
+{"KV": {"Verb": "delete", "Key": "a", "Partition": "team"}} | Partition is not supported
 {"KV": {"Verb": "get", "Key": "a", "Namespace": "", "Partition": ""}} | {"Key": "a"}
 {"KV": {"Verb": "get", "Key": "a", "Namespace": "default", "Partition": "default"}} | {"Key": "a"}
 {"KV": {"Verb": "get", "Key": "a"}, "Node": null, "Service": null, "Check": {}, "Session": null} | {"Key": "a"}
