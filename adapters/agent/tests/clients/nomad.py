@@ -58,6 +58,7 @@ job "NAME" {
         port = "http"
         tags = ["v1"]
         check {
+          name                     = "page"
           type                     = "http"
           path                     = "/"
           interval                 = "1s"
@@ -66,11 +67,13 @@ job "NAME" {
           failures_before_critical = 30
         }
         check {
+          name     = "port"
           type     = "tcp"
           interval = "1s"
           timeout  = "1s"
         }
         check {
+          name     = "script"
           type     = "script"
           command  = "/bin/true"
           interval = "1s"
