@@ -37,9 +37,6 @@ pub(super) enum OpenError {
         "this server has no control API (404 Not Found); check that the address belongs to a Tidings agent"
     )]
     Missing,
-    /// The agent accepts this client, but not on the control API.
-    #[error("{0}")]
-    Disabled(String),
     #[error("{0}")]
     Failed(String),
 }
@@ -48,18 +45,11 @@ impl ControlApi {
     /// Checks that the server offers the control API to this client.
     pub(super) async fn open(client: Client) -> Result<ControlApi, OpenError> {
         let http = HttpClient::new(client.clone());
-        let get = async |path: &str| {
-            let reply = http.request(Method::GET, path, "", CONNECT_TIMEOUT).await;
-            reply.map_err(|error| OpenError::Failed(reason(error)))
-        };
-        let reply = get("/v1/control").await?;
+        let reply = http.request(Method::GET, "/v1/control", "", CONNECT_TIMEOUT).await;
+        let reply = reply.map_err(|error| OpenError::Failed(reason(error)))?;
         match reply.status {
             StatusCode::OK => {}
             StatusCode::NOT_FOUND => return Err(OpenError::Missing),
-            // This route needs no permission either, so it fails only if the agent rejects the client.
-            StatusCode::FORBIDDEN if get("/v1/catalog/datacenters").await?.status == StatusCode::OK => {
-                return Err(OpenError::Disabled(reply.error_text()));
-            }
             _ => return Err(OpenError::Failed(reply.error_text())),
         }
         Ok(ControlApi {

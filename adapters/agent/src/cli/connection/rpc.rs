@@ -102,7 +102,14 @@ impl RpcFlags {
             return self.connect_rpc(self.key(terminal)?, terminal).await;
         }
         let server = self.common.server(terminal);
-        let (url, is_local) = (server.url(), remote_host(&server.addr).is_none());
+        let (url, is_local, uses_tls) = (server.url(), remote_host(&server.addr).is_none(), server.uses_tls);
+        // Up to 0.2.0 these commands ignored the variable. A script on a host with its own agent must keep reaching that
+        // agent, or `leave` would stop another one.
+        let local_rpc = async || self.connect_rpc(self.common.token_of_flags()?, terminal).await;
+        if interface == Interface::HttpByVariable && !is_local && is_listening(DEFAULT_ADDR).await {
+            warn_of_fallback(format_args!("this host has its own agent, so this command does not use {url}"));
+            return local_rpc().await;
+        }
         let error = match ControlApi::open(self.common.client(server, RESPONSE_MAX, terminal)?).await {
             Ok(api) => return Ok(Client::Http(api)),
             Err(error) => error,
@@ -111,15 +118,12 @@ impl RpcFlags {
         if interface == Interface::HttpByFlag {
             return Err(Failure::Line(message));
         }
-        // The variable may be set for other programs, on a host whose scripts rely on the default RPC address. A server
-        // that is down or rejects the token is no reason to try RPC, which could reach a different agent.
-        let is_for_others = match error {
-            OpenError::Missing => true,
-            OpenError::Disabled(_) => is_local,
-            OpenError::Failed(_) => false,
-        };
-        if is_for_others && let Ok(client) = self.connect_rpc(self.common.token_of_flags()?, terminal).await {
-            warn_of_fallback(&url);
+        // The variable may be set for Consul, or without the token that the HTTP API requires.
+        if is_local
+            && (!uses_tls || matches!(error, OpenError::Missing))
+            && let Ok(client) = local_rpc().await
+        {
+            warn_of_fallback(format_args!("cannot use {url}: {error}"));
             return Ok(client);
         }
         let hint = "this address comes from $TIDINGS_HTTP_ADDR or $CONSUL_HTTP_ADDR; to use RPC instead, pass -rpc-addr";
@@ -148,11 +152,15 @@ impl RpcFlags {
     }
 }
 
-fn warn_of_fallback(url: &str) {
+async fn is_listening(addr: &str) -> bool {
+    tokio::net::TcpStream::connect(addr).await.is_ok()
+}
+
+fn warn_of_fallback(reason: std::fmt::Arguments<'_>) {
     // Some commands connect several times.
     static WARNED: Once = Once::new();
     let warning = format!(
-        "{url} does not offer the control API, so this command uses RPC at {DEFAULT_ADDR}. To silence this warning, set \
+        "{reason}. Using RPC at {DEFAULT_ADDR} instead. To choose an agent explicitly, pass -http-addr or set \
          $TIDINGS_RPC_ADDR"
     );
     WARNED.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}"));
