@@ -38,6 +38,10 @@ const WAIT: Duration = Duration::from_secs(55);
 /// Pause after a member has ended a watch.
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// Maximum concurrent writes of instances. Without a limit, many registrations on a busy host would all advance at the
+/// same slow pace, time out together, and start over.
+const WRITES_MAX: usize = 32;
+
 /// Instances and elections in etcd.
 pub(crate) struct Etcd {
     client: Client,
@@ -46,6 +50,7 @@ pub(crate) struct Etcd {
     url: String,
     /// `host:port` of the first member.
     first: String,
+    writes: tokio::sync::Semaphore,
 }
 
 impl Etcd {
@@ -78,7 +83,13 @@ impl Etcd {
         let mut config = EtcdConfig::new("", &settings).map_err(Error::Invalid)?;
         config.patience = REQUEST_TIMEOUT;
         let first = config.endpoints[0].clone();
-        Ok(Etcd { client: Client::new(config, |_| {}), layout, url, first })
+        Ok(Etcd {
+            client: Client::new(config, |_| {}),
+            layout,
+            url,
+            first,
+            writes: tokio::sync::Semaphore::new(WRITES_MAX),
+        })
     }
 
     /// Converts an etcd error, and adds advice.
@@ -196,6 +207,7 @@ fn parts(lease: &Lease) -> Result<(i64, &str), Error> {
 impl Store for Etcd {
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(async move {
+            let _permit = self.writes.acquire().await;
             // Each attempt uses the same lease: a delayed write must not look like another program's.
             let lease = self.grant(instance.registration, ttl).await?;
             let (key, value) = self.layout.write(instance);
