@@ -81,6 +81,10 @@ pub fn query(bytes: &[u8]) {
     let again = Params::parse(named.strip_prefix("/v1?").unwrap_or_default());
     assert_eq!(again, params, "parameters are not read as they are written");
     let _ = (params.waiting(), params.consistency(), params.has("pretty"));
+    if let Ok(header) = object.parse() {
+        let headers = [(http::header::CACHE_CONTROL, header)].into_iter().collect();
+        let _ = Params::parse("cached&dc=a").with_cache_control(&headers);
+    }
     let object = serde_json::from_str(object).unwrap_or(Value::Null);
     for fields in [selectors::HEALTH_SERVICE, selectors::NODE, selectors::SERVICE, selectors::CHECK] {
         for text in params.all("filter") {

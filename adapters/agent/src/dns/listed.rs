@@ -84,7 +84,8 @@ pub(super) async fn look_up(
         Ok(match (target, datacenter) {
             (QueryTarget::Query(name), None) => {
                 // A query or template whose own name starts with an underscore keeps its name.
-                let is_literal = || lookups.queries.find(name).is_some_and(|query| query.name.starts_with('_'));
+                let is_literal =
+                    || lookups.queries.find(name).is_some_and(|query| query.name.starts_with('_'));
                 let name = rfc2782_query(name).filter(|_| !is_literal()).unwrap_or(name);
                 let options = Options { source: Some(*source), ..Options::default() };
                 Some(Listing::Execution(lookups.execute(caller, client, name, options).await?))

@@ -89,7 +89,11 @@ fn probe_name(label: &str, name: &Name) -> Option<Name> {
 
 impl LoopDetector {
     pub(super) fn new(delay: Duration, log: Log) -> Self {
-        LoopDetector { state: Mutex::default(), delay, log: RateLimitedLog::new(log, "dns", "forwarding loops") }
+        LoopDetector {
+            state: Mutex::default(),
+            delay,
+            log: RateLimitedLog::new(log, "dns", "forwarding loops"),
+        }
     }
 
     /// Runs `query`, which asks `recursor` about `name`, unless that turns out to be a loop. `send_probe` queries the

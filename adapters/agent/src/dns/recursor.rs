@@ -107,7 +107,12 @@ impl Recursors {
         Err(failure)
     }
 
-    async fn query_server(&self, addr: SocketAddr, question: &Question<'_>, complete: bool) -> Option<Vec<u8>> {
+    async fn query_server(
+        &self,
+        addr: SocketAddr,
+        question: &Question<'_>,
+        complete: bool,
+    ) -> Option<Vec<u8>> {
         let answer = self.exchange(addr, question, complete).await?;
         // A server that does not know EDNS, which may not even repeat the question (RFC 6891, section 7).
         if question.edns.is_some() && is_not_understood(&answer) {
@@ -118,7 +123,8 @@ impl Recursors {
 
     /// Sends a loop probe. Its response does not matter.
     async fn send_probe(&self, addr: SocketAddr, name: Name) {
-        let question = Question { bits: bit::RECURSION_DESIRED, name: &name, kind: kind::TXT, class: IN, edns: None };
+        let question =
+            Question { bits: bit::RECURSION_DESIRED, name: &name, kind: kind::TXT, class: IN, edns: None };
         self.exchange(addr, &question, false).await;
     }
 

@@ -101,16 +101,22 @@ impl Responder {
     }
 
     /// The answer to a question, and its metrics category if it was not answered from the catalog.
-    fn answered(&self, request: Request, transport: Transport, client: IpAddr) -> (Response, Option<QueryKind>) {
+    fn answered(
+        &self,
+        request: Request,
+        transport: Transport,
+        client: IpAddr,
+    ) -> (Response, Option<QueryKind>) {
         if request.edns.as_ref().is_some_and(|edns| edns.version > 0) {
             let refusal = self.ready(&request, transport, Reply::failed(Rcode::BadVers));
             return (refusal, Some(QueryKind::Refused));
         }
         let caller = &self.gate.identify(Credentials::DNS);
         let domain = self.zone.domain_of(&request.name);
-        let (outcome, missing) = self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
-            lookup.answer(&request.name, request.kind)
-        });
+        let (outcome, missing) =
+            self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
+                lookup.answer(&request.name, request.kind)
+            });
         super::authorize::record(caller, &request.name);
         let others = !self.recursors.is_empty();
         let later = |request, known| Response::Later(PendingQuestion { request, transport, client, known });
@@ -120,7 +126,9 @@ impl Responder {
                 Some(listed) => (later(request, listed), None),
                 None => (self.ready(&request, transport, reply), None),
             },
-            Outcome::Reply(reply) if !missing.is_empty() => (later(request, Resolution::Partial(reply, missing)), None),
+            Outcome::Reply(reply) if !missing.is_empty() => {
+                (later(request, Resolution::Partial(reply, missing)), None)
+            }
             Outcome::Reply(reply) if others && self.foreign(&reply, request.kind).next().is_some() => {
                 (later(request, Resolution::Reply(reply)), None)
             }
@@ -192,7 +200,11 @@ impl Responder {
             if more.is_empty() || listings.len() >= FOLLOWED_MAX {
                 // Resolvers would cache an empty answer, although the addresses may exist.
                 let has_failed = listings.values().any(|listing| matches!(listing, Err(Rcode::ServFail)));
-                return if has_failed && reply.answers.is_empty() { Reply::failed(Rcode::ServFail) } else { reply };
+                return if has_failed && reply.answers.is_empty() {
+                    Reply::failed(Rcode::ServFail)
+                } else {
+                    reply
+                };
             }
             missing = more;
         }
@@ -207,7 +219,8 @@ impl Responder {
         listings: &Listings,
     ) -> (Reply, Vec<ListedTarget>) {
         let (question, domain) = ((request, *transport), self.zone.domain_of(&request.name));
-        let Some(((datacenter, target), listing)) = queried.and_then(|target| listings.get_key_value(target)) else {
+        let Some(((datacenter, target), listing)) = queried.and_then(|target| listings.get_key_value(target))
+        else {
             return self.with_lookup(question, caller, domain, listings, |lookup| {
                 let (Outcome::Reply(reply) | Outcome::NotAuthoritative(reply)) =
                     lookup.answer(&request.name, request.kind);
@@ -216,7 +229,9 @@ impl Responder {
         };
         let listing = match listing {
             Ok(listing) => listing,
-            Err(Rcode::NxDomain) => return (Reply::negative(Rcode::NxDomain, soa(domain, &self.config)), Vec::new()),
+            Err(Rcode::NxDomain) => {
+                return (Reply::negative(Rcode::NxDomain, soa(domain, &self.config)), Vec::new());
+            }
             Err(rcode) => return (Reply::failed(*rcode), Vec::new()),
         };
         let datacenter = match listing {
@@ -268,8 +283,12 @@ impl Responder {
             }
         }
         let looked_up = match &pending.known {
-            Resolution::Listed(target) => Some(self.reply_from_lookups(&pending, Some(target), Vec::new()).await),
-            Resolution::Partial(_, missing) => Some(self.reply_from_lookups(&pending, None, missing.clone()).await),
+            Resolution::Listed(target) => {
+                Some(self.reply_from_lookups(&pending, Some(target), Vec::new()).await)
+            }
+            Resolution::Partial(_, missing) => {
+                Some(self.reply_from_lookups(&pending, None, missing.clone()).await)
+            }
             _ => None,
         };
         if let Some(reply) = looked_up {

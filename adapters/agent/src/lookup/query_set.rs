@@ -39,7 +39,10 @@ impl FromIterator<PreparedQuery> for QuerySet {
 
 /// The changes that add or replace these queries. Skips queries without an ID.
 pub(crate) fn by_id(list: impl IntoIterator<Item = PreparedQuery>) -> Changes {
-    list.into_iter().filter(|query| !query.id.is_empty()).map(|query| (query.id.clone(), Some(query))).collect()
+    list.into_iter()
+        .filter(|query| !query.id.is_empty())
+        .map(|query| (query.id.clone(), Some(query)))
+        .collect()
 }
 
 impl QuerySet {
@@ -155,7 +158,8 @@ impl<'a> Draft<'a> {
             return Err(format!("this agent has reached its limit of {QUERIES_MAX} prepared queries"));
         }
         let create_index = self.get(id).unwrap_or(query).create_index.or(Some(index));
-        let query = PreparedQuery { id: id.to_owned(), create_index, modify_index: Some(index), ..query.clone() };
+        let query =
+            PreparedQuery { id: id.to_owned(), create_index, modify_index: Some(index), ..query.clone() };
         self.changes.insert(id.to_owned(), Some(query));
         Ok(())
     }
@@ -169,9 +173,11 @@ impl<'a> Draft<'a> {
         }
         let index = if is_unnamed { &self.base.templates } else { &self.base.names };
         let stored = index.get(&query.name.to_ascii_lowercase()).into_iter().flatten();
-        stored.chain(self.changes.keys()).filter(|other| *other != id).filter_map(|other| self.get(other)).any(
-            |other| other.name.eq_ignore_ascii_case(&query.name) && (!is_unnamed || other.is_template()),
-        )
+        stored
+            .chain(self.changes.keys())
+            .filter(|other| *other != id)
+            .filter_map(|other| self.get(other))
+            .any(|other| other.name.eq_ignore_ascii_case(&query.name) && (!is_unnamed || other.is_template()))
     }
 }
 

@@ -27,12 +27,19 @@ pub(crate) fn check(query: &PreparedQuery) -> Result<(), String> {
 ///
 /// # Errors
 /// The template is invalid, or the name or the result is too long.
-pub(super) fn rendered(mut query: PreparedQuery, name: &str, regexps: &Regexps) -> Result<PreparedQuery, String> {
+pub(super) fn rendered(
+    mut query: PreparedQuery,
+    name: &str,
+    regexps: &Regexps,
+) -> Result<PreparedQuery, String> {
     let regexp = Some(&*query.template.regexp).filter(|text| !text.is_empty());
     if regexp.is_some() && name.len() > NAME_MAX {
-        return Err(format!("the name is too long: a template with a Regexp accepts at most {NAME_MAX} bytes"));
+        return Err(format!(
+            "the name is too long: a template with a Regexp accepts at most {NAME_MAX} bytes"
+        ));
     }
-    let regexp = regexp.map(|text| regexps.get(text)).transpose().map_err(|why| format!("Bad Regexp: {why}"))?;
+    let regexp =
+        regexp.map(|text| regexps.get(text)).transpose().map_err(|why| format!("Bad Regexp: {why}"))?;
     let found = regexp.and_then(|regexp| regexp.captures(name));
     let groups = found.iter().flat_map(|found| found.iter());
     let prefix = &query.name;
@@ -51,8 +58,8 @@ pub(super) fn rendered(mut query: PreparedQuery, name: &str, regexps: &Regexps) 
         [&mut it.node_meta, &mut it.service_meta].into_iter().flatten().flat_map(|map| map.values_mut());
     let targets = it.failover.targets.iter_mut().map(|target| &mut target.datacenter);
     for text in [&mut it.service, &mut it.near].into_iter().chain(lists).chain(maps).chain(targets) {
-        *text =
-            interpolated(text, &variables, &mut room).map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
+        *text = interpolated(text, &variables, &mut room)
+            .map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
     }
     if let Some(tags) = it.tags.as_mut().filter(|_| query.template.remove_empty_tags) {
         tags.retain(|tag| !tag.is_empty());

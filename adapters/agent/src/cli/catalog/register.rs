@@ -100,6 +100,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Quoted(&flags.address)
         )));
     }
+    if let Some(address) =
+        terminal.variable(&["EXTERNAL_IP"]).filter(|it| flags.address.is_empty() && has_port(it))
+    {
+        return Err(Failure::Line(format!(
+            "Error: $EXTERNAL_IP is {}, which includes a port; set it to the host only",
+            Quoted(&address)
+        )));
+    }
     if flags.keep {
         let service = registration(&flags)?;
         let discovery = flags.store.open(&flags.web, terminal)?;

@@ -127,7 +127,8 @@ fn read_criteria(mut fields: Fields) -> Result<Criteria, RegistrationError> {
 fn read_failover(mut fields: Fields) -> Result<Failover, RegistrationError> {
     let nearest_n = fields.number(&["NearestN"])?.unwrap_or(0);
     let mut datacenters = fields.texts(&["Datacenters"])?;
-    let targets: Vec<_> = fields.objects(&["Targets"])?.into_iter().map(read_target).collect::<Result<_, _>>()?;
+    let targets: Vec<_> =
+        fields.objects(&["Targets"])?.into_iter().map(read_target).collect::<Result<_, _>>()?;
     reject_unknown(fields, "Service.Failover.")?;
     if nearest_n < 0 {
         return Err(invalid(&format!("Bad NearestN '{nearest_n}': it must not be negative")));

@@ -58,7 +58,8 @@ pub(super) async fn load(api: &ConsulApi) -> Result<String, Response> {
         load_from_backend(api, backend, &mut history).await?;
     } else {
         let params = history.version().map(|version| Params::default().with(SINCE, version));
-        let request = Request { params: params.unwrap_or_default(), ..Request::of_agent(Method::GET, PATH.into()) };
+        let request =
+            Request { params: params.unwrap_or_default(), ..Request::of_agent(Method::GET, PATH.into()) };
         apply(api, &mut history, ask_store(api, request).await?).await?;
     }
     Ok(history.version().unwrap_or(NO_VERSION).to_owned())
@@ -87,7 +88,11 @@ pub(super) async fn load_from_backend(
             }
             Update::new(version, changes)
         }
-        None => Update { version, queries: read_queries(backend, ReadTarget::Prefix(key(""))).await?, deleted: None },
+        None => Update {
+            version,
+            queries: read_queries(backend, ReadTarget::Prefix(key(""))).await?,
+            deleted: None,
+        },
     };
     apply(api, history, update).await?;
     Ok(entry.map_or(0, |entry| entry.modify_index))
@@ -123,8 +128,10 @@ async fn take_back(api: &ConsulApi) -> Result<(), Response> {
     let count = copy.len();
     api.control.log().warn(
         "store",
-        format_args!("The cluster has a new store, so this agent is uploading its cached prepared queries ({count} \
-            in total)"),
+        format_args!(
+            "The cluster has a new store, so this agent is uploading its cached prepared queries ({count} \
+            in total)"
+        ),
     );
     let add_missing = |own: &mut Draft<'_>| {
         own.changes = by_id(copy.iter().filter(|query| own.get(&query.id).is_none()).cloned());
@@ -153,13 +160,19 @@ pub(super) async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Req
 }
 
 /// Serves a member's read of [`PATH`].
-pub(super) async fn serve(api: &ConsulApi, backend: &StoreBackend, params: &Params) -> Result<Response, Response> {
+pub(super) async fn serve(
+    api: &ConsulApi,
+    backend: &StoreBackend,
+    params: &Params,
+) -> Result<Response, Response> {
     let mut history = api.lookups.queries.history.lock().await;
     load_from_backend(api, backend, &mut history).await?;
     let version = history.version().unwrap_or(NO_VERSION).to_owned();
     let changed = params.get(SINCE).and_then(|since| history.changed_since(since));
     let update = api.lookups.queries.with_shared(|shared| match changed {
-        Some(ids) => Update::new(version, ids.iter().map(|id| (id.clone(), shared.get(id).cloned())).collect()),
+        Some(ids) => {
+            Update::new(version, ids.iter().map(|id| (id.clone(), shared.get(id).cloned())).collect())
+        }
         None => Update { version, queries: shared.iter().cloned().collect(), deleted: None },
     });
     Ok(Response::written(response::written(&update)))

@@ -174,7 +174,9 @@ async fn change(
             }
             return Ok(answer);
         }
-        _ if !is_own && id.is_some_and(|id| api.lookups.queries.with_shared(|shared| shared.contains(id))) => {
+        _ if !is_own
+            && id.is_some_and(|id| api.lookups.queries.with_shared(|shared| shared.contains(id))) =>
+        {
             return Err(unsupported::store());
         }
         _ => api.lookups.queries.change_own(change).await.map_err(Response::refused)?,

@@ -130,9 +130,12 @@ fn validated(
 
 fn writes(changes: &Changes) -> Vec<Operation> {
     let write = |(id, query): (&String, &Option<PreparedQuery>)| match query {
-        Some(query) => {
-            Operation::Put { key: key(id), value: response::written(query), flags: 0, condition: Condition::Always }
-        }
+        Some(query) => Operation::Put {
+            key: key(id),
+            value: response::written(query),
+            flags: 0,
+            condition: Condition::Always,
+        },
         None => Operation::Delete { key: key(id), index: None },
     };
     changes.iter().map(write).collect()
@@ -154,7 +157,8 @@ pub(crate) async fn serve(api: &ConsulApi, request: &Request) -> Result<Response
 /// Adds those queries to the store whose IDs and names are free.
 async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &[PreparedQuery]) -> Result<(), Response> {
     change(api, backend, |draft| {
-        for query in offered.iter().filter(|query| !query.id.is_empty() && !query.service.service.is_empty()) {
+        for query in offered.iter().filter(|query| !query.id.is_empty() && !query.service.service.is_empty())
+        {
             if draft.get(&query.id).is_none() {
                 let index = query.modify_index.unwrap_or(draft.index).min(draft.index);
                 let _ = draft.put(&query.id, query, index);
