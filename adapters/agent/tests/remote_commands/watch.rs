@@ -47,7 +47,7 @@ fn a_watch_follows_a_key_or_a_prefix() {
 
 #[test]
 fn a_watch_follows_another_datacenter() {
-    let (wan, key) = (own_addr(), "-wan-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==");
+    let (wan, key) = (own_addr(), "-wan-encrypt=ZmVkY2JhOTg3NjU0MzIxMA==");
     // Gateways pass on KV requests only if they enforce ACLs.
     let gateway = |flags: &[&str]| Agent::start(&with_acls(), &[&[key], flags].concat());
     let west = gateway(&["-datacenter=west", &format!("-wan-bind={wan}"), "-store", "-data-dir=data"]);
