@@ -72,9 +72,6 @@ pub(super) async fn routers(operator: Operator, _: Nothing) -> Result<RouterList
 /// Copies the routers of another agent. The client supplies the key, so this agent never reveals its own.
 pub(super) async fn sync(operator: Operator, source: Source) -> Result<SyncReport, OperationError> {
     let blued = blued(&operator)?;
-    if source.addr.is_empty() {
-        return Err(OperationError::Invalid("addr must be the source's RPC address".to_owned()));
-    }
     // The client must not get the agent's own access to socket files.
     if socket_path(&source.addr).is_some() {
         return Ok(SyncReport { error: Some("its RPC address is a socket file, not HOST:PORT".to_owned()) });
