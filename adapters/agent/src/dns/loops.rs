@@ -111,9 +111,7 @@ impl LoopDetector {
             if count < REPEATS {
                 sleep(self.delay).await;
             }
-            // Probing another agent's probe would multiply the queries in a loop.
-            if probe_label(name).is_none()
-                && let Ok(label) = uuid::random().map(|random| format!("{PROBE_PREFIX}{random}"))
+            if let Ok(label) = uuid::random().map(|random| format!("{PROBE_PREFIX}{random}"))
                 && let Some(probe) = probe_name(&label, name)
                 && flight.probe.set(label).is_ok()
             {
@@ -163,14 +161,17 @@ impl LoopDetector {
         self.log.write(Level::Warn, line);
     }
 
-    /// Whether a client's query is one of this agent's probes. If so, the queries that it was sent for fail.
+    /// Whether a client's query is a probe, which must not be forwarded: a late one would start a loop of its own. If
+    /// this agent sent the probe, the queries that it was sent for fail.
     pub(super) fn intercept_probe(&self, name: &Name) -> bool {
         let Some(label) = probe_label(name) else { return false };
         let state = lock(&self.state);
         let has_sent = |flight: &&Arc<Flight>| {
             flight.probe.get().is_some_and(|probe| probe.as_bytes().eq_ignore_ascii_case(label))
         };
-        let flight = state.flights.values().map(|(flight, _)| flight).find(has_sent);
-        flight.map(|flight| flight.has_looped.send_replace(true)).is_some()
+        if let Some(flight) = state.flights.values().map(|(flight, _)| flight).find(has_sent) {
+            flight.has_looped.send_replace(true);
+        }
+        true
     }
 }

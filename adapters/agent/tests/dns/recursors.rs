@@ -275,6 +275,8 @@ async fn the_next_recursor_answers_after_a_loop() {
     let answer = Question::of(&["www.example.com"]).send(dns(&agent)).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.1"]);
     assert_eq!(loop_warnings(&agent).len(), 1);
+    let late_probe = Question::of(&["loop-check-1.www.example.com"]).send(dns(&agent)).await;
+    assert_eq!(late_probe.rcode(), "NXDOMAIN", "it is not forwarded");
 }
 
 #[tokio::test]

@@ -159,7 +159,10 @@ async fn failover_targets_and_remote_parameters_work_across_datacenters() {
     create(two.http(), &json!({"Name": "there", "Service": {"Service": "web"}})).await;
     let remote =
         async |rest: &str| until(one.http(), &format!("/v1/query/there/{rest}"), |it| it.status == 200).await;
-    assert_eq!(remote("explain?dc=dc2").await.json()["Query"]["Name"], "there");
+    let explained = get(one.http(), "/v1/query/there/explain?dc=dc2").await;
+    assert!(
+        explained.status == 400 && explained.text().contains("cannot be forwarded to another datacenter")
+    );
     assert!(nodes(&remote("execute?dc=dc2&connect=true").await).is_empty());
     for node in ["a", "b", "c"].repeat(3) {
         assert_eq!(nodes(&remote(&format!("execute?dc=dc2&near={node}&limit=1")).await), [node]);
