@@ -152,7 +152,8 @@ fn an_agent_that_left_rejoins_only_if_configured() {
         let b = agent(dir.path(), "b", "127.0.0.1:0", &first);
         written(&dir.path().join("b.snap"), &format!("alive: a {a_addr}"));
         b.signal("INT");
-        assert_eq!(b.end().0, Some(0));
+        let (status, printed) = b.end();
+        assert_eq!(status, Some(0), "{printed}");
         let b = agent(dir.path(), "b", "127.0.0.1:0", flags);
         if is_back {
             b.wait_for("Ignoring previous leave in snapshot", 1);

@@ -103,7 +103,9 @@ impl Api for ConsulApi {
     }
 
     fn on_served(&self, served: &Served<'_>) {
-        self.traffic.record(served);
+        let endpoint = routes::find(served.path).map(|(endpoint, _)| endpoint);
+        let is_store = endpoint.is_some_and(|endpoint| endpoint.stored && endpoint.path != SNAPSHOT);
+        self.traffic.record(served, endpoint.map(|endpoint| endpoint.path), is_store);
     }
 
     fn is_finite(&self, path: &str) -> bool {

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use super::routes;
 use crate::counters::family::{Family, Reading};
 use crate::counters::histogram::Histogram;
-use crate::store::forward::upload::SNAPSHOT;
 use crate::util::mutex::lock;
 use crate::web::access::reads;
 use crate::web::request::Served;
@@ -23,14 +21,11 @@ struct Counts {
 }
 
 impl Traffic {
-    pub(super) fn record(&self, served: &Served<'_>) {
-        let endpoint = routes::find(served.path).map(|(endpoint, _)| endpoint);
-        let route = endpoint.map_or("other", |endpoint| endpoint.path);
+    /// `route` is `None` for an unknown path. `is_store`: the request's latency counts as the store's.
+    pub(super) fn record(&self, served: &Served<'_>, route: Option<&'static str>, is_store: bool) {
         let mut counts = lock(&self.0);
-        *counts.requests.entry((route, served.status.as_u16())).or_default() += 1;
-        if let Some(time) = served.time
-            && endpoint.is_some_and(|endpoint| endpoint.stored && route != SNAPSHOT)
-        {
+        *counts.requests.entry((route.unwrap_or("other"), served.status.as_u16())).or_default() += 1;
+        if let Some(time) = served.time.filter(|_| is_store) {
             let histogram =
                 if reads(served.method) { &mut counts.store_reads } else { &mut counts.store_writes };
             histogram.record(time);
