@@ -344,8 +344,8 @@ mod tests {
     fn a_failing_check_warns_before_it_turns_critical() {
         use Health::{Critical as C, Passing as P, Warning as W};
         // success_before_passing, failures_before_warning, failures_before_critical, results, status after each.
-        let cases: [(u32, u32, u32, &[Health], &[Health]); 4] = [
-            (0, 2, 4, &[P, C, C, C, C, P], &[P, P, W, W, C, P]),
+        let cases = [
+            (0, 2, 4, &[P, C, C, C, C, P][..], &[P, P, W, W, C, P][..]),
             (0, 1, 3, &[P, C, P, C, C, C], &[P, W, P, W, W, C]),
             (0, 3, 2, &[P, C, C, C], &[P, P, C, C]),
             (2, 1, 3, &[C, P, C, P, P], &[C, C, C, C, P]),

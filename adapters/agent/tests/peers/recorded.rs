@@ -61,6 +61,8 @@ pub(crate) fn normal(text: &str, addresses: &[(&Agent, &str)]) -> Vec<String> {
         .filter(|line| {
             !line.is_empty() && !line.contains("Accepted client") && !line.contains("Received event: member")
         })
+        // The one line that Tidings adds to Serf's banner. `golden` and `json_logs` check it.
+        .filter(|line| !line.trim_start().starts_with("Version: 'Tidings "))
         .map(timeless)
         .collect();
     lines.sort();
