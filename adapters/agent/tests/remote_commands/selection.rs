@@ -83,7 +83,7 @@ agent -node=locked -rpc-addr=off -http-addr=127.0.0.1:8502 -http-token=secret
 for ready in members "nodes -http-addr=:8501" "nodes -http-addr=:8502 -token=secret"; do
     until "$TIDINGS" $ready > /dev/null 2>&1; do sleep 0.05; done
 done
-for addr in :8501 :8502 :8503 192.0.2.1; do CONSUL_HTTP_ADDR=$addr "$TIDINGS" members | cut -d' ' -f1; done
+for addr in :8500 :8501 :8502 :8503 192.0.2.1; do CONSUL_HTTP_ADDR=$addr "$TIDINGS" members | cut -d' ' -f1; done
 CONSUL_HTTP_ADDR=:8502 "$TIDINGS" members -token=secret | cut -d' ' -f1
 "$TIDINGS" members -http-addr=:8501 | cut -d' ' -f1
 "#;
@@ -100,5 +100,5 @@ fn scripts_that_relied_on_local_rpc_keep_working_with_an_http_address_variable()
         return skipped("namespaces", "this machine does not allow network namespaces");
     }
     let output = isolated(DEFAULT_RPC).unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "serf\nserf\nserf\nserf\nlocked\nError\n");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "serf\nserf\nserf\nserf\nserf\nlocked\nError\n");
 }

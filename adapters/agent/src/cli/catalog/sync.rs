@@ -37,6 +37,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         ..Query::default()
     };
     let mut answers = client.query(query).await.context("Error sending query")?;
+    let mut has_failed = false;
     loop {
         let QueryRecord { from, payload, .. } = match answers.next().await {
             Ok(Some(record)) if record.kind == QueryRecordKind::Response => record,
@@ -60,6 +61,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             // The warning is best effort, and another response may succeed.
             Err(problem) => _ = writeln!(terminal.stderr, "{from}: {problem}"),
         }
+        has_failed = true;
+    }
+    if has_failed && key.is_none() {
+        terminal.warn("if a member requires a token or an RPC key, set $TIDINGS_RPC_AUTH; the token for HTTP is not sent to it");
     }
     terminal.line("No router table is sync")?;
     Ok(0)

@@ -1,5 +1,6 @@
 //! The address, token and TLS options that every client command has.
 
+use std::fs;
 use std::io::Write as _;
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
@@ -13,6 +14,7 @@ use tidings_net::tls::Security;
 
 use super::token_file;
 use crate::cli::terminal::{Failure, Terminal};
+use crate::util::errors::reason;
 use crate::util::{go, text};
 
 /// The default port of the HTTP API.
@@ -54,20 +56,27 @@ pub(super) struct Server {
     /// `HOST:PORT` or `unix://PATH`.
     pub(super) addr: String,
     pub(super) uses_tls: bool,
+    /// The address starts with `http://`, so the user has chosen not to encrypt.
+    is_plain_on_purpose: bool,
 }
 
 impl Server {
     pub(super) fn parse(addr: &str, terminal: &Terminal<'_>) -> Server {
         if let Some(path) = socket_path(addr) {
-            return Server { addr: format!("unix://{}", path.display()), uses_tls: false };
+            return Server {
+                addr: format!("unix://{}", path.display()),
+                uses_tls: false,
+                is_plain_on_purpose: false,
+            };
         }
         let by_default = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::parse_bool(&text));
+        let is_plain_on_purpose = addr.to_ascii_lowercase().starts_with("http://");
         let (uses_tls, addr) = match addr.split_once("://") {
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("https") => (true, addr),
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("http") => (false, addr),
             _ => (by_default == Some(true), addr),
         };
-        Server { addr: with_port(addr.trim_end_matches('/')), uses_tls }
+        Server { addr: with_port(addr.trim_end_matches('/')), uses_tls, is_plain_on_purpose }
     }
 
     /// The server that the environment names, if any.
@@ -99,12 +108,35 @@ impl CommonOptions {
         response_max: usize,
         terminal: &Terminal<'_>,
     ) -> Result<Client, Failure> {
-        let of_environment =
-            || terminal.variable(&["TIDINGS_HTTP_CA_FILE", "CONSUL_CACERT"]).map(PathBuf::from);
-        let ca = self.http_ca_file.clone().or_else(of_environment);
+        let of_environment = |name| terminal.variable(&[name]).map(PathBuf::from);
+        let (own_ca, token) = (
+            self.http_ca_file.clone().or_else(|| of_environment("TIDINGS_HTTP_CA_FILE")),
+            self.token(terminal)?,
+        );
+        // Consul's variable is often set on hosts that use plain HTTP, so it does not show that the user expects TLS.
+        let expects_tls =
+            own_ca.is_some() && !server.is_plain_on_purpose && remote_host(&server.addr).is_some();
+        if expects_tls && !server.uses_tls && token.is_some() {
+            return Err(Failure::Line(format!(
+                "Error: a CA file is set, but the token would be sent to {0} unencrypted. Use https://{0}, or http://{0} \
+                 if you do not want TLS",
+                server.addr
+            )));
+        }
+        let ca = own_ca.or_else(|| of_environment("CONSUL_CACERT"));
+        // Commands that retry would otherwise wait for the file forever.
+        if let Some((path, Err(error))) =
+            ca.as_ref().filter(|_| server.uses_tls).map(|path| (path, fs::File::open(path)))
+        {
+            return Err(Failure::Line(format!(
+                "Error reading the CA file {}: {}",
+                path.display(),
+                reason(&error)
+            )));
+        }
         let security = server.uses_tls.then_some(Security { ca, identity: None });
         let client = Client::new(server.addr, security, response_max);
-        match self.token(terminal)?.map(|token| HeaderValue::from_str(&token)) {
+        match token.map(|token| HeaderValue::from_str(&token)) {
             None => Ok(client),
             Some(Ok(token)) => Ok(client.with_header(TOKEN_HEADER, token)),
             Some(Err(_)) => Err(Failure::Line(
@@ -130,6 +162,11 @@ impl CommonOptions {
 
     pub(super) fn has_token_flag(&self) -> bool {
         self.token.is_some() || self.token_file.is_some()
+    }
+
+    /// Whether `-token` was given.
+    pub(super) const fn has_literal_token(&self) -> bool {
+        self.token.is_some()
     }
 
     /// Whether a flag was given that applies only to HTTP.
@@ -198,6 +235,21 @@ mod tests {
         ] {
             assert_eq!(with_port(given), full);
         }
+    }
+
+    #[test]
+    fn a_ca_file_keeps_a_token_from_being_sent_unencrypted_by_mistake() {
+        let ca = tempfile::NamedTempFile::new().unwrap();
+        let terminal = Terminal { stdout: &mut Vec::new(), stderr: &mut Vec::new(), env: &|_| None };
+        let is_accepted = |addr: &str, ca: &std::path::Path| {
+            let (http_addr, http_ca_file, token) = (Some(addr.into()), Some(ca.into()), Some("t".into()));
+            let options = CommonOptions { http_addr, http_ca_file, token, token_file: None };
+            options.client(options.server(&terminal), RESPONSE_MAX, &terminal).is_ok()
+        };
+        let accepted =
+            ["h:8501", "https://h:8501", "http://h", "127.0.0.1"].map(|addr| is_accepted(addr, ca.path()));
+        assert_eq!(accepted, [false, true, true, true]);
+        assert!(!is_accepted("https://h:8501", &ca.path().join("missing")));
     }
 
     #[test]

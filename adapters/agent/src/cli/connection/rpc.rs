@@ -15,6 +15,8 @@ use super::{connect_hint, token_file};
 use crate::cli::terminal::{Context as _, Failure, Terminal};
 
 const DEFAULT_ADDR: &str = "127.0.0.1:7373";
+/// An HTTP API on this host with one of these ports is taken to belong to the agent at [`DEFAULT_ADDR`].
+const DEFAULT_HTTP_PORTS: [&str; 2] = [":8500", ":8501"];
 const ADDR_VARIABLES: [&str; 2] = ["TIDINGS_RPC_ADDR", "SERF_RPC_ADDR"];
 const KEY_VARIABLES: [&str; 2] = ["TIDINGS_RPC_AUTH", "SERF_RPC_AUTH"];
 
@@ -104,10 +106,17 @@ impl RpcFlags {
         let server = self.common.server(terminal);
         let (url, is_local, uses_tls) = (server.url(), remote_host(&server.addr).is_none(), server.uses_tls);
         // Up to 0.2.0 these commands ignored the variable. A script on a host with its own agent must keep reaching that
-        // agent, or `leave` would stop another one.
+        // agent, or `leave` would stop another one. `-token` is newer, and is meant for the agent that the variable names.
+        let prefers_rpc = interface == Interface::HttpByVariable && !self.common.has_literal_token();
         let local_rpc = async || self.connect_rpc(self.common.token_of_flags()?, terminal).await;
-        if interface == Interface::HttpByVariable && !is_local && is_listening(DEFAULT_ADDR).await {
-            warn_of_fallback(format_args!("this host has its own agent, so this command does not use {url}"));
+        let may_be_second_agent =
+            is_local && !DEFAULT_HTTP_PORTS.iter().any(|port| server.addr.ends_with(port));
+        if prefers_rpc && !may_be_second_agent && is_listening(DEFAULT_ADDR).await {
+            if !is_this_host(&server.addr) {
+                warn_of_fallback(format_args!(
+                    "this host has its own agent, so this command does not use {url}"
+                ));
+            }
             return local_rpc().await;
         }
         let error = match ControlApi::open(self.common.client(server, RESPONSE_MAX, terminal)?).await {
@@ -119,7 +128,8 @@ impl RpcFlags {
             return Err(Failure::Line(message));
         }
         // The variable may be set for Consul, or without the token that the HTTP API requires.
-        if is_local
+        if prefers_rpc
+            && is_local
             && (!uses_tls || matches!(error, OpenError::Missing))
             && let Ok(client) = local_rpc().await
         {
@@ -152,6 +162,12 @@ impl RpcFlags {
     }
 }
 
+/// Whether an address is a loopback address, a socket file, or an IP address of this host.
+fn is_this_host(addr: &str) -> bool {
+    let is_own = |ip: std::net::IpAddr| std::net::UdpSocket::bind((ip, 0)).is_ok();
+    remote_host(addr).is_none_or(|host| host.parse().is_ok_and(is_own))
+}
+
 async fn is_listening(addr: &str) -> bool {
     tokio::net::TcpStream::connect(addr).await.is_ok()
 }
@@ -170,12 +186,14 @@ fn warn_of_fallback(reason: std::fmt::Arguments<'_>) {
 /// for a different server.
 fn token_of_environment(rpc_addr: &str, terminal: &Terminal<'_>) -> Option<String> {
     let rpc_host = remote_host(rpc_addr);
-    let http_host = Server::of_environment(terminal).and_then(|server| remote_host(&server.addr));
-    if http_host.is_some() && http_host != rpc_host {
+    let http = Server::of_environment(terminal).filter(|server| !is_this_host(&server.addr));
+    let http_host = http.and_then(|server| remote_host(&server.addr));
+    if http_host.is_some() && rpc_host.is_some() && http_host != rpc_host {
         return None;
     }
-    // Released versions send the token file to other hosts, but not the token variable.
-    let token = if rpc_host.is_none() { options::token_variable(terminal) } else { None };
+    // Released versions send the token file to any agent, but never the token variable.
+    let token =
+        if rpc_host.is_none() && http_host.is_none() { options::token_variable(terminal) } else { None };
     token.or_else(|| token_file::read(&options::token_file_variable(terminal)?).ok())
 }
 
@@ -274,7 +292,7 @@ mod tests {
             ("", "127.0.0.1.example:7373", [false, true]),
             ("https://A.example", "a.example:7373", [false, true]),
             ("https://a.example", "b.example:7373", [false, false]),
-            ("https://a.example", "127.0.0.1:7373", [false, false]),
+            ("https://a.example", "127.0.0.1:7373", [false, true]),
         ] {
             let is_sent = ["CONSUL_HTTP_TOKEN=t", &in_file].map(|token| {
                 let variables = format!("CONSUL_HTTP_ADDR={http} {token}");

@@ -367,6 +367,7 @@ pub(super) fn with_advice(error: &HttpError) -> String {
         HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
             "; run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users"
         }
+        HttpError::NotHttp(_) => ". If you set a token, it was sent unencrypted",
         _ => "",
     };
     format!("{error}{advice}")
