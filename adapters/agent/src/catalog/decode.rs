@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+use crate::util::quote::Quoted;
 use crate::util::{duration, text};
 
 /// The case-insensitive names of a field: the API's first, that of configuration files last.
@@ -337,6 +338,12 @@ impl Fields {
     pub(crate) fn done_or_empty(mut self, ignored: &[&str]) -> Result<(), DecodeError> {
         self.left.retain(|_, value| !is_empty(value));
         self.done(ignored)
+    }
+
+    /// A warning for each remaining field that has a value. `place` names the object.
+    pub(crate) fn into_warnings(self, place: &str) -> impl Iterator<Item = String> {
+        let left = self.into_map().into_iter().filter(|(_, value)| !is_empty(value));
+        left.map(move |(name, _)| format!("{} is not a field of {place}, and is ignored", Quoted(&name)))
     }
 }
 

@@ -38,7 +38,7 @@ const FLAGS: &[Names] = &[
 type Header = (Text, Box<[Text]>);
 
 /// Parses a definition.
-pub(crate) fn read(mut fields: Fields) -> Result<Definition, RegistrationError> {
+pub(crate) fn read(mut fields: Fields, warnings: &mut Vec<String>) -> Result<Definition, RegistrationError> {
     let text = |text: String| Text::from(text.as_str());
     let header = fields.lists(&["Header"])?;
     if header.iter().any(|(name, _)| name.starts_with(PREFIX)) {
@@ -65,7 +65,7 @@ pub(crate) fn read(mut fields: Fields) -> Result<Definition, RegistrationError> 
     };
     let reason = "sessions do not change the status of checks";
     reject(unsupported::if_set(&mut fields, &["SessionName", "session_name"], reason))?;
-    fields.done_or_empty(&[])?;
+    warnings.extend(fields.into_warnings("a check's Definition"));
     Ok(definition)
 }
 
@@ -146,7 +146,10 @@ mod tests {
     fn the_stored_form_does_not_change() {
         // printf '{"GRPC":"db:50051"}' | base64
         let stored = with_header("X-Tidings-Definition-eyJHUlBDIjoiZGI6NTAwNTEifQ");
-        assert_eq!(read(Fields::of(json!({"GRPC": "db:50051"}), &[]).unwrap()), Ok(stored.clone()));
+        assert_eq!(
+            read(Fields::of(json!({"GRPC": "db:50051"}), &[]).unwrap(), &mut Vec::new()),
+            Ok(stored.clone())
+        );
         let (headers, extra) = headers_and_extra(&stored);
         assert_eq!((headers.len(), Value::Object(extra)), (0, json!({"GRPC": "db:50051"})));
     }

@@ -153,3 +153,14 @@ fn a_transaction_compares_the_index_of_a_service_whose_id_defaults_to_its_name()
         json!([{"Service": {"Verb": "cas", "Node": "db", "Service": {"Service": "web", "ModifyIndex": 0}}}]);
     assert_eq!([agent.put(TXN, &create).status, agent.put(TXN, &create).status], [200, 409]);
 }
+
+#[tokio::test]
+async fn an_undocumented_field_of_a_catalog_check_is_ignored_with_a_warning() {
+    let cluster = cluster(&[Spec::new("alpha", &["-http-addr=127.0.0.1:0"])]).await;
+    let check = json!({"Name": "c", "HTTP": "http://192.0.2.1/", "Definition": {"status": "passing"}});
+    let body = json!({"Node": "db", "Address": "192.0.2.1", "Check": check}).to_string();
+    let addr = cluster.agents[0].http().unwrap().addr();
+    let response = put(addr, "/v1/catalog/register", &body).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert!(response.headers["x-tidings-warning"].contains("is ignored"), "{response:?}");
+}

@@ -122,9 +122,7 @@ fn table() -> Vec<(&'static [Place], &'static str, Value, Value)> {
         (CATALOG_CHECKS, "ModifyIndex", json!([7]), json!([])),
         (&[CatalogCheck], "Node", json!(["", "DB"]), json!(["other"])),
         // This field belongs in the definition.
-        (CATALOG_CHECKS, "HTTP", json!([""]), json!(["http://db/"])),
         (&[Definition], "SessionName", json!([""]), json!(["leader"])),
-        (&[Definition], "GRCP", json!([""]), json!(["db:1"])),
         (&[Definition], "Header", json!([null, {"A": ["b"]}]), json!([{"X-Tidings-Definition-e30": []}])),
         (&[Deregistration], "Address", json!(["127.0.0.9"]), json!([])),
         (&[Deregistration], "Service", json!([null]), json!(["s"])),

@@ -134,7 +134,7 @@ pub(crate) fn read_write(body: &[u8]) -> Result<WriteRequest, RegistrationError>
     let service = service.map(|fields| external_service(fields, &mut warnings)).transpose()?;
     let checks = checks
         .into_iter()
-        .map(|fields| external_check(fields, &node))
+        .map(|fields| external_check(fields, &node, &mut warnings))
         .collect::<Result<_, RegistrationError>>()?;
     let write = Write { node: node.as_str().into(), info, service, checks };
     Ok(WriteRequest { datacenter, write, skip_node_update: skip, warnings })
@@ -190,7 +190,11 @@ fn external_service(
 }
 
 /// Parses a check. The owner fills in the name and tags of its instance.
-fn external_check(mut fields: Fields, node: &str) -> Result<(Text, Check), RegistrationError> {
+fn external_check(
+    mut fields: Fields,
+    node: &str,
+    warnings: &mut Vec<String>,
+) -> Result<(Text, Check), RegistrationError> {
     let (id, name) = (fields.text(&["CheckID", "ID", "check_id"])?, fields.text(&["Name"])?);
     let id = if id.is_empty() { name.clone() } else { id };
     let status = match &*fields.text(&["Status"])? {
@@ -201,7 +205,8 @@ fn external_check(mut fields: Fields, node: &str) -> Result<(Text, Check), Regis
     let service_id = fields.text(&["ServiceID", "service_id"])?;
     let (notes, output) = (fields.text(&["Notes"])?, fields.text(&["Output"])?);
     let given = fields.text(&["Type"])?;
-    let definition = fields.object(&["Definition"])?.map(definition::read).transpose()?;
+    let definition =
+        fields.object(&["Definition"])?.map(|fields| definition::read(fields, warnings)).transpose()?;
     let definition = definition.filter(|it| *it != Definition::default()).map(Box::new);
     let kind = if given.is_empty() { definition.as_deref().map_or("", definition::kind) } else { &given };
     let service_name = fields.text(&["ServiceName", "service_name"])?;
@@ -210,7 +215,11 @@ fn external_check(mut fields: Fields, node: &str) -> Result<(Text, Check), Regis
     reject(unsupported::scope(&mut fields))?;
     reject(unsupported::exposed_port(&mut fields))?;
     // Responses have these fields, and clients send them back. Consul copies the durations from the definition.
-    fields.done_or_empty(&["CreateIndex", "ModifyIndex", "Interval", "Timeout", "EnterpriseMeta"])?;
+    for unused in [&["CreateIndex"], &["ModifyIndex"], &["Interval"], &["Timeout"], &["EnterpriseMeta"]] {
+        fields.take(unused);
+    }
+    // Not an error, because Consul and earlier releases accept any other field here.
+    warnings.extend(fields.into_warnings("a check in the catalog"));
     if id.is_empty() {
         return Err(refused("Must provide check ID or name"));
     }
