@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 
 use tidings_core::registry::check::Health;
-use tidings_core::requests::RequestCommand;
+use tidings_core::requests::{RequestCommand, RequestEvent, RequestId};
 use tidings_core::{CheckId, PersistId, ResolveId};
+use tokio::sync::mpsc;
 
 use crate::error::Error;
 
@@ -26,6 +27,8 @@ pub(crate) enum Completion {
     },
     /// The application's command about a request; it has no reply.
     Request(RequestCommand),
+    /// The application turns a request into a channel, whose events go to this sender.
+    Upgrade(RequestId, mpsc::UnboundedSender<RequestEvent>),
     /// A write to the actor's storage has ended.
     ActorPersisted(Result<(), Error>),
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::UNIX_EPOCH;
 
+use tidings_core::requests::RequestCommand;
 use tidings_core::{
     Answer, AnswerKind, Command, CommandError, Event, Input, Node, Output, QueryId, Reply, StreamAction,
     StreamEvent, StreamId, Time, Token,
@@ -184,6 +185,12 @@ impl<R: Runtime> Driver<R> {
                     self.between.on_command(&command);
                     let token = self.pending.token();
                     self.input(Input::Command { token, command: Command::Request(command) });
+                }
+                Some(Completion::Upgrade(id, events)) => {
+                    self.between.upgrade(id, events);
+                    let (token, command) =
+                        (self.pending.token(), Command::Request(RequestCommand::Upgrade(id)));
+                    self.input(Input::Command { token, command });
                 }
                 Some(Completion::ActorPersisted(result)) => {
                     result?;

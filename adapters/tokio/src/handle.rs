@@ -437,7 +437,7 @@ impl Handle {
         self.command(command).await.map(|_| ())
     }
 
-    async fn request(
+    pub(crate) async fn request(
         &self,
         command: Command,
         answers: Option<AnswerSender>,

@@ -76,6 +76,7 @@
 mod accept;
 mod actor;
 mod bind;
+mod channel;
 mod checks;
 mod clock;
 mod completion;
@@ -102,6 +103,8 @@ mod task;
 mod udp;
 
 pub use crate::actor::ActorHandle;
+#[doc(hidden)]
+pub use crate::channel::MemberChannel;
 pub use crate::checks::{CheckReply, CheckRequest};
 pub use crate::error::{Error, SpawnError};
 pub use crate::events::{Events, Notice, QueryItem, QueryStream};

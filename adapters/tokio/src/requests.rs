@@ -8,6 +8,7 @@ use tidings_core::CommandError;
 use tidings_core::requests::{RequestCommand, RequestEvent, RequestId};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::channel::MemberChannel;
 use crate::completion::Completion;
 use crate::error::Error;
 
@@ -49,6 +50,17 @@ impl MemberReply {
         let _ = (&mut self.withdrawn).await;
     }
 
+    /// Turns a request from [`Handle::open_channel`](crate::Handle::open_channel) into a channel.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn upgrade(mut self) -> MemberChannel {
+        let completions = self.completions.take().expect("only the methods that consume the reply take it");
+        let (sender, events) = mpsc::unbounded_channel();
+        // If the node has stopped, the channel reports it.
+        let _ = completions.send(Completion::Upgrade(self.id, sender));
+        MemberChannel::new(MemberAnswer { id: self.id, events, completions, over: false })
+    }
+
     fn send(&mut self, command: RequestCommand) {
         if let Some(completions) = self.completions.take() {
             // Fails only if the node has stopped, which closes its streams.
@@ -66,9 +78,9 @@ impl Drop for MemberReply {
 /// The streamed answer of another member. Dropping it cancels the request.
 #[derive(Debug)]
 pub struct MemberAnswer {
-    id: RequestId,
-    events: mpsc::UnboundedReceiver<RequestEvent>,
-    completions: mpsc::UnboundedSender<Completion>,
+    pub(crate) id: RequestId,
+    pub(crate) events: mpsc::UnboundedReceiver<RequestEvent>,
+    pub(crate) completions: mpsc::UnboundedSender<Completion>,
     over: bool,
 }
 
@@ -152,11 +164,21 @@ impl Requests {
         }
     }
 
+    /// Sends the events of another member's request to a channel, unless the request is over.
+    pub(crate) fn upgrade(&mut self, id: RequestId, events: mpsc::UnboundedSender<RequestEvent>) {
+        if self.others.remove(&id).is_some() {
+            self.own.insert(id, events);
+        }
+    }
+
     pub(crate) fn on_event(&mut self, id: RequestId, event: RequestEvent) {
         match event {
             RequestEvent::Asked { from, body } => self.hand_over(id, from, body),
             RequestEvent::Withdrawn => drop(self.others.remove(&id)),
-            RequestEvent::Part(_) => {
+            RequestEvent::Part(_)
+            | RequestEvent::Upgraded
+            | RequestEvent::Credit(_)
+            | RequestEvent::Alive => {
                 if let Some(reader) = self.own.get(&id) {
                     let _ = reader.send(event);
                 }

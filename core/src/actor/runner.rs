@@ -158,7 +158,10 @@ impl<A: Actor> ActorRunner<A> {
                 return true;
             }
             (RequestEvent::Withdrawn, _) => return true,
-            (_, None) => return false,
+            // An actor's own requests never become channels.
+            (_, None) | (RequestEvent::Upgraded | RequestEvent::Credit(_) | RequestEvent::Alive, _) => {
+                return false;
+            }
             (RequestEvent::Part(part), Some(sent)) if sent.response.len() + part.len() <= RESPONSE_MAX => {
                 sent.response.extend_from_slice(part);
                 self.advance(now);

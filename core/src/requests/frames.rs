@@ -12,6 +12,7 @@
 //! | 36 read | nothing: a part of the answer was read, and another one may be sent | client |
 //! | 37 alive | nothing: a keep-alive, which the client echoes | both |
 //! | 38 refused | why it was not executed (text) | server |
+//! | 39 upgrade | nothing: the stream is now a [channel](super::channel), on which both sides send `part` and `read` | server |
 //!
 //! Where streams are reused, another `open` may follow an answer. The nonces stay, so it gets no `continue`.
 
@@ -30,6 +31,7 @@ const LAST_PART: u8 = 35;
 const READ: u8 = 36;
 const ALIVE: u8 = 37;
 const REFUSED: u8 = 38;
+const UPGRADE: u8 = 39;
 
 /// Whether the first message of a stream begins a request.
 pub(crate) fn is_request(message: &[u8]) -> bool {
@@ -54,6 +56,7 @@ pub(super) enum FrameBody<'a> {
     Read,
     Alive,
     Refused(&'a str),
+    Upgrade,
 }
 
 impl<'a> Frame<'a> {
@@ -66,6 +69,7 @@ impl<'a> Frame<'a> {
             FrameBody::Read => READ,
             FrameBody::Alive => ALIVE,
             FrameBody::Refused(_) => REFUSED,
+            FrameBody::Upgrade => UPGRADE,
         };
         let part = if let FrameBody::Part { bytes, .. } = self.content { bytes } else { &[] };
         let mut out = Vec::with_capacity(32 + part.len());
@@ -80,7 +84,7 @@ impl<'a> Frame<'a> {
             FrameBody::Continue { tag } => out.extend(tag.to_be_bytes()),
             FrameBody::Part { bytes, .. } => out.extend_from_slice(bytes),
             FrameBody::Refused(why) => out.extend_from_slice(why.as_bytes()),
-            FrameBody::Read | FrameBody::Alive => {}
+            FrameBody::Read | FrameBody::Alive | FrameBody::Upgrade => {}
         }
         out
     }
@@ -103,6 +107,7 @@ impl<'a> Frame<'a> {
             READ => FrameBody::Read,
             ALIVE => FrameBody::Alive,
             REFUSED => FrameBody::Refused(core::str::from_utf8(body).map_err(|_| Malformed::Utf8)?),
+            UPGRADE => FrameBody::Upgrade,
             _ => return Err(Malformed::Type),
         };
         Ok(Frame { tag: u64::from_be_bytes(*tag), count: u32::from_be_bytes(*count), content })
@@ -127,6 +132,7 @@ mod tests {
             FrameBody::Read,
             FrameBody::Alive,
             FrameBody::Refused("why"),
+            FrameBody::Upgrade,
         ] {
             let frame = Frame { tag: 7, count: 9, content };
             let bytes = frame.encode();
@@ -140,6 +146,6 @@ mod tests {
     #[quickcheck]
     fn no_message_does_harm(kind: u8, bytes: Vec<u8>) {
         let _ = Frame::decode(&bytes);
-        let _ = Frame::decode(&[&[OPEN + kind % 7], &bytes[..]].concat());
+        let _ = Frame::decode(&[&[OPEN + kind % 8], &bytes[..]].concat());
     }
 }

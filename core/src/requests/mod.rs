@@ -10,10 +10,12 @@
 //!
 //! | file | purpose |
 //! |---|---|
+//! | `channel` | a request that has become a two-way channel |
 //! | `frames` | the messages on the stream |
 //! | `open` | one request and its stages |
 //! | `state` | the requests under way, and their bounds |
 
+mod channel;
 mod frames;
 mod open;
 mod state;
@@ -27,7 +29,9 @@ use thiserror::Error;
 
 pub(crate) use self::frames::is_request;
 pub(crate) use self::state::Requests;
+use crate::context::Context;
 use crate::input::StreamId;
+use crate::output::Output;
 
 /// Bytes of a request at most.
 pub const REQUEST_MAX: usize = 1536 << 10;
@@ -35,6 +39,10 @@ pub const REQUEST_MAX: usize = 1536 << 10;
 pub const SILENCE_MAX: Duration = Duration::from_secs(6);
 /// Maximum duration of a request and its answer.
 pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// Maximum bytes of one write to a channel.
+#[doc(hidden)]
+pub const CHANNEL_WRITE_MAX: usize = frames::PART;
 
 /// Names a request that is under way, at one of its two members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -88,6 +96,17 @@ pub enum RequestCommand {
     /// Abandon a request. An outgoing one is cancelled; the client of an incoming one learns that no answer will come,
     /// but not whether it was executed.
     Drop(RequestId),
+    /// As [`Ask`](Self::Ask), but the member may [upgrade](Self::Upgrade) the request to a channel.
+    #[doc(hidden)]
+    OpenChannel { member: String, body: Bytes, within: Duration },
+    /// Turn another member's [`OpenChannel`](Self::OpenChannel) into a channel. Both sides then get
+    /// [`RequestEvent::Upgraded`], receive parts and confirm them with [`Read`](Self::Read), and close the channel with
+    /// [`Drop`](Self::Drop).
+    #[doc(hidden)]
+    Upgrade(RequestId),
+    /// Send one part on a channel. This uses up one unit of [`RequestEvent::Credit`]; without any, the channel fails.
+    #[doc(hidden)]
+    Write { id: RequestId, bytes: Bytes },
 }
 
 /// Progress of a request, for the application.
@@ -109,6 +128,15 @@ pub enum RequestEvent {
     Answered,
     /// There will be no answer to an own request, or no more of it.
     Failed(RequestError),
+    /// The request is now a channel, until it has [`Failed`](Self::Failed).
+    #[doc(hidden)]
+    Upgraded,
+    /// This many more parts may be written to the channel.
+    #[doc(hidden)]
+    Credit(usize),
+    /// A keep-alive has arrived on the channel.
+    #[doc(hidden)]
+    Alive,
 }
 
 #[doc(hidden)]
@@ -153,4 +181,8 @@ pub enum RequestError {
         /// What has happened.
         reason: String,
     },
+}
+
+fn emit(cx: &mut Context, id: RequestId, event: RequestEvent) {
+    cx.outputs.push_back(Output::Request { id, news: event });
 }

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
+use super::channel::Windows;
 use super::frames::{Frame, FrameBody, PART};
 use super::{REQUEST_TIME_MAX, RequestId, SILENCE_MAX};
 use crate::context::Context;
@@ -35,6 +36,8 @@ pub(super) struct OpenRequest {
     pub(super) until: Time,
     /// Its bytes, if it is another member's.
     pub(super) size: usize,
+    /// The application has sent it to open a channel.
+    pub(super) may_upgrade: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -53,6 +56,8 @@ pub(super) enum Stage {
     Local,
     /// The answer is complete, and the stream is kept for the next request.
     Idle,
+    /// Both applications send and receive parts.
+    Channel(Windows),
 }
 
 impl OpenRequest {
@@ -69,6 +74,7 @@ impl OpenRequest {
             timeout: REQUEST_TIME_MAX,
             until: Time::MAX,
             size: 0,
+            may_upgrade: false,
         }
     }
 

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use super::frames::{Frame, FrameBody, PART};
 use super::open::{OpenRequest, Stage};
 use super::{
-    REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, RequestId, SILENCE_MAX,
+    REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, RequestId, SILENCE_MAX, emit,
 };
 use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
@@ -18,7 +18,6 @@ use crate::context::{Context, reply};
 use crate::error::Refusal;
 use crate::holdings::ResourceUsage;
 use crate::input::StreamId;
-use crate::output::Output;
 use crate::registry::service::Text;
 use crate::rng::{Rng, Substream};
 use crate::swim::Swim;
@@ -83,6 +82,12 @@ impl Requests {
             RequestCommand::Ask { member, body, within } => {
                 self.start(cx, swim, member, body, within, REQUEST_TIME_MAX).map(|id| Reply::Asked { id })
             }
+            RequestCommand::OpenChannel { member, body, within } => {
+                self.start(cx, swim, member, body, within, REQUEST_TIME_MAX).map(|id| {
+                    self.open.entry(id.stream).and_modify(|open| open.may_upgrade = true);
+                    Reply::Asked { id }
+                })
+            }
             RequestCommand::Send { member, body, timeout } if *member == *swim.me => {
                 return self.start_local(cx, swim, token, body, timeout);
             }
@@ -91,6 +96,8 @@ impl Requests {
             }
             RequestCommand::Read(id)
             | RequestCommand::Drop(id)
+            | RequestCommand::Upgrade(id)
+            | RequestCommand::Write { id, .. }
             | RequestCommand::Answer { id, .. }
             | RequestCommand::Refuse { id, .. }
                 if self.open.get(&id.stream).is_none_or(|open| open.id != id) =>
@@ -118,6 +125,21 @@ impl Requests {
                 } else if self.end_local(cx, id.stream) {
                     let member = swim.me.to_string();
                     emit(cx, id, RequestEvent::Failed(RequestError::Refused { member, reason }));
+                }
+                Ok(Reply::Done)
+            }
+            RequestCommand::Upgrade(id) => {
+                if let Some(open) = delivered(&mut self.open, id.stream) {
+                    open.send(cx, swim, &mut self.rng, FrameBody::Upgrade);
+                    open.become_channel(cx);
+                }
+                Ok(Reply::Done)
+            }
+            RequestCommand::Write { id, bytes } => {
+                let open = self.open.get_mut(&id.stream);
+                if let Some(Err(error)) = open.map(|open| open.write(cx, swim, &mut self.rng, &bytes)) {
+                    self.end(cx, swim, id.stream);
+                    emit(cx, id, RequestEvent::Failed(error));
                 }
                 Ok(Reply::Done)
             }
@@ -155,7 +177,7 @@ impl Requests {
         // A failed member may be back before gossip reports it.
         let (peer, addr) = (known.identity.name.clone(), known.addr());
         if let Some(open) = self.take_idle(&peer).and_then(|stream| self.open.get_mut(&stream)) {
-            open.stage = Stage::Sent { unread: 0 };
+            (open.stage, open.may_upgrade) = (Stage::Sent { unread: 0 }, false);
             open.limit(cx.now, timeout);
             open.await_frame(cx);
             let first = FrameBody::Open { size: body.len() as u32, to: &peer, from: &swim.me };
@@ -278,6 +300,12 @@ impl Requests {
         open.await_frame(cx);
         let request = open.id;
         match (frame.content, &mut open.stage) {
+            (content, Stage::Channel(_)) => {
+                if !open.on_channel_frame(cx, swim, &mut self.rng, content) {
+                    swim.refuse_stream(cx, id, UNEXPECTED);
+                }
+            }
+            (FrameBody::Upgrade, Stage::Sent { unread: 0 }) if open.may_upgrade => open.become_channel(cx),
             (FrameBody::Alive, _) if id.is_accepted() => {}
             (FrameBody::Alive, _) => open.send(cx, swim, &mut self.rng, FrameBody::Alive),
             (FrameBody::Continue { tag }, Stage::Opening { body }) => {
@@ -338,6 +366,8 @@ impl Requests {
         if let Stage::Sent { unread: unread @ 1.. } = &mut open.stage {
             *unread -= 1;
             open.send(cx, swim, &mut self.rng, FrameBody::Read);
+        } else {
+            open.on_channel_read(cx, swim, &mut self.rng);
         }
     }
 
@@ -394,7 +424,7 @@ impl Requests {
         let member = open.peer.to_string();
         let event = match open.stage {
             Stage::Opening { .. } => RequestEvent::Failed(RequestError::NotReached { member, reason }),
-            Stage::Sent { .. } | Stage::Local => {
+            Stage::Sent { .. } | Stage::Local | Stage::Channel(_) => {
                 RequestEvent::Failed(RequestError::AnswerLost { member, reason })
             }
             Stage::Delivered => RequestEvent::Withdrawn,
@@ -437,8 +467,4 @@ fn admission(swim: &Swim, to: &str, size: usize, held: usize) -> Option<Refusal>
 fn check_size(body: &Bytes) -> Result<(), RequestError> {
     let size = body.len();
     if size > REQUEST_MAX { Err(RequestError::TooLarge { size, max: REQUEST_MAX }) } else { Ok(()) }
-}
-
-fn emit(cx: &mut Context, id: RequestId, event: RequestEvent) {
-    cx.outputs.push_back(Output::Request { id, news: event });
 }

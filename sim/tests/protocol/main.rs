@@ -5,6 +5,7 @@
 mod accidents;
 mod actor_requests;
 mod catalog;
+mod channels;
 mod datacenters;
 mod detection;
 mod doctor;
