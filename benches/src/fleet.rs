@@ -2,6 +2,7 @@
 
 use std::env;
 use std::fmt;
+use std::fs;
 use std::future::Future;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use tidings_client::Client;
 use tokio::task::JoinSet;
 
 use crate::usage::{self, Usage};
+use crate::web::Connection;
 
 /// Agents at most, whatever is requested: they share one machine.
 pub const AGENTS_MAX: usize = 1_000;
@@ -89,7 +91,9 @@ impl Options {
         self.others.as_ref().is_some_and(|(_, percent)| i * percent % 100 < *percent)
     }
 
-    fn program(&self, i: usize) -> &Path {
+    /// The program of the `i`-th agent.
+    #[must_use]
+    pub fn program(&self, i: usize) -> &Path {
         self.others.as_ref().filter(|_| self.is_other(i)).map_or(&self.program, |(program, _)| program)
     }
 }
@@ -262,6 +266,59 @@ pub async fn start(options: &Options, count: usize, at_a_time: usize) -> Result<
         agents.push(started.map_err(|error| error.to_string())??);
     }
     Ok(agents)
+}
+
+/// Starts `count` agents that serve HTTP on port 8500, and waits until all reach the store. The first one hosts it in `dir`.
+///
+/// # Errors
+/// The first agent that does not start or join.
+pub async fn start_with_store(options: &Options, count: usize, dir: &Path) -> Result<Vec<Agent>, Failure> {
+    let mut agents = Vec::new();
+    for i in 0..count {
+        let mut options = options.clone();
+        options.flags.push(format!("-http-addr={}", address(i, 8500)));
+        match i {
+            0 => options
+                .flags
+                .extend(["-store".to_owned(), format!("-data-dir={}", dir.join("store").display())]),
+            _ => options.flags.push(format!("-join={}", address(0, 7946))),
+        }
+        agents.push(Agent::start(options, i).await?);
+        let read = async || Connection::open(address(i, 8500), 0).await?.call("GET", "/v1/kv/none", "").await;
+        while !read().await.is_ok_and(|response| response.status == 404) {
+            tokio::time::sleep(LOOK_AGAIN).await;
+        }
+    }
+    Ok(agents)
+}
+
+/// A temporary directory, which is removed when it is dropped.
+#[derive(Debug)]
+pub struct Directory(PathBuf);
+
+impl Directory {
+    /// Creates one whose name includes `name`.
+    ///
+    /// # Errors
+    /// It cannot be created.
+    pub fn new(name: &str) -> Result<Directory, Failure> {
+        let path = env::temp_dir().join(format!("tidings-{name}-{}", std::process::id()));
+        fs::create_dir_all(&path).map_err(|error| format!("cannot create {}: {error}", path.display()))?;
+        Ok(Directory(path))
+    }
+
+    /// Where it is.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        // A leftover in the temporary directory does no harm.
+        let _ = fs::remove_dir_all(&self.0);
+    }
 }
 
 /// Waits until every agent takes all of them for alive.

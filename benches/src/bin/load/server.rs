@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use tidings_benches::fleet::{self, Agent, Failure, Options, Process};
+use tidings_benches::fleet::{self, Agent, Directory, Failure, Options, Process};
 use tidings_benches::usage::Usage;
 use tidings_benches::web::Connection;
 
@@ -34,32 +34,22 @@ pub(crate) struct Server {
     _dir: Directory,
 }
 
-struct Directory(PathBuf);
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        // A leftover in the temporary directory does no harm.
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
 impl Server {
     /// Starts the `i`-th server, and waits until its catalog has these service registrations.
     pub(crate) async fn start(program: &Program, i: usize, services: &[String]) -> Result<Server, Failure> {
         let (http, dns) = (fleet::address(i, 8500), fleet::address(i, 8600));
-        let dir = Directory(std::env::temp_dir().join(format!("tidings-load-{}-{i}", std::process::id())));
-        fs::create_dir_all(&dir.0).map_err(|error| format!("cannot create {}: {error}", dir.0.display()))?;
+        let dir = Directory::new(&format!("load-{i}"))?;
         let running = match program {
             Program::Tidings(options) => {
                 let mut options = options.clone();
                 options.flags.splice(..0, [format!("-http-addr={http}"), format!("-dns-addr={dns}")]);
-                options.flags.extend([format!("-data-dir={}", dir.0.display()), "-store".to_owned()]);
+                options.flags.extend([format!("-data-dir={}", dir.path().display()), "-store".to_owned()]);
                 let agent = Agent::start(options, i).await?;
                 register(http, services).await?;
                 Running::Tidings(agent)
             }
             Program::Consul(path) => {
-                let process = start_consul(path, http, &dir.0, services)?;
+                let process = start_consul(path, http, dir.path(), services)?;
                 wait_for_consul(http, services.len()).await?;
                 Running::Consul(process)
             }
