@@ -7,6 +7,7 @@ pub use crate::config::fuzz::{access_rules, configuration};
 pub use crate::consul::fuzz::query as http_query;
 pub use crate::dns::fuzz::question as dns;
 pub use crate::store::backup::archive::fuzz as backup;
+pub use crate::store::forward::frames::fuzz as store_channel;
 use crate::{blued, consul};
 
 /// Fuzzes a request body. The low three bits of the first byte select the endpoint.

@@ -48,3 +48,8 @@ fn backups_are_taken_or_refused() {
 fn rules_are_taken_or_refused() {
     replay("access_rules", fuzz::access_rules);
 }
+
+#[test]
+fn frames_of_a_store_channel_are_taken_or_refused() {
+    replay("store_channel", fuzz::store_channel);
+}

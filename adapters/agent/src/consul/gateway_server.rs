@@ -10,9 +10,9 @@ use tokio::time::{sleep, timeout};
 
 use super::api::ConsulApi;
 use super::dispatch;
-use super::forwarded::WaitLimits;
 use super::remote_dc::local_only_error;
 use super::routes::{self, Crossing};
+use super::store_requests::WaitLimits;
 use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::store::forward::{read_request, write_answer};

@@ -36,6 +36,8 @@ mod routes;
 mod server;
 mod status;
 mod store;
+mod store_channel;
+mod store_requests;
 mod traffic;
 mod unsupported;
 

@@ -30,8 +30,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("serf.members", Gauge, "members", "Members known to this agent, including itself and members that failed or left"),
         ("serf.members.failed", Gauge, "members", "Failed members that have not yet rejoined or been removed"),
         ("serf.member.down", Gauge, "members",
-            "1 for each failed member, which is named by the label `node`. The series without a label counts the failed \
-             members that are not named"),
+            "1 for each failed member, which is named by the label `node`. The unlabeled series counts failed members \
+             beyond the first 20, and those that the token may not read"),
         ("serf.members.left", Gauge, "members", "Members that left and have not yet been reaped"),
         ("serf.member.join", Counter, "changes", "Number of times a member joined or rejoined"),
         ("serf.member.left", Counter, "changes", "Number of times a member left"),
@@ -60,8 +60,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("catalog.services", Gauge, "services", "Services in the catalog"),
         ("catalog.services.unavailable", Gauge, "services", "Services whose instances are all critical"),
         ("catalog.service.down", Gauge, "services",
-            "1 for each service whose instances are all critical, which is named by the label `service`. The series \
-             without a label counts the unavailable services that are not named"),
+            "1 for each service whose instances are all critical, which is named by the label `service`. The \
+             unlabeled series counts unavailable services beyond the first 20, and those that the token may not read"),
         ("catalog.instances", Gauge, "instances",
             "Service instances in the catalog, including the instances that Tidings agents register for their own use"),
         ("catalog.instances.critical", Gauge, "instances", "Service instances that have a critical check or are on a failed node"),
@@ -76,6 +76,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("store.keys", Gauge, "keys",
             "Keys in the store, including internal records such as prepared queries. Reported only by the store host"),
         ("store.sessions", Gauge, "sessions", "Sessions in the store. Reported only by the store host"),
+        ("store.blocking_queries", Gauge, "queries",
+            "Blocking queries that are waiting in the store, from all agents. Reported only by the store host"),
         ("store.data.bytes", Gauge, "bytes",
             "Total size of the keys and values in the store. Reported only by the store host"),
         ("store.log.bytes", Gauge, "bytes", "Size of the store's log on disk. Reported only by the store host"),

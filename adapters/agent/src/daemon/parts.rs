@@ -26,6 +26,7 @@ use crate::operations::Operator;
 use crate::persist::data_dir::{DataDir, QUERIES};
 use crate::persist::{self, DataError, SnapshotMembers};
 use crate::store::etcd::Etcd;
+use crate::store::forward::limits::CHANNELS_MAX;
 use crate::store::local::Local;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
 use crate::util::version;
@@ -81,6 +82,9 @@ impl BoundParts {
         options.requests = sender;
         let requests = MemberRequests { lan, wan, bounds: core.requests.clone() };
         federation::reserve_requests(&mut core.requests, gateway.is_some());
+        if store.id.is_some() {
+            core.requests.open_max = core.requests.open_max.saturating_add(CHANNELS_MAX);
+        }
         writer.spawn(options);
         let checks = registry.is_on().then(|| ProbeQueue::build(options));
         let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());

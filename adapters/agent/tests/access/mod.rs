@@ -10,6 +10,7 @@ mod holders;
 mod matrix;
 mod recorded;
 mod rpc_key;
+mod stale;
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};

@@ -117,6 +117,17 @@ def submit(name: str, identity: str = "") -> None:
     nomad("POST", "jobs", {"Job": nomad("POST", "jobs/parse", {"JobHCL": text, "Canonicalize": True})})
 
 
+def survives_a_store_outage(agents: Cluster, page: str) -> None:
+    agents.store_host.kill()
+    agents.store_host.wait()
+    # A consistent read fails after 7 s, and so would the template's blocking query.
+    assert agents.call("GET", "kv/config/greeting", agent=AGENTS[1])[0] == 500
+    agents.start_agent(0)
+    assert agents.call("PUT", "kv/config/greeting", "back")[0] == 200
+    until("the template follows the key again", lambda: call("GET", page) == (200, "back 5432"))
+    assert "No cluster leader" not in agents.log("nomad")
+
+
 def deploys_a_job(agents: Cluster) -> None:
     assert agents.call("PUT", "kv/config/greeting", "hello")[0] == 200
     assert agents.call("PUT", "agent/service/register", {"Name": "db", "Port": 5432}, AGENTS[2])[0] == 200
@@ -128,6 +139,7 @@ def deploys_a_job(agents: Cluster) -> None:
     until("the rendered template", lambda: call("GET", page) == (200, "hello 5432"))
     assert agents.call("PUT", "kv/config/greeting", "goodbye")[0] == 200
     until("the template follows the key", lambda: call("GET", page) == (200, "goodbye 5432"))
+    survives_a_store_outage(agents, page)
 
     # A directory that the server cannot list makes only the HTTP check fail.
     [local] = agents.folder.glob("nomad/data/alloc/*/server/local")

@@ -69,6 +69,7 @@ class Cluster:
         """`access` defines policies, and turns on ACLs."""
         self.tidings, self.folder, self.has_acls = tidings, folder, access is not None
         (folder / "tidings.hcl").write_text(access or "")
+        self.key = subprocess.check_output([tidings, "keygen"], text=True).strip()
         self.operator = self.create_token("operator", "global-management")
 
     def create_token(self, name: str, policy: str) -> str:
@@ -82,13 +83,17 @@ class Cluster:
         return secret.read_text().strip()
 
     def start(self) -> None:
-        key = subprocess.check_output([self.tidings, "keygen"], text=True).strip()
-        for n, addr in enumerate(AGENTS):
-            flags = [f"-node=n{n}", f"-bind=127.0.0.1:{7946 + n}", f"-rpc-addr=127.0.0.1:{7373 + n}", f"-encrypt={key}",
-                     f"-http-addr={addr}", f"-dns-addr=127.0.0.1:{8600 + n}", f"-data-dir=n{n}", "-log-level=debug",
-                     "-config-file=tidings.hcl", "-retry-join=127.0.0.1:7946" if n else "-store"]
-            self.spawn(f"n{n}", [self.tidings, "agent", *flags])
-            until(f"agent n{n} reaches the store", lambda addr=addr: self.call("GET", "kv/none", agent=addr)[0] == 404)
+        for number in range(len(AGENTS)):
+            self.start_agent(number)
+
+    def start_agent(self, n: int) -> None:
+        flags = [f"-node=n{n}", f"-bind=127.0.0.1:{7946 + n}", f"-rpc-addr=127.0.0.1:{7373 + n}", f"-encrypt={self.key}",
+                 f"-http-addr={AGENTS[n]}", f"-dns-addr=127.0.0.1:{8600 + n}", f"-data-dir=n{n}", "-log-level=debug",
+                 "-config-file=tidings.hcl", "-retry-join=127.0.0.1:7946" if n else "-store"]
+        process = self.spawn(f"n{n}", [self.tidings, "agent", *flags])
+        if n == 0:
+            self.store_host = process
+        until(f"agent n{n} reaches the store", lambda: self.call("GET", "kv/none", agent=AGENTS[n])[0] == 404)
 
     def spawn(self, name: str, command: list[str], variables: dict[str, str] | None = None) -> subprocess.Popen[bytes]:
         environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), **OFFLINE, **(variables or {})}

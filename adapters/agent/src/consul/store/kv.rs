@@ -16,6 +16,7 @@ use crate::consul::api::ConsulApi;
 use crate::consul::authorize::mark_hidden;
 use crate::consul::authorize::store::{self as authorize, Visible};
 use crate::consul::catalog::reading;
+pub(crate) use crate::store::forward::KEYS;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::util::quote::Quoted;
 use crate::web::params::Params;
@@ -24,8 +25,6 @@ use crate::web::request::{Head, Request};
 use crate::web::response::{self, Body, Response};
 use crate::web::{EncodedJson, Limits};
 
-/// The path prefix of all keys.
-pub(crate) const KEYS: &str = "/v1/kv/";
 /// The error for a session ID that is not a UUID.
 pub(crate) const NO_UUID: &str = "failed session lookup: index error: UUID must be 36 characters";
 
@@ -35,6 +34,17 @@ pub(crate) async fn keys(_: &ConsulApi, request: &Request) -> Response {
 }
 
 pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+    let key = key_of(request)?;
+    match request.method {
+        Method::GET => get(api, request, key).await,
+        Method::PUT => put(api, request, key).await,
+        Method::DELETE => delete(api, request, key).await,
+        _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
+    }
+}
+
+/// The key or prefix in the path of a request.
+fn key_of(request: &Request) -> Result<Bytes, Response> {
     let path = request.path.strip_prefix(KEYS).unwrap_or_default();
     if !is_escaped_well(path) {
         return Err(Response::bad(
@@ -42,14 +52,29 @@ pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Response, R
         ));
     }
     if let Some(clean) = hidden(&request.path).and_then(|path| cleaned(&path)) {
-        return Ok(moved(request, clean));
+        return Err(moved(request, clean));
     }
-    let key: Bytes = percent_decode_str(path).collect::<Vec<u8>>().into();
-    match request.method {
-        Method::GET => get(api, request, key).await,
-        Method::PUT => put(api, request, key).await,
-        Method::DELETE => delete(api, request, key).await,
-        _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
+    Ok(percent_decode_str(path).collect::<Vec<u8>>().into())
+}
+
+/// What a blocking read waits for. `None`: the read is going to fail, so it must not wait.
+pub(crate) fn watch_target(request: &Request, caller: &Caller) -> Option<ReadTarget> {
+    request.params.consistency().ok().filter(|_| request.path.starts_with(KEYS) && !caller.is_rejected())?;
+    let (visible, what) = select(&request.params, caller, &key_of(request).ok()?).ok()?;
+    Some(visible.target(what))
+}
+
+/// Authorizes a read, and returns what it asks for.
+fn select(params: &Params, caller: &Caller, key: &Bytes) -> Result<(Visible, ReadTarget), Response> {
+    if params.has("keys") {
+        Ok((Visible::below(caller, key), ReadTarget::Names(key.clone())))
+    } else if params.has("recurse") {
+        Ok((Visible::below(caller, key), ReadTarget::Prefix(key.clone())))
+    } else if key.is_empty() {
+        Err(Response::bad("Missing key name"))
+    } else {
+        caller.require(Level::Read, Resource::Key, key)?;
+        Ok((Visible::All, ReadTarget::Key(key.clone())))
     }
 }
 
@@ -143,22 +168,11 @@ pub(crate) fn with_index(index: u64, list: &impl Serialize) -> Response {
 async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
     let Request { params, caller, .. } = request;
     let (keys, recurse) = (params.has("keys"), params.has("recurse"));
-    if key.is_empty() && !keys && !recurse {
-        return Err(Response::bad("Missing key name"));
+    let (visible, what) = select(params, caller, &key)?;
+    if let Some(cursor) = params.get("page").filter(|_| recurse && !keys) {
+        let answer = page(api, request, visible, key.clone(), cursor).await?;
+        return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
     }
-    let visible = match keys || recurse {
-        true => Visible::below(caller, &key),
-        false => caller.require(Level::Read, Resource::Key, &key).map(|()| Visible::All)?,
-    };
-    let what = match params.get("page") {
-        _ if keys => ReadTarget::Names(key.clone()),
-        Some(cursor) if recurse => {
-            let answer = page(api, request, visible, key.clone(), cursor).await?;
-            return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
-        }
-        _ if recurse => ReadTarget::Prefix(key.clone()),
-        _ => ReadTarget::Key(key.clone()),
-    };
     let ReadResult { index, mut entries, .. } = read_store(api, params, visible.target(what)).await?;
     entries.retain(is_shown);
     visible.retain(caller, &mut entries);

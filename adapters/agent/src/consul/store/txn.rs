@@ -131,6 +131,12 @@ pub(crate) fn uses_catalog(request: &Request) -> bool {
     request.path == "/v1/txn" && read(&request.body).is_ok_and(|parsed| !parsed.registry.is_empty())
 }
 
+/// Whether a request is a transaction that reads values, so that its response can be much larger than the request.
+pub(crate) fn returns_values(request: &Request) -> bool {
+    let reads = |step: &KeyStep| matches!(step.operation, Operation::Get { .. } | Operation::GetTree { .. });
+    request.path == "/v1/txn" && read(&request.body).is_ok_and(|parsed| parsed.keys.iter().any(reads))
+}
+
 /// Forwards the key operations, which are at these positions, to the agent with the store. Returns their results.
 async fn forward_keys(
     api: &ConsulApi,

@@ -1,10 +1,22 @@
 //! Forwards requests to the agent that hosts the store.
 //!
-//! The number of concurrent requests between two agents is bounded. Blocking queries, other reads and writes each have
-//! their own share, so that writes and session renewals never queue behind readers. Identical reads share one request.
+//! | file | purpose |
+//! |---|---|
+//! | `message` | the format of a request and its response |
+//! | `shared` | identical reads share one request |
+//! | `stale`, `last_known` | `?stale` reads while the store is unreachable |
+//! | `send`, `limits` | retries, and the number of requests in flight |
+//! | `link`, `frames` | the one channel that carries the requests |
+//! | `upload` | bodies that exceed a request |
 
+pub(crate) mod frames;
+mod last_known;
+pub(crate) mod limits;
+mod link;
 mod message;
+mod send;
 mod shared;
+mod stale;
 pub(crate) mod upload;
 
 use std::sync::Arc;
@@ -12,24 +24,24 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
-use tidings_core::CommandError;
 use tidings_core::config::Requests;
-use tidings_core::requests::RequestError;
-use tidings_tokio::Error;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 
+use self::last_known::LastKnown;
+use self::limits::Permits;
+use self::link::Link;
 use self::message::is_reading;
 pub(crate) use self::message::{read_answer, read_request, write_answer, write_request, write_request_as};
-use self::shared::{JoinWindow, ReadHandle, SharedReads};
+use self::send::{Kind, Outgoing};
+use self::shared::{ReadHandle, SharedReads};
 use super::announce::mode_of;
 use super::tracker::{Location, StoreState, StoreTracker};
-use super::types::StoreError;
+use super::types::{StoreError, WaitOptions};
 use crate::access::{Credentials, Gate, Identity, Mode};
 use crate::catalog::LiveCatalog;
 use crate::log::{ConditionLog, Log};
 use crate::util::quote::Quoted;
-use crate::web::params::{BlockingQuery, Params, Since};
+use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
@@ -39,6 +51,11 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_millis(6500);
 const PAUSE: Duration = Duration::from_millis(200);
 /// The wait time of a shared blocking query: the maximum that a client may request.
 const WAIT: &str = "10m";
+
+/// The path prefix of all keys.
+pub(crate) const KEYS: &str = "/v1/kv/";
+/// The path prefix of session renewals.
+const RENEW: &str = "/v1/session/renew/";
 
 /// The parameter that names the store for which a request is meant. A host that restarts with an empty disk accepts requests
 /// before gossip has told the other agents about its new store.
@@ -65,20 +82,6 @@ enum ForwardError {
 
 type Reply = Result<Bytes, ForwardError>;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// Retried if its response is lost.
-    Read,
-    /// A blocking query: a lost response also restarts the time-out.
-    WaitingRead,
-    Write,
-}
-
-/// The share of `requests_max` for blocking queries.
-pub(crate) fn waiting_max(requests_max: u16) -> usize {
-    (usize::from(requests_max) * 3 / 4).max(1)
-}
-
 /// Clones share the limits.
 #[derive(Clone)]
 pub(crate) struct Forwarder(Arc<Inner>);
@@ -87,10 +90,10 @@ struct Inner {
     catalog: LiveCatalog,
     tracker: StoreTracker,
     gate: Gate,
-    waiting_max: usize,
-    waiting_permits: Arc<Semaphore>,
-    read_permits: Arc<Semaphore>,
-    write_permits: Arc<Semaphore>,
+    link: Link,
+    permits: Permits,
+    stream_permits: Permits,
+    last_known: LastKnown,
     waiting_reads: SharedReads<Reply>,
     reads: SharedReads<Reply>,
     conditions: ConditionLog,
@@ -105,15 +108,11 @@ impl Forwarder {
         log: Log,
         gate: Gate,
     ) -> Self {
-        let requests_max = bounds.per_member_max.min(bounds.open_max);
-        let waiting_max = waiting_max(requests_max);
-        let others_max = usize::from(requests_max).saturating_sub(waiting_max);
-        let permits = |max: usize| Arc::new(Semaphore::new(max.max(1)));
         Forwarder(Arc::new(Inner {
-            waiting_max,
-            waiting_permits: permits(waiting_max),
-            read_permits: permits(others_max / 2),
-            write_permits: permits(others_max / 2),
+            link: Link::new(catalog.node().clone()),
+            permits: Permits::overall(bounds),
+            stream_permits: Permits::streams(bounds),
+            last_known: LastKnown::default(),
             waiting_reads: SharedReads::default(),
             reads: SharedReads::default(),
             conditions: ConditionLog::new(log, "store"),
@@ -125,12 +124,13 @@ impl Forwarder {
 
     /// Forwards a request if another agent hosts the store. `announces`: this agent hosts one.
     pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
-        let reply = match self.holder(announces, Instant::now() + ACCEPT_TIMEOUT).await {
-            Ok((holder, id)) => {
-                let params = request.params.clone().without(&[STORE_ID]).with(STORE_ID, id);
-                self.forward(&holder, request, &params).await
-            }
-            Err(error) => Err(error),
+        let reply = match if announces { None } else { stale::cache_key(request) } {
+            // Boxed: it would enlarge the future of every request.
+            Some(key) => match Box::pin(self.read_or_recall(request, key)).await {
+                stale::Read::Fresh(reply) => reply,
+                stale::Read::Recalled(response) => return ForwardResult::Forwarded(response),
+            },
+            None => self.ask(announces, request, wait_options(request)).await,
         };
         match reply {
             Ok(bytes) => ForwardResult::Forwarded(read_answer(&bytes).unwrap_or_else(|error| {
@@ -144,6 +144,17 @@ impl Forwarder {
             }
             Err(ForwardError::Failed(error)) => ForwardResult::Forwarded(error.into()),
         }
+    }
+
+    /// Finds the store host, and forwards a request. `since` replaces the parameters of a blocking query.
+    async fn ask(&self, announces: bool, request: &Request, since: Option<WaitOptions>) -> Reply {
+        let (holder, id) = self.holder(announces, Instant::now() + ACCEPT_TIMEOUT).await?;
+        let replaced: &[&str] = match wait_options(request) {
+            Some(_) => &[STORE_ID, "pretty", "index", "wait"],
+            None => &[STORE_ID, "pretty"],
+        };
+        self.forward(&holder, request, &request.params.clone().without(replaced).with(STORE_ID, id), since)
+            .await
     }
 
     /// Explains why the store has not responded.
@@ -195,29 +206,37 @@ impl Forwarder {
     }
 
     /// Sends a request with its credentials only if the other agent authorizes, since they keep clients from sharing reads.
-    async fn forward(&self, holder: &str, request: &Request, params: &Params) -> Reply {
+    async fn forward(
+        &self,
+        holder: &str,
+        request: &Request,
+        params: &Params,
+        since: Option<WaitOptions>,
+    ) -> Reply {
         let has_acls = || mode_of(&self.0.catalog, holder) != Mode::Off;
-        if has_acls() {
+        let had_acls = has_acls();
+        if had_acls {
             self.check_privacy(holder, request)?;
-            return self.read_or_write(request, params).await;
         }
-        let reply = self
-            .read_or_write(&Request { credentials: Credentials::default(), ..request.clone() }, params)
-            .await;
-        if request.method != Method::GET || !has_acls() {
+        let credentials = if had_acls { request.credentials } else { Credentials::default() };
+        if request.method != Method::GET {
+            return self.write(request, params, credentials).await;
+        }
+        let reply = self.read(request, params, credentials, since).await;
+        if had_acls || !has_acls() {
             return reply;
         }
         // It has got rules while the query waited, and has taken the client for anonymous.
         self.check_privacy(holder, request)?;
-        self.read_now(write_request(request, &params.clone().without(&["index", "wait"]))).await
+        self.read_now(request, params, request.credentials).await
     }
 
-    async fn read_or_write(&self, request: &Request, params: &Params) -> Reply {
-        match request.method {
-            Method::GET => self.read(request, params).await,
-            _ if upload::has_parts(request) => self.send_in_parts(request, params).await,
-            _ => self.send(write_request(request, params), Kind::Write, None).await,
+    async fn write(&self, request: &Request, params: &Params, credentials: Credentials) -> Reply {
+        if upload::has_parts(request) {
+            return Box::pin(self.send_in_parts(request, params, credentials)).await;
         }
+        let kind = if request.path.starts_with(RENEW) { Kind::Renewal } else { Kind::Write };
+        self.send(Outgoing::new(request, write_request_as(request, params, credentials), kind), None).await
     }
 
     fn check_privacy(&self, holder: &str, request: &Request) -> Result<(), ForwardError> {
@@ -232,20 +251,22 @@ impl Forwarder {
         Ok(())
     }
 
-    async fn read(&self, request: &Request, params: &Params) -> Reply {
-        let params = params.clone().without(&["pretty"]);
-        let Ok(Some(waiting @ BlockingQuery { since: Since::Index(index), .. })) = params.waiting() else {
-            return self.read_now(write_request(request, &params)).await;
+    async fn read(
+        &self,
+        request: &Request,
+        params: &Params,
+        credentials: Credentials,
+        since: Option<WaitOptions>,
+    ) -> Reply {
+        let Some(WaitOptions { index, end }) = since else {
+            return self.read_now(request, params, credentials).await;
         };
-        let params = params.without(&["index", "wait"]);
-        let now = write_request(request, &params);
         // Clients with one token share it, wherever they are.
-        let shared = Credentials { from: None, ..request.credentials };
-        let later = write_request_as(request, &params.with("index", index).with("wait", WAIT), shared);
-        let joined = match self.0.waiting_reads.join(&later) {
-            Some(joined) => joined,
-            None => self.begin_waiting(later)?,
-        };
+        let shared = Credentials { from: None, ..credentials };
+        let later =
+            write_request_as(request, &params.clone().with("index", index).with("wait", WAIT), shared);
+        let joined =
+            self.join_or_send(&self.0.waiting_reads, Outgoing::new(request, later, Kind::WaitingRead));
         tokio::select! {
             reply = result(&joined) => {
                 // A client that came later may have seen a newer state already.
@@ -253,90 +274,24 @@ impl Forwarder {
                     return reply;
                 }
             }
-            () = sleep_until(waiting.end()) => {}
+            () = sleep_until(end) => {}
         }
         drop(joined);
-        self.read_now(now).await
-    }
-
-    /// Starts a shared blocking query.
-    ///
-    /// # Errors
-    /// There are too many.
-    fn begin_waiting(&self, request: Bytes) -> Result<ReadHandle<Reply>, ForwardError> {
-        let Ok(permit) = Arc::clone(&self.0.waiting_permits).try_acquire_owned() else {
-            let reason = format!(
-                "too many blocking queries: this agent is already forwarding the maximum of {} distinct queries to \
-                 the store host (timings.requests.per_member_max)",
-                self.0.waiting_max
-            );
-            self.0.conditions.on_refusal(&reason);
-            return Err(ForwardError::Failed(StoreError::Busy(reason)));
-        };
-        let (forwarder, body) = (self.clone(), request.clone());
-        Ok(self.0.waiting_reads.begin(request, |joinable| async move {
-            let reply =
-                forwarder.send_permitted(body, Kind::WaitingRead, Instant::now() + ACCEPT_TIMEOUT).await;
-            drop((joinable, permit));
-            reply
-        }))
+        self.read_now(request, params, credentials).await
     }
 
     /// Reads without blocking. Identical reads share the request until it is sent.
-    async fn read_now(&self, request: Bytes) -> Reply {
-        let joined = self.0.reads.join(&request).unwrap_or_else(|| {
-            let (forwarder, body) = (self.clone(), request.clone());
-            self.0.reads.begin(request, |joinable| async move {
-                forwarder.send(body, Kind::Read, Some(joinable)).await
+    async fn read_now(&self, request: &Request, params: &Params, credentials: Credentials) -> Reply {
+        let body = write_request_as(request, params, credentials);
+        result(&self.join_or_send(&self.0.reads, Outgoing::new(request, body, Kind::Read))).await
+    }
+
+    fn join_or_send(&self, reads: &SharedReads<Reply>, request: Outgoing) -> ReadHandle<Reply> {
+        reads.join(&request.body).unwrap_or_else(|| {
+            let forwarder = self.clone();
+            reads.begin(request.body.clone(), |joinable| async move {
+                forwarder.send(request, Some(joinable)).await
             })
-        });
-        result(&joined).await
-    }
-
-    /// Waits for a permit, closes the request to further clients, and sends it.
-    async fn send(&self, body: Bytes, kind: Kind, joinable: Option<JoinWindow<Reply>>) -> Reply {
-        let until = Instant::now() + ACCEPT_TIMEOUT;
-        let permits = if kind == Kind::Write { &self.0.write_permits } else { &self.0.read_permits };
-        let permit: Option<OwnedSemaphorePermit> =
-            timeout_at(until, Arc::clone(permits).acquire_owned()).await.ok().and_then(Result::ok);
-        drop(joinable);
-        if permit.is_none() {
-            return Err(ForwardError::Failed(StoreError::NoLeader));
-        }
-        self.send_permitted(body, kind, until).await
-    }
-
-    /// Sends a request, with retries until the store's host accepts it.
-    async fn send_permitted(&self, body: Bytes, kind: Kind, mut until: Instant) -> Reply {
-        loop {
-            let (holder, _) = self.holder(false, until).await?;
-            let left = until.saturating_duration_since(Instant::now());
-            let error = match self.send_once(&holder, body.clone(), left).await {
-                Ok(bytes) => return Ok(bytes),
-                Err(error) => error,
-            };
-            let is_repeatable = match error {
-                RequestError::NotReached { .. } | RequestError::Refused { .. } => true,
-                RequestError::AnswerLost { .. } => kind != Kind::Write,
-                _ => false,
-            };
-            if kind == Kind::WaitingRead && matches!(error, RequestError::AnswerLost { .. }) {
-                until = Instant::now() + ACCEPT_TIMEOUT;
-            }
-            if !is_repeatable || Instant::now() + PAUSE >= until {
-                return Err(ForwardError::Failed(reason(error, kind)));
-            }
-            sleep(PAUSE).await;
-        }
-    }
-
-    async fn send_once(&self, holder: &str, body: Bytes, within: Duration) -> Result<Bytes, RequestError> {
-        let node = self.0.catalog.node();
-        let answer = async { node.ask_member(holder, body, within).await?.whole().await };
-        answer.await.map_err(|error| match error {
-            Error::Command(CommandError::Request(error)) => error,
-            // This node is stopping, and the request may or may not have arrived.
-            other => RequestError::AnswerLost { member: holder.to_owned(), reason: other.to_string() },
         })
     }
 }
@@ -345,12 +300,8 @@ async fn result(joined: &ReadHandle<Reply>) -> Reply {
     joined.result().await.unwrap_or(Err(ForwardError::Failed(StoreError::NoLeader)))
 }
 
-/// The client's error for a request without a response.
-fn reason(error: RequestError, kind: Kind) -> StoreError {
-    match error {
-        RequestError::NotReached { .. } => StoreError::NoLeader,
-        RequestError::AnswerLost { .. } if kind != Kind::Write => StoreError::NoLeader,
-        RequestError::AnswerLost { .. } => StoreError::Unknown(error.to_string()),
-        other => StoreError::NotTaken(other.to_string()),
-    }
+/// What a request waits for, if it is a blocking query.
+pub(crate) fn wait_options(request: &Request) -> Option<WaitOptions> {
+    let waiting = request.params.waiting().ok().flatten().filter(|_| request.method == Method::GET)?;
+    Some(WaitOptions { index: waiting.index()?, end: waiting.end() })
 }

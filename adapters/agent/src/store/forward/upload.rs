@@ -9,8 +9,9 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::time::{Instant, sleep_until};
 
-use super::message::{read_answer, write_request};
-use super::{ForwardError, Forwarder, Kind, Reply};
+use super::message::{read_answer, write_request_as};
+use super::{ForwardError, Forwarder, Kind, Outgoing, Reply};
+use crate::access::Credentials;
 use crate::store::backup::FILE_BYTES_MAX;
 use crate::store::types::StoreError;
 use crate::util::mutex::lock;
@@ -33,7 +34,12 @@ pub(super) fn has_parts(request: &Request) -> bool {
 
 impl Forwarder {
     /// Returns the response to the last part, or to the first that is refused.
-    pub(super) async fn send_in_parts(&self, request: &Request, params: &Params) -> Reply {
+    pub(super) async fn send_in_parts(
+        &self,
+        request: &Request,
+        params: &Params,
+        credentials: Credentials,
+    ) -> Reply {
         let id =
             uuid::random().map_err(|error| ForwardError::Failed(StoreError::NotTaken(error.to_string())))?;
         let size = request.body.len();
@@ -43,12 +49,12 @@ impl Forwarder {
         loop {
             let end = size.min(offset + PART_BYTES);
             part.body = request.body[offset..end].to_vec();
-            let message = write_request(&part, &params.clone().with("offset", offset));
+            let message = write_request_as(&part, &params.clone().with("offset", offset), credentials);
             if end == size {
-                return self.send(message, Kind::Write, None).await;
+                return self.send(Outgoing::new(request, message, Kind::Write), None).await;
             }
             // It changes no key, and can be repeated like a read.
-            let reply = self.send(message, Kind::Read, None).await?;
+            let reply = self.send(Outgoing::new(request, message, Kind::Read), None).await?;
             if !read_answer(&reply).is_ok_and(|answer| answer.status == StatusCode::ACCEPTED) {
                 return Ok(reply);
             }

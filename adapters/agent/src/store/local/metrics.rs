@@ -20,6 +20,7 @@ impl Local {
         vec![
             Family::gauge(("store.keys", store.len() as u64)),
             Family::gauge(("store.sessions", store.sessions().count() as u64)),
+            Family::gauge(("store.blocking_queries", state.watchers.count as u64)),
             Family::gauge(("store.data.bytes", bytes as u64)),
             Family::gauge(("store.log.bytes", state.disk.log_bytes)),
             Family::single("store.disk_write.seconds", Reading::Histogram(state.disk.writes)),

@@ -110,17 +110,25 @@ impl Local {
         target: ReadTarget,
         since: Option<WaitOptions>,
     ) -> Result<ReadResult, StoreError> {
-        let Some(since) = since else { return Ok(self.shared.lock().read(&target)) };
+        if let Some(since) = since {
+            self.wait(&target, since).await;
+        }
+        Ok(self.shared.lock().read(&target))
+    }
+
+    /// Waits until a target has changed, or the deadline has passed.
+    pub(crate) async fn wait(&self, target: &ReadTarget, since: WaitOptions) {
         loop {
             let (guard, changed) = {
                 let mut state = self.shared.lock();
                 let is_over = since.end <= Instant::now() || state.is_foreign_index(since.index);
-                if is_over || state.index(&target) > since.index {
-                    return Ok(state.read(&target));
+                if is_over || state.index(target) > since.index {
+                    return;
                 }
-                let notifier = state.watchers.watch(&target);
+                state.watchers.count += 1;
+                let notifier = state.watchers.watch(target);
                 // The future receives notifications from now on, not only once it is polled.
-                (WatchGuard { shared: &self.shared, target: &target }, notifier.notified_owned())
+                (WatchGuard { shared: &self.shared, target }, notifier.notified_owned())
             };
             let _ = tokio::time::timeout_at(since.end, changed).await;
             drop(guard);
@@ -231,7 +239,9 @@ struct WatchGuard<'a> {
 
 impl Drop for WatchGuard<'_> {
     fn drop(&mut self) {
-        self.shared.lock().watchers.leave(self.target);
+        let watchers = &mut self.shared.lock().watchers;
+        watchers.count -= 1;
+        watchers.leave(self.target);
     }
 }
 

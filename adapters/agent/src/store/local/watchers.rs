@@ -17,6 +17,8 @@ pub(super) struct Watchers {
     prefixes: BTreeMap<Bytes, Arc<Notify>>,
     session: HashMap<SessionId, Arc<Notify>>,
     sessions: Arc<Notify>,
+    /// Blocking queries that are waiting.
+    pub(super) count: usize,
 }
 
 impl Watchers {

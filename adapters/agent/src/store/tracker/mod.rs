@@ -138,6 +138,11 @@ impl StoreTracker {
         self.0.context.get()?.own_id.as_deref()
     }
 
+    /// The ID of the store that this agent has been using, even if no member announces it anymore.
+    pub(crate) fn used_id(&self) -> Option<String> {
+        lock(&self.0.tracking).saved.memory.used.as_ref().map(|used| used.id.clone())
+    }
+
     /// Whether this agent hosts a store that the cluster may depend on, as opposed to a second one started by mistake.
     pub(crate) fn hosts_needed_store(&self) -> bool {
         self.0.context.get().is_some_and(|context| {

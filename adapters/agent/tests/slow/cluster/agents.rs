@@ -26,6 +26,11 @@ impl Agent {
 
     /// One that is not running yet.
     pub(crate) fn on(host: Host, dir: &Path, name: &str, flags: &[&str]) -> Agent {
+        Agent::of_program(env!("CARGO_BIN_EXE_tidings"), host, dir, name, flags)
+    }
+
+    /// As [`on`](Self::on), with another build of the agent.
+    pub(crate) fn of_program(program: &str, host: Host, dir: &Path, name: &str, flags: &[&str]) -> Agent {
         let (gossip, http) = (host.addr(7946).to_string(), host.addr(8500));
         let words = vec![
             "agent".to_owned(),
@@ -38,7 +43,7 @@ impl Agent {
             "-retry-interval=1s".to_owned(),
         ];
         let fixed = words.len();
-        let server = Server::new(host, dir, env!("CARGO_BIN_EXE_tidings"), words);
+        let server = Server::new(host, dir, program, words);
         let mut agent = Agent { gossip, http, server, fixed };
         agent.with(flags);
         agent

@@ -16,6 +16,17 @@ pub(crate) async fn finds_the_store(agent: &Agent) {
     until_async("the store is found", async || get(agent.http, "/v1/kv/?keys").await.status != 501).await;
 }
 
+/// The value of one of an agent's gauges.
+pub(crate) async fn gauge(agent: &Agent, name: &str) -> usize {
+    let (text, start) = (get(agent.http, "/metrics").await.text(), format!("tidings_{name} "));
+    text.lines().find_map(|line| line.strip_prefix(&start)?.parse().ok()).unwrap()
+}
+
+/// Includes one query of the store host itself, for changes of the prepared queries.
+pub(crate) async fn blocking_queries(store_host: &Agent) -> usize {
+    gauge(store_host, "store_blocking_queries").await
+}
+
 #[track_caller]
 fn assert_unavailable(answer: &Response) {
     assert_eq!(answer.status, 500, "{}", answer.text());
@@ -197,9 +208,9 @@ async fn a_client_that_hangs_up_ends_its_query_at_the_store() {
             tokio::spawn(async move { get(http, &path).await })
         })
         .collect();
-    until_async("all wait at the store", async || sockets(&holder) >= CLIENTS).await;
+    until_async("all wait at the store", async || blocking_queries(&holder).await >= CLIENTS).await;
     clients.iter().for_each(tokio::task::JoinHandle::abort);
-    until_async("none waits any more", async || sockets(&holder) < CLIENTS / 2).await;
+    until_async("none waits any more", async || blocking_queries(&holder).await < CLIENTS / 2).await;
 }
 
 #[tokio::test]

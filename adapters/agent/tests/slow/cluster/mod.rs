@@ -2,9 +2,11 @@
 //! are processes.
 
 pub(crate) mod agents;
+mod channel;
 mod detection;
 mod early;
 mod elsewhere;
 mod reboots;
 mod recorded;
+mod stale;
 mod waiting;

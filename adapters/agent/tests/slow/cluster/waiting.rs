@@ -14,22 +14,19 @@ use super::elsewhere::finds_the_store;
 use super::elsewhere::sockets;
 use crate::support::web::{Response, get, put, request};
 
-/// Requests that one agent may have under way at another one (`timings.requests.per_member_max`).
-const REQUESTS_MAX: usize = 256;
-
-async fn index(http: SocketAddr, key: &str) -> String {
+pub(super) async fn index(http: SocketAddr, key: &str) -> String {
     get(http, &format!("/v1/kv/{key}")).await.headers["x-consul-index"].clone()
 }
 
 /// Writes the keys `0` to `count - 1`, and returns an index that none of them exceeds.
-async fn write_keys(http: SocketAddr, count: usize) -> String {
+pub(super) async fn write_keys(http: SocketAddr, count: usize) -> String {
     for key in 0..count {
         assert_eq!(put(http, &format!("/v1/kv/{key}"), "").await.json(), json!(true));
     }
     index(http, &(count - 1).to_string()).await
 }
 
-fn wait_for(http: SocketAddr, key: &str, index: &str) -> JoinHandle<Response> {
+pub(super) fn wait_for(http: SocketAddr, key: &str, index: &str) -> JoinHandle<Response> {
     let path = format!("/v1/kv/{key}?raw&index={index}&wait=60s");
     tokio::spawn(async move { get(http, &path).await })
 }
@@ -69,14 +66,14 @@ async fn clients_that_wait_for_many_things_leave_room_for_writes() {
     let dir = tempfile::tempdir().unwrap();
     let holder = Agent::start(dir.path(), "holder", &["-store"], &[]);
     let limits = dir.path().join("limits.json");
-    std::fs::write(&limits, r#"{"limits": {"http_max_conns_per_client": 1000}}"#).unwrap();
+    // Allows 100 watches.
+    std::fs::write(&limits, r#"{"timings": {"requests": {"per_member_max": 1}}}"#).unwrap();
     let other = Agent::start(dir.path(), "other", &["-config-file=limits.json"], &[&holder]);
     finds_the_store(&other).await;
     let session = put(other.http, "/v1/session/create", "").await.json();
     let renewal = format!("/v1/session/renew/{}", session["ID"].as_str().unwrap());
-    let index = write_keys(other.http, REQUESTS_MAX).await;
-    let clients: Vec<_> =
-        (0..REQUESTS_MAX).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
+    let index = write_keys(other.http, 110).await;
+    let clients: Vec<_> = (0..110).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
     let refused = "Refusing requests: too many blocking queries: this agent is already forwarding";
     until_async("there are too many", async || other.process().printed().contains(refused)).await;
     let begun = Instant::now();
@@ -102,15 +99,15 @@ async fn clients_that_wait_for_many_things_leave_room_for_writes() {
 #[tokio::test]
 async fn the_agent_with_the_store_keeps_room_for_writes_too() {
     let dir = tempfile::tempdir().unwrap();
-    let timings = r#"{"timings": {"requests": {"open_max": 8, "per_member_max": 8}}}"#;
+    let timings = r#"{"timings": {"requests": {"open_max": 1, "per_member_max": 1}}}"#;
     std::fs::write(dir.path().join("timings.json"), timings).unwrap();
     let holder = Agent::start(dir.path(), "holder", &["-store", "-config-file=timings.json"], &[]);
     // Its own bound is the usual one.
     let other = Agent::start(dir.path(), "other", &[], &[&holder]);
     finds_the_store(&other).await;
-    let index = write_keys(other.http, 10).await;
-    let clients: Vec<_> = (0..10).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
-    // Three quarters of eight may wait.
+    let index = write_keys(other.http, 104).await;
+    let clients: Vec<_> = (0..104).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
+    // A hundred may wait.
     let refused = || clients.iter().filter(|client| client.is_finished()).count();
     until_async("some are refused", async || refused() == 4).await;
     for _ in 0..10 {
@@ -126,6 +123,28 @@ async fn the_agent_with_the_store_keeps_room_for_writes_too() {
             client.abort();
         }
     }
+}
+
+#[tokio::test]
+async fn blocking_queries_on_sessions_use_three_quarters_of_the_streams() {
+    let dir = tempfile::tempdir().unwrap();
+    let timings = r#"{"timings": {"requests": {"open_max": 8, "per_member_max": 8}}}"#;
+    std::fs::write(dir.path().join("timings.json"), timings).unwrap();
+    let holder = Agent::start(dir.path(), "holder", &["-store", "-config-file=timings.json"], &[]);
+    let other = Agent::start(dir.path(), "other", &[], &[&holder]);
+    finds_the_store(&other).await;
+    let (http, index) =
+        (other.http, get(other.http, "/v1/session/list").await.headers["x-consul-index"].clone());
+    let mut clients = tokio::task::JoinSet::new();
+    for node in 0..10 {
+        let path = format!("/v1/session/node/n{node}?index={index}&wait=60s");
+        clients.spawn(async move { get(http, &path).await.status });
+    }
+    for _ in 0..4 {
+        assert_eq!(clients.join_next().await.unwrap().unwrap(), 429);
+    }
+    assert_eq!(put(http, "/v1/session/create", "").await.status, 200);
+    assert_eq!(clients.join_all().await, [200; 6]);
 }
 
 #[tokio::test]

@@ -1,0 +1,223 @@
+//! Answers `?stale` reads of keys from [`LastKnown`](super::last_known::LastKnown) while the store is unreachable
+//! (`adapters/agent/docs/store-reference.md#stale-reads`).
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::last_known::Known;
+use super::message::{read_answer, write_request_as};
+use super::{ForwardError, Forwarder, KEYS, PAUSE, Reply, STORE_ID, wait_options};
+use crate::access::{Caller, Credentials, Level, Resource};
+use crate::store::tracker::StoreState;
+use crate::store::types::{StoreError, WaitOptions};
+use crate::web::params::Params;
+use crate::web::request::Request;
+use crate::web::response::{Body, Response};
+
+/// How long a stale read waits for a store that seems to be unreachable, in case it has just returned.
+const GRACE: Duration = Duration::from_millis(50);
+/// Parameters that do not change what a read returns.
+const NEUTRAL: &[&str] =
+    &["index", "wait", "stale", "max_stale", "consistent", "cached", "pretty", "dc", STORE_ID];
+
+const INDEX: &str = "x-consul-index";
+const KNOWN_LEADER: &str = "x-consul-knownleader";
+const LAST_CONTACT: &str = "x-consul-lastcontact";
+
+pub(super) enum Read {
+    /// The store host's response, or why there is none.
+    Fresh(Reply),
+    Recalled(Response),
+}
+
+/// The key under which the response to a request is kept; `None` unless it is a stale or blocking read of keys. The key
+/// includes the client's token, so a response is only recalled for a token that the store host has authorized.
+pub(super) fn cache_key(request: &Request) -> Option<Bytes> {
+    let params = &request.params;
+    if request.method != Method::GET
+        || !request.path.starts_with(KEYS)
+        || params.has("page")
+        || params.has("hash")
+    {
+        return None;
+    }
+    let (consistency, waiting) = (params.consistency().ok()?, params.waiting().ok()?);
+    (consistency == "stale" || waiting.is_some()).then(|| {
+        let params = Params::parse(&params.clone().without(NEUTRAL).sorted());
+        write_request_as(request, &params, Credentials { from: None, ..request.credentials })
+    })
+}
+
+impl Forwarder {
+    /// Forwards a read that has a [`cache_key`]. A stale read falls back to the last known response.
+    pub(super) async fn read_or_recall(&self, request: &Request, key: Bytes) -> Read {
+        let WaitOptions { index, end } =
+            wait_options(request).unwrap_or(WaitOptions { index: 0, end: Instant::now() });
+        if !request.params.has("stale") {
+            return Read::Fresh(self.read_and_keep(request, &key, index, end).await);
+        }
+        // As with the store, a blocking query waits for a later index, and never gets an earlier one.
+        let due = || {
+            let known = self.known(&key).filter(|known| known.index >= index)?;
+            Some(if known.index > index { Instant::now() } else { end })
+        };
+        let from_store = async {
+            loop {
+                let reply = self.read_and_keep(request, &key, index, end).await;
+                match due().filter(|_| self.is_unreachable(&reply)) {
+                    None => return Read::Fresh(reply),
+                    Some(due) if due > Instant::now() => sleep(PAUSE).await,
+                    Some(_) => {
+                        return self.recall(request, &key, index).map_or(Read::Fresh(reply), Read::Recalled);
+                    }
+                }
+            }
+        };
+        // Spares the client the retries of a request that is bound to fail.
+        let from_cache = async {
+            sleep_until(due().unwrap_or(end).max(Instant::now() + GRACE)).await;
+            while !self.is_away() && !self.0.link.contact().is_lost {
+                sleep(PAUSE).await;
+            }
+            self.recall(request, &key, index)
+        };
+        tokio::select! {
+            biased;
+            read = from_store => read,
+            Some(response) = from_cache => Read::Recalled(response),
+        }
+    }
+
+    /// Forwards a read that blocks until `end` unless `index` is 0, and keeps the response.
+    async fn read_and_keep(&self, request: &Request, key: &Bytes, index: u64, end: Instant) -> Reply {
+        // A client may watch a value that it has not read through this cache.
+        if index == 0 || self.known(key).is_none_or(|known| known.index < index) {
+            let (reply, current) = self.ask_and_keep(request, key, None).await;
+            if index == 0 || current.is_none_or(|current| current > index) {
+                return reply;
+            }
+        }
+        let is_counted = self.0.last_known.start_watch(key, index);
+        let mut watch = is_counted.then(|| Watch { forwarder: self, key, index, was_rejected: false });
+        let (reply, current) = self.ask_and_keep(request, key, Some(WaitOptions { index, end })).await;
+        if let Some(watch) = &mut watch {
+            watch.was_rejected = current.is_none() && !self.is_unreachable(&reply);
+        }
+        reply
+    }
+
+    /// Also returns the index of a successful read.
+    async fn ask_and_keep(
+        &self,
+        request: &Request,
+        key: &Bytes,
+        since: Option<WaitOptions>,
+    ) -> (Reply, Option<u64>) {
+        let (store_id, sent) = (self.0.tracker.location().id, Instant::now());
+        let reply = self.ask(false, request, since).await;
+        let Ok(bytes) = &reply else { return (reply, None) };
+        let Ok(response) = read_answer(bytes) else { return (reply, None) };
+        let header = response.headers.iter().find(|(name, _)| name == INDEX);
+        let index = header.and_then(|(_, index)| index.to_str().ok()?.parse().ok());
+        match (response.status, index, store_id.or_else(|| self.0.tracker.location().id)) {
+            (StatusCode::OK | StatusCode::NOT_FOUND, Some(index), Some(store_id)) => {
+                self.0.last_known.put(
+                    &store_id,
+                    key,
+                    Known { response: bytes.clone(), index, confirmed: Instant::now() },
+                    sent,
+                );
+                return (reply, Some(index));
+            }
+            (StatusCode::FORBIDDEN, ..) => self.0.last_known.remove(key),
+            _ => {}
+        }
+        (reply, None)
+    }
+
+    fn is_unreachable(&self, reply: &Reply) -> bool {
+        matches!(reply, Err(ForwardError::Failed(error)) if *error == StoreError::NoLeader || self.is_away())
+    }
+
+    fn is_away(&self) -> bool {
+        matches!(self.0.tracker.state(), StoreState::Away(_))
+    }
+
+    /// The last known response, unless the store was removed or there is doubt about which store is the right one.
+    fn known(&self, key: &Bytes) -> Option<Known> {
+        let location = self.0.tracker.location();
+        location.state.host()?;
+        let store_id = location.id.or_else(|| self.0.tracker.used_id())?;
+        self.0.last_known.get(&store_id, key, self.0.link.contact().span)
+    }
+
+    /// The last known response, if it is recent enough and this agent's rules allow the client to read all of it.
+    fn recall(&self, request: &Request, key: &Bytes, index: u64) -> Option<Response> {
+        let known = self.known(key).filter(|known| known.index >= index)?;
+        let age = known.confirmed.elapsed();
+        let mut response = read_answer(&known.response).ok()?;
+        let caller = self.0.gate.identify(request.credentials);
+        if request.params.max_stale().is_some_and(|max| age > max) || !may_read(&caller, request, &response) {
+            return None;
+        }
+        let what = format_args!("GET {}", request.path);
+        caller.record(what, format_args!(" (stale)"), false, &response.status.as_u16());
+        response.headers.retain(|(name, _)| name != KNOWN_LEADER && name != LAST_CONTACT);
+        Some(response.with(KNOWN_LEADER, "false").with(LAST_CONTACT, age.as_millis().max(1)))
+    }
+}
+
+/// Counts as a watch of a cached response while it exists.
+struct Watch<'a> {
+    forwarder: &'a Forwarder,
+    key: &'a Bytes,
+    index: u64,
+    /// It ended with an error such as 429, so the store host would not have reported a change.
+    was_rejected: bool,
+}
+
+impl Drop for Watch<'_> {
+    fn drop(&mut self) {
+        let inner = &self.forwarder.0;
+        inner.last_known.end_watch(
+            self.key,
+            self.index,
+            inner.link.contact().span.filter(|_| !self.was_rejected),
+        );
+    }
+}
+
+fn may_read(caller: &Caller, request: &Request, response: &Response) -> bool {
+    #[derive(Deserialize)]
+    struct Entry {
+        #[serde(rename = "Key")]
+        key: String,
+    }
+    let params = &request.params;
+    if caller.is_rejected() {
+        return false;
+    }
+    if !params.has("keys") && !params.has("recurse") {
+        let key: Vec<u8> = percent_decode_str(&request.path[KEYS.len()..]).collect();
+        return caller.sees(Resource::Key, key);
+    }
+    let Body::Written(json) = &response.body else { return matches!(response.body, Body::Empty) };
+    if !params.has("keys") {
+        let entries = serde_json::from_slice::<Vec<Entry>>(json.plain());
+        return entries
+            .is_ok_and(|entries| entries.iter().all(|entry| caller.sees(Resource::Key, &entry.key)));
+    }
+    // A name that ends with the separator stands for the keys below it.
+    let is_folder =
+        |name: &str| params.non_empty("separator").is_some_and(|separator| name.ends_with(separator));
+    let sees = |name: &String| {
+        is_folder(name) && caller.may_any(Level::Read, Resource::Key, name)
+            || caller.sees(Resource::Key, name)
+    };
+    serde_json::from_slice::<Vec<String>>(json.plain()).is_ok_and(|names| names.iter().all(sees))
+}
