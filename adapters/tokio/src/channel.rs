@@ -56,8 +56,7 @@ impl MemberChannel {
         MemberChannel { request, credit: 0, unconfirmed: 0 }
     }
 
-    /// Waits for a sign of life, and returns the part that came with it, if any. [`credit`](Self::credit) may have grown.
-    /// Cancel safe.
+    /// Waits for the next part, credit or keep-alive. Only a part is returned. Cancel safe.
     ///
     /// # Errors
     /// Why the channel has ended.

@@ -105,7 +105,7 @@ impl KvClient {
                 KvClient::Http(connection, format!("/v1/kv/bench/{number}"))
             }
             Endpoint::Etcd(addr) => {
-                let config = EtcdConfig::new(&addr.to_string(), &EtcdSettings::default())?;
+                let config = EtcdConfig::new(&format!("etcd://{addr}"), &EtcdSettings::default())?;
                 KvClient::Etcd(Client::new(config, |_| {}), format!("bench/{number}"))
             }
         })
