@@ -128,11 +128,7 @@ impl CommonOptions {
         if let Some((path, Err(error))) =
             ca.as_ref().filter(|_| server.uses_tls).map(|path| (path, fs::File::open(path)))
         {
-            return Err(Failure::Line(format!(
-                "Error reading the CA file {}: {}",
-                path.display(),
-                reason(&error)
-            )));
+            return Err(Failure::Line(format!("Error: tls: open {}: {}", path.display(), reason(&error))));
         }
         let security = server.uses_tls.then_some(Security { ca, identity: None });
         let client = Client::new(server.addr, security, response_max);
