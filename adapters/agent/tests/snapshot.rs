@@ -151,6 +151,8 @@ fn an_agent_that_left_rejoins_only_if_configured() {
         let first: Vec<&str> = flags.iter().copied().chain([&*join]).collect();
         let b = agent(dir.path(), "b", "127.0.0.1:0", &first);
         written(&dir.path().join("b.snap"), &format!("alive: a {a_addr}"));
+        // The snapshot is written during the join, which a signal would abort.
+        b.wait_for("Log data will now stream", 1);
         b.signal("INT");
         let (status, printed) = b.end();
         assert_eq!(status, Some(0), "{printed}");
