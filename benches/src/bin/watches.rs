@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 const STEPS: usize = 4;
 const CHANGES: usize = 100;
 const TIME_MAX: Duration = Duration::from_secs(600);
+const REPORT_TIME: Duration = Duration::from_secs(30);
 const READY: &str = "ready";
 
 fn main() -> ExitCode {
@@ -25,7 +26,9 @@ fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     match &words[..] {
         [flag, agent, parent, keys @ ..] if flag == "--client" => {
-            fleet::measure_with(keys.to_vec(), TIME_MAX, &[0, 0], async |Options { numbers, .. }| {
+            // A client starts no agent, so it must not look for one next to this program.
+            let words = keys.iter().cloned().chain(["--agent".to_owned(), String::new()]);
+            fleet::measure_with(words, TIME_MAX, &[0, 0], async |Options { numbers, .. }| {
                 watch(agent.parse().map_err(text)?, parent, numbers[0]..numbers[1]).await
             })
         }
@@ -82,7 +85,8 @@ async fn write(connection: &mut Connection, key: usize, value: usize) -> Result<
 /// Waits for the next report of a client process.
 async fn expect(reports: &UdpSocket, expected: &str) -> Result<(), Failure> {
     let mut buffer = [0; 1024];
-    let len = reports.recv(&mut buffer).await.map_err(text)?;
+    let received = tokio::time::timeout(REPORT_TIME, reports.recv(&mut buffer)).await;
+    let len = received.map_err(|_| format!("no client has reported {expected:?}"))?.map_err(text)?;
     let report = String::from_utf8_lossy(&buffer[..len]);
     if report == expected {
         Ok(())
