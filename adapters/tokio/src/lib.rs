@@ -76,7 +76,6 @@
 mod accept;
 mod actor;
 mod bind;
-mod channel;
 mod checks;
 mod clock;
 mod completion;
@@ -103,8 +102,6 @@ mod task;
 mod udp;
 
 pub use crate::actor::ActorHandle;
-#[doc(hidden)]
-pub use crate::channel::MemberChannel;
 pub use crate::checks::{CheckReply, CheckRequest};
 pub use crate::error::{Error, SpawnError};
 pub use crate::events::{Events, Notice, QueryItem, QueryStream};
@@ -112,6 +109,8 @@ pub use crate::handle::{Handle, Joined};
 pub use crate::metrics::SocketMetrics;
 pub use crate::options::Options;
 pub use crate::persist::{PersistReply, PersistRequest};
+#[doc(hidden)]
+pub use crate::requests::MemberChannel;
 pub use crate::requests::{MemberAnswer, MemberReply, MemberRequest};
 pub use crate::spawn::{actor, node};
 #[cfg(feature = "rt")]

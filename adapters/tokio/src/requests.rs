@@ -1,5 +1,7 @@
 //! Requests between the applications of two members, with streamed answers.
 
+mod channel;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -8,7 +10,7 @@ use tidings_core::CommandError;
 use tidings_core::requests::{RequestCommand, RequestEvent, RequestId};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::channel::MemberChannel;
+pub use self::channel::MemberChannel;
 use crate::completion::Completion;
 use crate::error::Error;
 
@@ -78,9 +80,9 @@ impl Drop for MemberReply {
 /// The streamed answer of another member. Dropping it cancels the request.
 #[derive(Debug)]
 pub struct MemberAnswer {
-    pub(crate) id: RequestId,
-    pub(crate) events: mpsc::UnboundedReceiver<RequestEvent>,
-    pub(crate) completions: mpsc::UnboundedSender<Completion>,
+    id: RequestId,
+    events: mpsc::UnboundedReceiver<RequestEvent>,
+    completions: mpsc::UnboundedSender<Completion>,
     over: bool,
 }
 

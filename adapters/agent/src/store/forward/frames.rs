@@ -18,6 +18,8 @@ use tidings_core::Malformed;
 use tidings_core::requests::{CHANNEL_WRITE_MAX, REQUEST_MAX};
 use tidings_tokio::MemberChannel;
 
+use super::message::{read_answer, read_request};
+
 /// The path of the request that opens a channel. An incompatible format needs a new path.
 pub(crate) const CHANNEL_PATH: &str = "/member/store/channel/1";
 /// Maximum bytes of a chunk.
@@ -214,7 +216,7 @@ pub fn fuzz(mut part: &[u8]) {
     let mut bodies = HashMap::new();
     while let Ok(Some(message)) = inbox.next(&mut part) {
         if let Message::Body(id, body) = message {
-            let _ = (super::read_request(&body, ""), super::read_answer(&body));
+            let _ = (read_request(&body, ""), read_answer(&body));
             bodies.insert(id, body);
         }
     }

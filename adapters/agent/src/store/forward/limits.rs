@@ -3,8 +3,6 @@
 use tidings_core::config::Requests;
 use tokio::sync::Semaphore;
 
-use super::Kind;
-
 /// Agents that can have a channel to the store host at the same time.
 pub(crate) const CHANNELS_MAX: u16 = 4096;
 /// Reads, writes and renewals that an agent has in flight, of each kind. Further ones wait.
@@ -23,6 +21,24 @@ pub(crate) fn watches_max(requests_max: u16) -> usize {
 /// How many watches a request counts as, so that long keys cannot multiply the memory that the limit allows.
 pub(crate) fn watch_weight(request: &[u8]) -> u32 {
     1 + (request.len() >> 10) as u32
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Retried if its response is lost.
+    Read,
+    /// A blocking query: a lost response also restarts the timeout.
+    WaitingRead,
+    /// Never sent again once the store host may have received it.
+    Write,
+    /// Renews a session. It is as urgent as a write, and as safe to repeat as a read.
+    Renewal,
+}
+
+impl Kind {
+    pub(super) const fn is_read(self) -> bool {
+        matches!(self, Kind::Read | Kind::WaitingRead)
+    }
 }
 
 /// Each kind of request has its own permits, so that writes and renewals never queue behind readers.

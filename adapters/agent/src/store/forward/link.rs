@@ -15,8 +15,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use super::frames::{CHANNEL_PATH, Direction, Inbox, Message, Outbox, Priority};
-use super::message::write_request;
-use super::{Kind, STORE_ID};
+use super::limits::Kind;
+use super::message::{STORE_ID, write_request};
 use crate::util::mutex::lock;
 use crate::web::params::Params;
 use crate::web::request::Request;

@@ -11,6 +11,10 @@ use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::{self, Body, Response};
 
+/// The parameter that names the store for which a request is meant. A host that restarts with an empty disk accepts requests
+/// before gossip has told the other agents about its new store.
+pub(crate) const STORE_ID: &str = "store-id";
+
 /// The last three are left out if they are empty.
 const REQUEST: &[&str] = &["Body", "Method", "Path", "Query", "Text", "Proof", "From", "DNS"];
 const ANSWER: &[&str] = &["Body", "Headers", "Kind", "Status"];

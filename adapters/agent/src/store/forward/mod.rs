@@ -28,11 +28,13 @@ use tidings_core::config::Requests;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::last_known::LastKnown;
-use self::limits::Permits;
+use self::limits::{Kind, Permits};
 use self::link::Link;
 use self::message::is_reading;
-pub(crate) use self::message::{read_answer, read_request, write_answer, write_request, write_request_as};
-use self::send::{Kind, Outgoing};
+pub(crate) use self::message::{
+    STORE_ID, read_answer, read_request, write_answer, write_request, write_request_as,
+};
+use self::send::Outgoing;
 use self::shared::{ReadHandle, SharedReads};
 use super::announce::mode_of;
 use super::tracker::{Location, StoreState, StoreTracker};
@@ -56,10 +58,6 @@ const WAIT: &str = "10m";
 pub(crate) const KEYS: &str = "/v1/kv/";
 /// The path prefix of session renewals.
 const RENEW: &str = "/v1/session/renew/";
-
-/// The parameter that names the store for which a request is meant. A host that restarts with an empty disk accepts requests
-/// before gossip has told the other agents about its new store.
-pub(crate) const STORE_ID: &str = "store-id";
 
 pub(crate) enum ForwardResult {
     /// This agent hosts the store.

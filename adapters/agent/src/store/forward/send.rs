@@ -6,31 +6,13 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::frames::CHUNK;
-use super::limits::{Permits, watch_weight};
+use super::limits::{Kind, Permits, watch_weight};
 use super::link::request_error;
 use super::shared::JoinWindow;
 use super::upload::SNAPSHOT;
 use super::{ACCEPT_TIMEOUT, ForwardError, Forwarder, KEYS, PAUSE, Reply};
 use crate::store::types::StoreError;
 use crate::web::request::Request;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// Retried if its response is lost.
-    Read,
-    /// A blocking query: a lost response also restarts the timeout.
-    WaitingRead,
-    /// Never sent again once the store host may have received it.
-    Write,
-    /// Renews a session. It is as urgent as a write, and as safe to repeat as a read.
-    Renewal,
-}
-
-impl Kind {
-    pub(super) const fn is_read(self) -> bool {
-        matches!(self, Kind::Read | Kind::WaitingRead)
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(super) struct Outgoing {

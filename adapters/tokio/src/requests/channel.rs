@@ -7,10 +7,10 @@ use tidings_core::requests::{RequestCommand, RequestError, RequestEvent};
 use tidings_core::{Command, CommandError, Reply};
 use tokio::sync::oneshot;
 
+use super::MemberAnswer;
 use crate::completion::Completion;
 use crate::error::Error;
 use crate::handle::Handle;
-use crate::requests::MemberAnswer;
 
 /// One end of a channel. Dropping it closes the channel.
 #[doc(hidden)]
@@ -52,7 +52,7 @@ impl Handle {
 }
 
 impl MemberChannel {
-    pub(crate) const fn new(request: MemberAnswer) -> MemberChannel {
+    pub(super) const fn new(request: MemberAnswer) -> MemberChannel {
         MemberChannel { request, credit: 0, unconfirmed: 0 }
     }
 
