@@ -1,7 +1,7 @@
 //! Advice for unknown keys and flags, which Serf's error texts only name.
 
 use super::consul;
-use crate::config::Flags;
+use super::flags::Flags;
 use crate::config::settings::row;
 use crate::util::quote::EscapedText;
 use crate::util::spelling::{did_you_mean, nearest};
