@@ -1,7 +1,7 @@
 //! Chooses the IP version and the address that an agent uses, when it starts.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use tidings_core::Restored;
@@ -184,4 +184,12 @@ pub(super) fn explain(config: &AgentConfig, addr: SocketAddr, log: &Log) {
             log.warn("agent", format_args!("'{key}' is {server}, but this host has only IPv6; {advice}"));
         }
     }
+}
+
+/// Replaces a wildcard address with the loopback address.
+pub(super) fn reachable(mut addr: SocketAddr) -> SocketAddr {
+    if addr.ip().is_unspecified() {
+        addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+    }
+    addr
 }

@@ -3,8 +3,9 @@
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 
-use super::{Agent, reachable};
+use super::address::reachable;
 use crate::config::{AgentConfig, HttpConfig};
+use crate::daemon::Agent;
 use crate::log::{Console, Format, Level};
 use crate::util::quote::EscapedText;
 use crate::util::version;

@@ -7,7 +7,6 @@ mod second;
 
 use std::ffi::OsString;
 use std::fmt::Display;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use tidings_core::CommandError;
@@ -225,12 +224,4 @@ fn check_start_join(settings: &Settings) -> Result<(), StartError> {
 /// Waits for a signal that ends the agent.
 async fn termination(signals: &mut Signals) {
     while !matches!(signals.next().await, AgentSignal::Interrupt | AgentSignal::Terminate) {}
-}
-
-/// Replaces a wildcard address with the loopback address.
-fn reachable(mut addr: SocketAddr) -> SocketAddr {
-    if addr.ip().is_unspecified() {
-        addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
-    }
-    addr
 }

@@ -3,8 +3,9 @@
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
-use super::{StartError, reachable};
+use super::address::reachable;
 use crate::config::{AgentConfig, Flags, HttpConfig};
+use crate::daemon::error::StartError;
 use crate::util::listen;
 
 /// How far above the configured ports free ones are searched.
