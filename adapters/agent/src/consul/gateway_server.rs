@@ -19,16 +19,11 @@ use crate::store::forward::{read_request, write_answer};
 use crate::util::unix_time;
 use crate::web::params;
 use crate::web::request::Request;
-use crate::web::response::Response;
+use crate::web::response::{INDEX, KNOWN_LEADER, LAST_CONTACT, Response};
 
 /// Headers that differ between two equal answers. The client's agent sets its own.
-const VOLATILE: [&str; 5] = [
-    "x-consul-index",
-    "x-consul-knownleader",
-    "x-consul-lastcontact",
-    "x-consul-effective-consistency",
-    "x-tidings-time",
-];
+const VOLATILE: [&str; 5] =
+    [INDEX, KNOWN_LEADER, LAST_CONTACT, "x-consul-effective-consistency", "x-tidings-time"];
 
 pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request: MemberRequest) {
     let MemberRequest { from, body, mut reply, .. } = request;

@@ -17,7 +17,7 @@ use crate::store::forward::read_answer;
 use crate::util::unix_time;
 use crate::web::params::{MAX_AGE, Params};
 use crate::web::request::Request;
-use crate::web::response::{Body, Response};
+use crate::web::response::{Body, INDEX, KNOWN_LEADER, LAST_CONTACT, Response};
 
 /// Parameters that do not change a copy.
 const LOCAL_PARAMS: &[&str] = &[
@@ -114,9 +114,9 @@ pub(super) async fn copied(
     let mut answer = decoded(api, request, datacenter, &body)?;
     if let Some(index) = index {
         answer = answer
-            .with("x-consul-index", index)
-            .with("x-consul-knownleader", age.is_zero())
-            .with("x-consul-lastcontact", age.as_millis())
+            .with(INDEX, index)
+            .with(KNOWN_LEADER, age.is_zero())
+            .with(LAST_CONTACT, age.as_millis())
             .with("x-consul-effective-consistency", consistency);
     }
     if request.path == OVERVIEW {

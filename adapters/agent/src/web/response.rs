@@ -17,6 +17,12 @@ use crate::log::Line;
 pub(crate) const REFUSED_BY: &str = "x-tidings-refused-by";
 /// The header that names the store host in a response to `?store-host`.
 pub(crate) const STORE_HOST: &str = "x-tidings-store-host";
+/// The header with the index for the next blocking query.
+pub(crate) const INDEX: &str = "x-consul-index";
+/// The header that is `false` if a response may be outdated.
+pub(crate) const KNOWN_LEADER: &str = "x-consul-knownleader";
+/// The header with the age of a response, in milliseconds.
+pub(crate) const LAST_CONTACT: &str = "x-consul-lastcontact";
 
 /// Why serialising a response cannot fail.
 pub(crate) const WRITABLE: &str = "all keys of answers are texts";

@@ -15,10 +15,8 @@ use crate::filter::{Filter, schema};
 use crate::lookup::remote::TRANSLATE;
 use crate::web::EncodedJson;
 use crate::web::params::Params;
-use crate::web::response::{Body, Response, WRITABLE};
-
-/// The header with the index of the last change to the result.
-pub(crate) const INDEX: &str = "x-consul-index";
+pub(crate) use crate::web::response::INDEX;
+use crate::web::response::{Body, KNOWN_LEADER, LAST_CONTACT, Response, WRITABLE};
 
 /// Delay for a request with another agent's index. Without it, a client behind a load balancer would busy-loop.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -79,10 +77,7 @@ pub(crate) fn with_headers((index, json): Read, consistency: &str) -> Response {
 
 /// A response that carries the catalog's index.
 pub(crate) fn state(index: u64, body: Body) -> Response {
-    Response::new(StatusCode::OK, body)
-        .with(INDEX, index)
-        .with("x-consul-knownleader", "true")
-        .with("x-consul-lastcontact", "0")
+    Response::new(StatusCode::OK, body).with(INDEX, index).with(KNOWN_LEADER, "true").with(LAST_CONTACT, "0")
 }
 
 /// A response body with the fields that Consul adds to the results of prepared queries and read-only transactions.

@@ -17,17 +17,13 @@ use crate::store::tracker::StoreState;
 use crate::store::types::{StoreError, WaitOptions};
 use crate::web::params::Params;
 use crate::web::request::Request;
-use crate::web::response::{Body, Response};
+use crate::web::response::{Body, INDEX, KNOWN_LEADER, LAST_CONTACT, Response};
 
 /// How long a stale read waits for a store that seems to be unreachable, in case it has just returned.
 const GRACE: Duration = Duration::from_millis(50);
 /// Parameters that do not change what a read returns.
 const NEUTRAL: &[&str] =
     &["index", "wait", "stale", "max_stale", "consistent", "cached", "pretty", "dc", STORE_ID];
-
-const INDEX: &str = "x-consul-index";
-const KNOWN_LEADER: &str = "x-consul-knownleader";
-const LAST_CONTACT: &str = "x-consul-lastcontact";
 
 pub(super) enum Read {
     /// The store host's response, or why there is none.
