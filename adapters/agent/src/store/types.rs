@@ -1,6 +1,7 @@
 //! The reads, limits and errors that all store backends have in common.
 
 use crate::util::unix_time;
+use crate::web::params::BlockingQuery;
 use bytes::Bytes;
 use thiserror::Error;
 use tidings_core::Time;
@@ -70,6 +71,13 @@ pub(crate) struct WaitOptions {
     pub(crate) index: u64,
     /// The deadline, at which the query returns even without a change.
     pub(crate) end: Instant,
+}
+
+impl WaitOptions {
+    /// Starts the clock of a blocking query. `None` if it waits on a hash, which the store does not support.
+    pub(crate) fn of(query: &BlockingQuery) -> Option<WaitOptions> {
+        Some(WaitOptions { index: query.index()?, end: query.end() })
+    }
 }
 
 /// A failed request. Clients get the message with status 500.

@@ -156,7 +156,7 @@ pub(crate) async fn read_store(
     let stale =
         params.consistency().map_err(Response::bad)? == "stale" && params.non_empty("max_stale").is_none();
     let waiting = params.waiting().map_err(Response::bad)?;
-    let since = waiting.and_then(|waiting| Some(WaitOptions { index: waiting.index()?, end: waiting.end() }));
+    let since = waiting.as_ref().and_then(WaitOptions::of);
     Ok(api.store_backend()?.read(what, since, stale).await?)
 }
 

@@ -43,7 +43,7 @@ use crate::access::{Credentials, Gate, Identity, Mode};
 use crate::catalog::LiveCatalog;
 use crate::log::{ConditionLog, Log};
 use crate::util::quote::Quoted;
-use crate::web::params::Params;
+use crate::web::params::{BlockingQuery, Params};
 use crate::web::request::Request;
 use crate::web::response::Response;
 
@@ -147,7 +147,7 @@ impl Forwarder {
     /// Finds the store host, and forwards a request. `since` replaces the parameters of a blocking query.
     async fn ask(&self, announces: bool, request: &Request, since: Option<WaitOptions>) -> Reply {
         let (holder, id) = self.holder(announces, Instant::now() + ACCEPT_TIMEOUT).await?;
-        let replaced: &[&str] = match wait_options(request) {
+        let replaced: &[&str] = match blocking_query(request).and_then(|query| query.index()) {
             Some(_) => &[STORE_ID, "pretty", "index", "wait"],
             None => &[STORE_ID, "pretty"],
         };
@@ -300,6 +300,9 @@ async fn result(joined: &ReadHandle<Reply>) -> Reply {
 
 /// What a request waits for, if it is a blocking query.
 pub(crate) fn wait_options(request: &Request) -> Option<WaitOptions> {
-    let waiting = request.params.waiting().ok().flatten().filter(|_| request.method == Method::GET)?;
-    Some(WaitOptions { index: waiting.index()?, end: waiting.end() })
+    WaitOptions::of(&blocking_query(request)?)
+}
+
+fn blocking_query(request: &Request) -> Option<BlockingQuery> {
+    request.params.waiting().ok().flatten().filter(|_| request.method == Method::GET)
 }
