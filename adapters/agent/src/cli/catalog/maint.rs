@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use clap::Parser;
+use serde::Deserialize;
 use serde_json::Value;
 use tidings_client::consul::Check;
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
@@ -77,6 +78,13 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     format.print(terminal, &true, || confirmation)
 }
 
+/// The field of a maintenance check that holds the reason. The client library's [`Check`] does not have it.
+#[derive(Deserialize)]
+struct Reason {
+    #[serde(rename = "Notes", default)]
+    notes: String,
+}
+
 /// Prints the agent's maintenance checks.
 async fn list(client: &HttpClient, format: Format, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let mut checks: BTreeMap<String, Value> = client.get_as("/v1/agent/checks").await?;
@@ -86,7 +94,8 @@ async fn list(client: &HttpClient, format: Format, terminal: &mut Terminal<'_>) 
     }
     for json in checks.values() {
         let check: Check = typed(json)?;
-        let reason = EscapedText(json["Notes"].as_str().unwrap_or_default());
+        let Reason { notes } = typed(json)?;
+        let reason = EscapedText(&notes);
         let subject = if check.id == NODE_MAINTENANCE {
             format!("Node:\n  Name:   {}", EscapedText(&check.node))
         } else {
