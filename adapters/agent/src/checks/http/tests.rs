@@ -59,16 +59,12 @@ async fn server() -> SocketAddr {
 }
 
 async fn get(url: &str) -> Outcome {
-    let request = Request {
-        url,
-        method: "",
-        header: &[],
-        body: "",
-        trust: Trust::System,
-        server_name: "",
-        redirects: true,
-    };
+    let request = plain_get(url);
     probe(&request, LONG, 4096).await
+}
+
+const fn plain_get(url: &str) -> Request<'_> {
+    Request { url, method: "", header: &[], body: "", trust: Trust::System, server_name: "", redirects: true }
 }
 
 #[tokio::test]
@@ -111,15 +107,7 @@ async fn credentials_are_sent_only_to_the_host_of_the_url() {
         assert_eq!(output.contains(credentials), is_sent, "{path}: {output}");
         let header = [("Authorization".into(), vec!["Bearer x".into()])];
         let url = format!("http://u:p%40ss@{addr}/{path}");
-        let request = Request {
-            url: &url,
-            method: "",
-            header: &header,
-            body: "",
-            trust: Trust::System,
-            server_name: "",
-            redirects: true,
-        };
+        let request = Request { header: &header, ..plain_get(&url) };
         let output = probe(&request, LONG, 4096).await.output;
         assert!(!output.contains(credentials), "{path}: {output}");
         assert_eq!(output.contains("Authorization: Bearer x"), is_sent, "{path}: {output}");
@@ -131,15 +119,7 @@ async fn a_request_is_sent_as_it_was_registered() {
     let addr = server().await;
     let url = format!("http://{addr}/echo?x=1");
     let header = [("X-A".into(), vec!["1".into(), "2".into()]), ("Host".into(), vec!["h.example".into()])];
-    let request = Request {
-        url: &url,
-        method: "POST",
-        header: &header,
-        body: "hello",
-        trust: Trust::System,
-        server_name: "",
-        redirects: true,
-    };
+    let request = Request { method: "POST", header: &header, body: "hello", ..plain_get(&url) };
     let output = probe(&request, LONG, 4096).await.output;
     for part in [
         "HTTP POST",
@@ -228,15 +208,7 @@ fn passwords_are_not_shown() {
 #[tokio::test]
 async fn a_redirect_that_is_not_followed_counts_itself() {
     let url = format!("http://{}/to", server().await);
-    let request = Request {
-        url: &url,
-        method: "",
-        header: &[],
-        body: "",
-        trust: Trust::System,
-        server_name: "",
-        redirects: false,
-    };
+    let request = Request { redirects: false, ..plain_get(&url) };
     let outcome = probe(&request, LONG, 100).await;
     assert!(outcome.status == Health::Critical && outcome.output.contains("302 Found"), "{outcome:?}");
 }
@@ -245,15 +217,7 @@ async fn a_redirect_that_is_not_followed_counts_itself() {
 async fn what_is_read_of_an_answer_is_bounded() {
     let addr = server().await;
     let url = format!("http://{addr}/big");
-    let request = Request {
-        url: &url,
-        method: "",
-        header: &[],
-        body: "",
-        trust: Trust::System,
-        server_name: "",
-        redirects: true,
-    };
+    let request = plain_get(&url);
     let outcome = probe(&request, LONG, 100).await;
     let expected = format!("HTTP GET {url}: 200 OK Output: {}", "x".repeat(100));
     assert_eq!(outcome, Outcome::new(Health::Passing, expected));
@@ -272,15 +236,7 @@ async fn a_failed_request_is_critical_with_its_reason() {
     let outcome = get(&format!("http://{addr}/nonsense")).await;
     assert!(outcome.output.contains("malformed HTTP response"), "{outcome:?}");
     let url = format!("http://{addr}/silent");
-    let request = Request {
-        url: &url,
-        method: "HEAD",
-        header: &[],
-        body: "",
-        trust: Trust::System,
-        server_name: "",
-        redirects: true,
-    };
+    let request = Request { method: "HEAD", ..plain_get(&url) };
     let outcome = probe(&request, Duration::from_millis(100), 10).await;
     let words = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)";
     assert_eq!(outcome, Outcome::critical(format!("Head {url:?}: {words}")));
@@ -295,15 +251,7 @@ async fn an_ambiguous_ipv4_address_is_never_contacted() {
         (format!("http://localhost:{port}/octal"), Health::Critical),
         (format!("http://127.0.0.001:{port}/echo"), Health::Passing),
     ] {
-        let request = Request {
-            url: &url,
-            method: "",
-            header: &[],
-            body: "",
-            trust: Trust::System,
-            server_name: "",
-            redirects: true,
-        };
+        let request = plain_get(&url);
         let Outcome { status, output } = probe(&request, LONG, 100).await;
         assert_eq!(status, expected, "{output}");
         assert_eq!(output.contains("not a standard IPv4 address"), expected == Health::Critical, "{output}");
