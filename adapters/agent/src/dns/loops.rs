@@ -161,7 +161,7 @@ impl LoopDetector {
         self.log.write(Level::Warn, line);
     }
 
-    /// Whether a client's query is a probe, which must not be forwarded: a late one would start a loop of its own. If
+    /// Whether a client's query is a probe, which must not be forwarded: a late one would start another loop. If
     /// this agent sent the probe, the queries that it was sent for fail.
     pub(super) fn intercept_probe(&self, name: &Name) -> bool {
         let Some(label) = probe_label(name) else { return false };

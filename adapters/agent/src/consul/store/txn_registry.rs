@@ -97,7 +97,7 @@ impl Step {
             .find(|node| caller.may(Level::Read, Resource::Node, &**node.name()));
         match found {
             Some(node) => self.node = node.name().to_string(),
-            // The ID stands in for the name, so that the error says which node does not exist.
+            // The ID replaces the name, so that the error says which node does not exist.
             None if !self.writes() => self.node.clone_from(&self.id),
             None => {}
         }

@@ -168,7 +168,7 @@ async fn run_on_changes(
                 return Ok(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 });
             }
         };
-        // A task of its own, since the command need not read its input.
+        // A separate task, since the command need not read its input.
         let (input, line) = (process.stdin.take(), format!("{json}\n"));
         let writer = tokio::spawn(async move { input?.write_all(line.as_bytes()).await.ok() });
         let status = tokio::select! {
