@@ -83,7 +83,7 @@ pub struct Check {
     pub definition: Option<Box<Definition>>,
 }
 
-/// How an external node's check is to be carried out, as written to the catalog. What was left out is empty or
+/// How another program is to carry out a check, as written to the catalog. What was left out is empty or
 /// zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Definition {

@@ -107,11 +107,32 @@ fn every_field_of_a_check_definition_is_returned() {
 }
 
 #[test]
-fn a_definition_for_a_node_with_an_agent_causes_a_warning() {
-    let check = json!({"CheckID": "c", "Definition": {"TCP": "db:1", "Interval": "10s"}});
-    let response =
-        Agent::start().accepts(REGISTER, &json!({"Node": "alpha", "SkipNodeUpdate": true, "Check": check}));
-    assert!(response.headers["x-tidings-warning"].contains("Definition"), "{response:?}");
+fn a_node_with_an_agent_keeps_a_definition() {
+    let (agent, definition) = (Agent::start(), json!({"GRPC": "db:1", "Interval": "10s"}));
+    let check = |id: &str| json!({"Node": "alpha", "CheckID": id, "Definition": definition});
+    let read = |id: &str| {
+        let checks = agent.get("/v1/health/node/alpha");
+        checks.as_array().unwrap().iter().find(|check| check["CheckID"] == id).unwrap().clone()
+    };
+    let registration = json!({"Node": "alpha", "SkipNodeUpdate": true, "Check": check("registered")});
+    agent.accepts(REGISTER, &registration);
+    let first = read("registered");
+    assert_eq!((&first["Definition"], &first["Type"]), (&definition, &json!("grpc")));
+    agent.accepts(REGISTER, &registration);
+    assert_eq!(read("registered"), first, "the same registration changes nothing");
+
+    let results = agent.accepts(TXN, &json!([{"Check": {"Verb": "set", "Check": check("set")}}])).json();
+    assert_eq!(results["Results"][0]["Check"]["Definition"], definition);
+
+    // A TTL check stays one, and a report does not remove its definition.
+    agent.accepts("/v1/agent/check/register", &json!({"Name": "ttl", "TTL": "1h"}));
+    agent.accepts(TXN, &json!([{"Check": {"Verb": "set", "Check": check("ttl")}}]));
+    agent.accepts("/v1/agent/check/pass/ttl", &json!({}));
+    let ttl = read("ttl");
+    assert_eq!(
+        (&ttl["Definition"], &ttl["Type"], &ttl["Status"]),
+        (&definition, &json!("ttl"), &json!("passing"))
+    );
 }
 
 #[test]

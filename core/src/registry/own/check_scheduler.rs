@@ -57,10 +57,16 @@ impl LocalRecords {
 
     /// Writes the record of a check that was just registered.
     pub(super) fn write_new_check(&mut self, cx: &Context, table: &mut Table, id: &Text) {
-        let Some(Tracked { state, .. }) = self.checks.known(id) else { return };
+        if let Some(check) = self.new_record(table, id) {
+            self.write(cx, table, self.key(Kind::Check, id), Body::Check(check.into()));
+        }
+    }
+
+    /// The record of a check that was just registered.
+    pub(super) fn new_record(&self, table: &Table, id: &Text) -> Option<Check> {
+        let Tracked { state, .. } = self.checks.known(id)?;
         let service = self.service(table, &state.spec.service_id).cloned().unwrap_or_default();
-        let check = check_of(&state.spec, state.status, &state.output, &service);
-        self.write(cx, table, self.key(Kind::Check, id), Body::Check(check.into()));
+        Some(check_of(&state.spec, state.status, &state.output, &service))
     }
 
     /// Writes the status and output that a check has now. Its instance's name and tags stay as they were

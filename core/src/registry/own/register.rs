@@ -90,13 +90,25 @@ impl LocalRecords {
     /// Registers a check, replacing one with the same ID. `output` is its last output, if known.
     pub(super) fn put_check(&mut self, cx: &mut Context, table: &mut Table, spec: CheckSpec, output: Text) {
         let id = spec.id.clone();
+        self.replace_check(cx, table, spec, output);
+        self.write_new_check(cx, table, &id);
+    }
+
+    /// As [`put_check`](Self::put_check), but the caller writes the check's record.
+    pub(super) fn replace_check(
+        &mut self,
+        cx: &mut Context,
+        table: &mut Table,
+        spec: CheckSpec,
+        output: Text,
+    ) {
+        let id = spec.id.clone();
         let before = self.stop_check(cx, &id);
         if before.as_ref().is_some_and(|old| old.spec.service_id != spec.service_id) {
             // For the instance that the check moves to, it is a new one.
             self.erase(cx, table, self.key(Kind::Check, &id));
         }
         self.start_check(cx, spec, before.as_ref(), output);
-        self.write_new_check(cx, table, &id);
     }
 
     /// Removes an instance and its checks.

@@ -6,10 +6,12 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use super::LocalRecords;
+use super::validate::REGISTERED_MAX;
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Probe};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
-use crate::registry::record::Kind;
+use crate::registry::limits::fits;
+use crate::registry::record::{Body, Kind, Record};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
@@ -31,12 +33,22 @@ impl LocalRecords {
             self.register(cx, table, &id, service, Vec::new(), false)?;
         }
         for (id, check) in checks {
-            match self.check(&id).map(|known| known.spec.probe.clone()) {
-                Some(Probe::Ttl(_)) => self.report(cx, table, &id, check.status, &check.output)?,
-                _ => {
-                    let output = check.output.clone();
-                    self.put_check(cx, table, fixed_check(id, check), output);
-                }
+            let key = self.key(Kind::Check, &id);
+            let record = if self.check(&id).is_some_and(|known| matches!(known.spec.probe, Probe::Ttl(_))) {
+                self.report(cx, table, &id, check.status, &check.output)?;
+                table.get(&key).and_then(Record::check).cloned()
+            } else {
+                self.replace_check(cx, table, fixed_check(&id, &check), check.output);
+                self.new_record(table, &id).map(|record| Check { kind: check.kind, ..record })
+            };
+            // The definition is for other programs. It exists only in the record, and this agent does not run it.
+            if let Some(record) = record {
+                self.write(
+                    cx,
+                    table,
+                    key,
+                    Body::Check(Check { definition: check.definition, ..record }.into()),
+                );
             }
         }
         Ok(())
@@ -66,7 +78,9 @@ impl LocalRecords {
                 }
                 its => its.cloned().unwrap_or_default(),
             };
-            self.check_fits(&fixed_check(id.clone(), check.clone()), &check.output, &its)?;
+            self.check_fits(&fixed_check(id, check), &check.output, &its)?;
+            let record = Check { service_name: its.name, service_tags: its.tags, ..check.clone() };
+            fits(&self.key(Kind::Check, id), &Body::Check(record.into()), REGISTERED_MAX)?;
         }
         Ok(())
     }
@@ -89,12 +103,12 @@ impl LocalRecords {
 }
 
 /// A check without a probe: it keeps the status that was written.
-fn fixed_check(id: Text, check: Check) -> CheckSpec {
+fn fixed_check(id: &Text, check: &Check) -> CheckSpec {
     CheckSpec {
-        id,
-        name: check.name,
-        notes: check.notes,
-        service_id: check.service_id,
+        id: id.clone(),
+        name: check.name.clone(),
+        notes: check.notes.clone(),
+        service_id: check.service_id.clone(),
         status: Some(check.status),
         ..CheckSpec::default()
     }

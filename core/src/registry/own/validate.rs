@@ -15,7 +15,7 @@ const SERVICE_ID_MAX: usize = ID_MAX - SERVICE_MAINTENANCE.len();
 
 /// Bytes of what is registered. Half the room of a record is left for what is added later, such as the
 /// output of a check.
-const REGISTERED_MAX: usize = RECORD_MAX / 2;
+pub(super) const REGISTERED_MAX: usize = RECORD_MAX / 2;
 
 impl RegistryCommand {
     /// Checks sizes and names as a node with this configuration would, so that a batch can be refused before its first

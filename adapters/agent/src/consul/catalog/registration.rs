@@ -38,7 +38,6 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
     }
     all.extend(write.info.iter().filter_map(|info| warning_of(&info.address)));
     all.extend(write.service.iter().flat_map(|(_, service)| warnings(service)));
-    all.extend(lost_definition(api, &write));
     let answer = run_command(api, &request.caller, RegistryCommand::Write(write)).await;
     Ok(warned(api, true_on_success(answer), all))
 }
@@ -50,17 +49,6 @@ fn keep_existing_node(api: &ConsulApi, write: &mut Write) {
     // This agent takes over an external node whose owner is gone, and needs the node's record for that.
     let has_owner = catalog.node(node.owner()).is_some_and(|it| it.membership() == Some(Health::Passing));
     write.info = node.info().filter(|_| node.membership().is_none() && !has_owner).cloned();
-}
-
-/// A warning if a write has a check definition for a member, whose agent stores only the definitions that it runs.
-fn lost_definition(api: &ConsulApi, write: &Write) -> Option<String> {
-    let (id, _) = write.checks.iter().find(|(_, check)| check.definition.is_some())?;
-    api.catalog.catalog().node(&write.node)?.membership()?;
-    Some(format!(
-        "the Definition of check {} is not stored, because node {} runs an agent; register the check with that agent",
-        Quoted(id),
-        Quoted(&write.node)
-    ))
 }
 
 pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
