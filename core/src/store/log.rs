@@ -179,6 +179,25 @@ pub fn read(bytes: &[u8], now: Time) -> LogContents {
     read
 }
 
+/// Decodes the entries that [`append`] has written. Unlike [`read`] it skips nothing, because a replica that ignored a
+/// change would differ from the others.
+///
+/// # Errors
+/// An entry is unknown or invalid, or the last commit is incomplete.
+#[doc(hidden)]
+pub fn decode_commits<'a>(entries: impl Iterator<Item = log::Entry<'a>>) -> Result<Vec<Commit>, Malformed> {
+    let (mut commits, mut changes) = (Vec::new(), Vec::new());
+    for entry in entries {
+        let count = changes.len();
+        match decode(entry, &mut changes)? {
+            Some(index) => commits.push(Commit { index, changes: core::mem::take(&mut changes) }),
+            None if changes.len() == count => return Err(Malformed::Type),
+            None => {}
+        }
+    }
+    if changes.is_empty() { Ok(commits) } else { Err(Malformed::Truncated) }
+}
+
 /// The format version, if `entry` is the header entry of a store's log.
 fn format(entry: log::Entry<'_>) -> Option<u64> {
     match entry {

@@ -1,0 +1,195 @@
+//! What a replica needs from the program that runs it.
+
+use std::io;
+use std::pin::Pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_core::store::{Change, Store};
+use tokio::sync::oneshot;
+
+use crate::status::{Advert, Cluster};
+
+/// The result of an operation of a [`Host`].
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The configuration of a replica.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The name of this agent.
+    pub node: String,
+    /// The number of voters that the store should have: 3 or 5.
+    pub voters: u8,
+    /// Whether this agent may take part in creating a new store.
+    pub bootstrap: bool,
+    /// Identifies the `store_key` without revealing it. Empty if there is no key.
+    pub key_fingerprint: String,
+    /// The IDs under which the single store in the data directory was known, if there is one.
+    pub predecessors: Vec<String>,
+    /// The election timeouts are multiples of this interval.
+    pub heartbeat: Duration,
+    /// A smaller log is not compacted.
+    pub compact_bytes: usize,
+}
+
+impl Settings {
+    /// The defaults for a LAN.
+    #[must_use]
+    pub fn new(node: &str, voters: u8) -> Settings {
+        Settings {
+            node: node.to_owned(),
+            voters,
+            bootstrap: true,
+            key_fingerprint: String::new(),
+            predecessors: Vec::new(),
+            heartbeat: Duration::from_millis(100),
+            compact_bytes: 4 << 20,
+        }
+    }
+
+    pub(crate) fn election_timeout_max(&self) -> Duration {
+        self.heartbeat * 6
+    }
+}
+
+/// A file in the data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum File {
+    /// The snapshot, or a single store.
+    Store,
+    /// The votes and the log entries.
+    Log,
+}
+
+impl File {
+    /// The name in the data directory.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            File::Store => "store.log",
+            File::Log => "replica.log",
+        }
+    }
+}
+
+/// A message never waits behind the messages of another lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Lane {
+    /// Heartbeats, votes and other short messages.
+    Control,
+    /// Log entries.
+    Log,
+    /// The request for a snapshot, whose response has no size limit.
+    Snapshot,
+}
+
+/// The severity of a log message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Level {
+    Info,
+    Warn,
+    Error,
+}
+
+/// The network, the disk and the gossip of one agent.
+///
+/// Operations on one file take effect in the order in which they were first polled, even if their futures are dropped.
+pub trait Host: Send + Sync + 'static {
+    /// Passes a message to [`Replica::handle`](crate::Replica::handle) on another node, and returns the response. Fails
+    /// when that node has been silent for a few seconds.
+    fn call<'a>(&'a self, node: &'a str, lane: Lane, message: Bytes) -> BoxFuture<'a, io::Result<Bytes>>;
+
+    /// The contents of a file, if it exists.
+    fn read(&self, file: File) -> BoxFuture<'_, io::Result<Option<Bytes>>>;
+    /// Appends to [`File::Log`], and syncs it.
+    fn append(&self, bytes: Bytes) -> BoxFuture<'_, io::Result<()>>;
+    /// Replaces a file atomically with the concatenation of `parts`, and syncs it and its directory.
+    fn replace(&self, file: File, parts: Vec<Bytes>) -> BoxFuture<'_, io::Result<()>>;
+    /// Removes both files, [`File::Store`] first. With `keep`, it first saves them in a subdirectory.
+    fn clear(&self, keep: bool) -> BoxFuture<'_, io::Result<()>>;
+    /// Whether the data directory has files that [`clear`](Self::clear) has saved.
+    fn has_set_aside(&self) -> bool;
+
+    /// What gossip says about the other agents.
+    fn cluster(&self) -> Cluster;
+    /// Publishes a changed advert.
+    fn advertise(&self, advert: &Advert);
+
+    /// Reports that the whole store was loaded or replaced. It is called from [`offload`](Self::offload).
+    fn on_loaded(&self, store: &Store);
+    /// Reports changes that are about to become visible.
+    fn on_changes(&self, changes: &[Change]);
+
+    /// Runs work that grows with the store on another thread, so that heartbeats continue.
+    fn offload(&self, work: Box<dyn FnOnce() + Send>);
+    /// A random number that no other replica will draw.
+    fn random(&self) -> u64;
+    /// The lowest index of a store that starts now: the Unix time in milliseconds.
+    fn first_index(&self) -> u64;
+    fn log(&self, level: Level, message: &str);
+
+    /// Whether this replica has a deliberate bug.
+    #[cfg(feature = "testing")]
+    fn has_bug(&self, _bug: Bug) -> bool {
+        false
+    }
+
+    /// What happens to the leader's next proposal.
+    #[cfg(feature = "testing")]
+    fn proposal_fate(&self) -> ProposalFate {
+        ProposalFate::Accepted
+    }
+}
+
+/// A deliberate bug that the simulation must detect.
+#[cfg(feature = "testing")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    UnconfirmedRead,
+    UnconfirmedRenewal,
+    KeepsTtls,
+    NoEpochCheck,
+    NoSequenceCheck,
+    AcknowledgesBeforeSync,
+    ReusesReplicaId,
+}
+
+/// Injects the failures of proposals that the library causes only in rare races.
+#[cfg(feature = "testing")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProposalFate {
+    Accepted,
+    Rejected,
+    /// The leader is told that the proposal has failed, but it enters the log after this delay.
+    Late(Duration),
+}
+
+/// Whether a host has a deliberate bug. Always false in a release.
+macro_rules! bug {
+    ($host:expr, $bug:ident) => {{
+        #[cfg(feature = "testing")]
+        let has_bug = $host.has_bug($crate::host::Bug::$bug);
+        #[cfg(not(feature = "testing"))]
+        let has_bug = false;
+        has_bug
+    }};
+}
+pub(crate) use bug;
+
+/// Runs `work` through [`Host::offload`].
+///
+/// # Errors
+/// The work panicked, or the runtime is shutting down.
+pub(crate) async fn offload<T: Send + 'static>(
+    host: &dyn Host,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    let (sender, receiver) = oneshot::channel();
+    host.offload(Box::new(move || drop(sender.send(work()))));
+    receiver.await.map_err(|_| io::Error::other("a background task has failed"))
+}
+
+/// Locks a mutex whose data stays valid if another task panics.
+pub(crate) fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

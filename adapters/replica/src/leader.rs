@@ -1,0 +1,344 @@
+//! Serves requests from a takeover until this replica stops leading.
+//!
+//! Writes run against the working copy, and their commits are proposed in batches. One batch is in flight at a time, so the
+//! writes that arrive meanwhile share the next. Reads use the applied copy. A response without a commit is valid only after
+//! a quorum has confirmed that this replica still leads, so no guarantee depends on clocks.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use openraft::impls::ProgressResponder;
+use openraft::raft::ClientWriteResult;
+use tidings_core::Time;
+use tidings_core::store::{Change, Commit, Session, SessionId, Store, log};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::sleep;
+
+use crate::host::{Host, bug, lock, offload};
+use crate::machine::Machine;
+use crate::member::Member;
+use crate::replica::Error;
+use crate::types::{PIECE_BYTES_MAX, Piece, Proposal, Types};
+
+/// Pieces that are proposed but not yet applied. This keeps a large restore from filling the queue of the disk.
+const PIECES_IN_FLIGHT_MAX: usize = 16;
+/// A commit with more changes is encoded on another thread. A transaction has at most this many operations.
+const INLINE_CHANGES_MAX: usize = 64;
+/// Sessions that expire before other tasks get a turn.
+const EXPIRIES_PER_TURN: usize = 256;
+
+type Outcome = Result<(), Error>;
+/// Receives the result of a proposal.
+type Applied = oneshot::Receiver<ClientWriteResult<Types>>;
+
+pub(crate) struct Leader {
+    pub(crate) term: u64,
+    epoch: u64,
+    host: Arc<dyn Host>,
+    machine: Machine,
+    /// The applied copy, plus the commits that are queued or in flight.
+    working: Arc<tokio::sync::Mutex<Store>>,
+    queue: Mutex<Queue>,
+    has_batch: Notify,
+    has_unconfirmed: Notify,
+    /// A session may expire earlier than the timer expects.
+    has_new_session: Notify,
+    /// The queue has become idle.
+    drained: Notify,
+}
+
+#[derive(Default)]
+struct Queue {
+    commits: Vec<Commit>,
+    /// The requests that wait until `commits` and everything before them is applied.
+    waiting: Vec<oneshot::Sender<Outcome>>,
+    is_batch_in_flight: bool,
+    /// The requests that wait for the next round of confirmation.
+    unconfirmed: Vec<oneshot::Sender<()>>,
+    /// No further request is accepted.
+    is_closed: bool,
+}
+
+impl Queue {
+    fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && !self.is_batch_in_flight
+    }
+}
+
+/// What the response to a request has to wait for.
+enum Wait {
+    /// Its own commit.
+    Commit(oneshot::Receiver<Outcome>),
+    /// The commits that it has seen in the working copy, if any, and then a confirmation.
+    Observed(Option<oneshot::Receiver<Outcome>>),
+}
+
+impl Leader {
+    /// Commits a takeover, and copies the store. Returns `None` if this replica does not lead a quorum.
+    pub(crate) async fn take_over(member: &Member) -> Option<Leader> {
+        member.confirm_leadership().await?;
+        let takeover = member.raft.client_write(Proposal::Takeover).await.ok()?.log_id;
+        let (host, machine) = (Arc::clone(&member.shared.host), member.machine.clone());
+        let (contents, now) = (Arc::clone(machine.contents()).read_owned().await, machine.now());
+        let keeps_ttls = bug!(host, KeepsTtls);
+        let copy = move || {
+            let mut store = contents.store.clone();
+            // Renewals are not logged. Any that a client has seen confirmed was sent before now.
+            for session in contents.store.sessions().filter(|_| !keeps_ttls) {
+                store.renew_session(now, session.id);
+            }
+            store
+        };
+        let working = Arc::new(tokio::sync::Mutex::new(offload(&*host, copy).await.ok()?));
+        let [has_batch, has_unconfirmed, has_new_session, drained] = [(); 4].map(|()| Notify::new());
+        let (term, epoch, queue) = (takeover.leader_id.term, takeover.index, Mutex::default());
+        Some(Leader {
+            term,
+            epoch,
+            host,
+            machine,
+            working,
+            queue,
+            has_batch,
+            has_unconfirmed,
+            has_new_session,
+            drained,
+        })
+    }
+
+    /// Runs until a proposal or a confirmation fails.
+    pub(crate) async fn run(&self, member: &Member) {
+        tokio::select! {
+            biased;
+            _ = self.propose_batches(member) => {}
+            () = self.confirm_rounds(member) => {}
+            never = self.expire_sessions() => match never {},
+        }
+    }
+
+    /// Rejects all further requests, and waits until the accepted writes are applied.
+    pub(crate) async fn drain(&self) {
+        loop {
+            let drained = self.drained.notified();
+            {
+                let mut queue = lock(&self.queue);
+                queue.is_closed = true;
+                if queue.is_idle() {
+                    return;
+                }
+            }
+            drained.await;
+        }
+    }
+
+    /// Fails all requests. Those whose commits were never proposed can be retried.
+    pub(crate) fn close(&self) {
+        let queue = std::mem::replace(&mut *lock(&self.queue), Queue { is_closed: true, ..Queue::default() });
+        queue.waiting.into_iter().for_each(|waiting| _ = waiting.send(Err(Error::NotLeader)));
+        self.drained.notify_waiters();
+        if let Ok(mut working) = self.working.try_lock() {
+            let store = std::mem::take(&mut *working);
+            self.host.offload(Box::new(move || drop(store)));
+        }
+    }
+
+    /// Gives a bootstrapped store its first index.
+    pub(crate) async fn initialize(&self) -> Outcome {
+        let index = self.host.first_index();
+        let changes = vec![Change::Indexes { keys: index, sessions: index, forgotten: 0 }];
+        self.write(|store, now| {
+            let commit = Commit { index, changes };
+            store.apply(now, commit.clone());
+            ((), Some(commit))
+        })
+        .await
+    }
+
+    pub(crate) async fn write<T>(
+        &self,
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
+    ) -> Result<T, Error> {
+        let (value, wait) = self.execute(&mut *self.working.lock().await, self.machine.now(), request)?;
+        self.settle(wait).await.map(|()| value)
+    }
+
+    /// As [`write`](Self::write), on another thread.
+    pub(crate) async fn write_large<T: Send + 'static>(
+        self: Arc<Self>,
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>) + Send + 'static,
+    ) -> Result<T, Error> {
+        let mut working = Arc::clone(&self.working).lock_owned().await;
+        let (leader, now) = (Arc::clone(&self), self.machine.now());
+        let executed = offload(&*self.host, move || leader.execute(&mut working, now, request)).await;
+        let (value, wait) = executed.map_err(|_| Error::Unknown)??;
+        self.settle(wait).await.map(|()| value)
+    }
+
+    pub(crate) async fn renew(&self, id: SessionId) -> Result<Option<Session>, Error> {
+        let renew = |store: &mut Store, now| (store.renew_session(now, id).cloned(), None);
+        let (session, wait) = self.execute(&mut *self.working.lock().await, self.machine.now(), renew)?;
+        match session {
+            Some(_) if bug!(self.host, UnconfirmedRenewal) => {}
+            // It does not wait for earlier commits, so that a large restore cannot make a lease run out.
+            Some(_) => self.confirm().await?,
+            None => self.settle(wait).await?,
+        }
+        Ok(session)
+    }
+
+    /// Runs a request and queues its commit, while the caller holds the working copy.
+    fn execute<T>(
+        &self,
+        working: &mut Store,
+        now: Time,
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
+    ) -> Result<(T, Wait), Error> {
+        let next_expiry = working.next_expiry();
+        let (value, commit) = request(working, now);
+        if working.next_expiry().is_some_and(|next| next_expiry.is_none_or(|before| next < before)) {
+            self.has_new_session.notify_one();
+        }
+        let mut queue = lock(&self.queue);
+        if queue.is_closed {
+            return Err(Error::NotLeader);
+        }
+        if commit.is_none() && queue.is_idle() {
+            return Ok((value, Wait::Observed(None)));
+        }
+        let (sender, receiver) = oneshot::channel();
+        let wait = if commit.is_some() { Wait::Commit(receiver) } else { Wait::Observed(Some(receiver)) };
+        queue.commits.extend(commit);
+        queue.waiting.push(sender);
+        self.has_batch.notify_one();
+        Ok((value, wait))
+    }
+
+    async fn settle(&self, wait: Wait) -> Outcome {
+        match wait {
+            Wait::Commit(applied) => applied.await.unwrap_or(Err(Error::Unknown)),
+            Wait::Observed(applied) => {
+                if let Some(applied) = applied {
+                    applied.await.unwrap_or(Err(Error::NotLeader))?;
+                }
+                self.confirm().await
+            }
+        }
+    }
+
+    /// Waits for a round of heartbeats that starts after this call. No other replica can have led before that round.
+    pub(crate) async fn confirm(&self) -> Outcome {
+        let (sender, receiver) = oneshot::channel();
+        {
+            let mut queue = lock(&self.queue);
+            if queue.is_closed {
+                return Err(Error::NotLeader);
+            }
+            queue.unconfirmed.push(sender);
+        }
+        self.has_unconfirmed.notify_one();
+        receiver.await.map_err(|_| Error::NotLeader)
+    }
+
+    async fn confirm_rounds(&self, member: &Member) {
+        let settings = &member.shared.settings;
+        loop {
+            tokio::select! {
+                biased;
+                () = self.has_unconfirmed.notified() => {}
+                () = sleep(settings.heartbeat) => {}
+            }
+            let waiting = std::mem::take(&mut lock(&self.queue).unconfirmed);
+            if waiting.is_empty() && member.quorum_silence() <= settings.election_timeout_max() {
+                continue;
+            }
+            // The first round also fails if this process was paused while it ran.
+            if member.confirm_leadership().await != Some(self.term)
+                && member.confirm_leadership().await != Some(self.term)
+            {
+                return;
+            }
+            waiting.into_iter().for_each(|waiting| _ = waiting.send(()));
+        }
+    }
+
+    /// Returns when a proposal has failed or was skipped. The outcome of its batch is then unknown.
+    async fn propose_batches(&self, member: &Member) -> Option<Infallible> {
+        let mut sequence = 0;
+        loop {
+            self.has_batch.notified().await;
+            let (commits, waiting) = {
+                let mut queue = lock(&self.queue);
+                queue.is_batch_in_flight = true;
+                (std::mem::take(&mut queue.commits), std::mem::take(&mut queue.waiting))
+            };
+            let (mut bytes, mut in_flight) = (self.encode(commits).await?, VecDeque::new());
+            while !bytes.is_empty() || !in_flight.is_empty() {
+                if bytes.is_empty() || in_flight.len() == PIECES_IN_FLIGHT_MAX {
+                    let applied: Applied = in_flight.pop_front()?;
+                    applied.await.ok()?.ok().filter(|response| response.data)?;
+                    continue;
+                }
+                let part = bytes.split_to(bytes.len().min(PIECE_BYTES_MAX));
+                let piece = Piece { epoch: self.epoch, sequence, is_last: bytes.is_empty(), bytes: part };
+                in_flight.push_back(self.propose(member, Proposal::Piece(piece)).await?);
+                sequence += 1;
+            }
+            waiting.into_iter().for_each(|waiting| _ = waiting.send(Ok(())));
+            lock(&self.queue).is_batch_in_flight = false;
+            self.drained.notify_waiters();
+        }
+    }
+
+    async fn encode(&self, commits: Vec<Commit>) -> Option<Bytes> {
+        let changes = commits.iter().map(|commit| commit.changes.len()).max().unwrap_or(0);
+        let encode = move || {
+            let mut bytes = Vec::new();
+            commits.iter().for_each(|commit| log::append(&mut bytes, commit));
+            bytes.shrink_to_fit();
+            Bytes::from(bytes)
+        };
+        if changes > INLINE_CHANGES_MAX { offload(&*self.host, encode).await.ok() } else { Some(encode()) }
+    }
+
+    async fn propose(&self, member: &Member, proposal: Proposal) -> Option<Applied> {
+        let (responder, receiver) = ProgressResponder::complete_only();
+        #[cfg(feature = "testing")]
+        match self.host.proposal_fate() {
+            crate::ProposalFate::Accepted => {}
+            crate::ProposalFate::Rejected => return Some(receiver),
+            crate::ProposalFate::Late(delay) => {
+                let raft = member.raft.clone();
+                tokio::spawn(async move {
+                    sleep(delay).await;
+                    raft.client_write(proposal).await
+                });
+                return Some(receiver);
+            }
+        }
+        member.raft.client_write_ff(proposal, Some(responder)).await.ok()?;
+        Some(receiver)
+    }
+
+    async fn expire_sessions(&self) -> Infallible {
+        loop {
+            let next = {
+                let (mut working, now) = (self.working.lock().await, self.machine.now());
+                for _ in 0..EXPIRIES_PER_TURN {
+                    if working.next_expiry().is_some_and(|end| end <= now) {
+                        // No client waits for this commit.
+                        drop(self.execute(&mut working, now, |store, now| ((), store.expire(now))));
+                    }
+                }
+                working.next_expiry().map(|end| end.since(now))
+            };
+            tokio::task::yield_now().await;
+            tokio::select! {
+                biased;
+                () = self.has_new_session.notified() => {}
+                () = sleep(next.unwrap_or_default()), if next.is_some() => {}
+            }
+        }
+    }
+}

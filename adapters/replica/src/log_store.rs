@@ -1,0 +1,239 @@
+//! The library's log storage. Entries are read from memory, and one task writes them to `replica.log` in order.
+
+use std::fmt::Debug;
+use std::io;
+use std::ops::{Bound, RangeBounds};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use crate::host::{File, Host, bug, lock, offload};
+use crate::journal::{Item, Journal, encode_batch};
+use crate::types::{BATCH_BYTES_MAX, Entry, LogId, Types, Vote, entry_size, next_position};
+
+/// A disk that takes longer for one batch counts as failed.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Clones share the log.
+#[derive(Clone)]
+pub(crate) struct LogStore {
+    journal: Arc<Mutex<Journal>>,
+    /// The library and the leader's window bound this queue.
+    jobs: mpsc::UnboundedSender<Job>,
+    file_len: Arc<AtomicU64>,
+}
+
+enum Job {
+    Write(Item),
+    /// Replaces the file.
+    Rewrite(Journal),
+    /// Called when all earlier jobs are durable.
+    Done(Done),
+}
+
+enum Done {
+    Library(IOFlushed<Types>),
+    Caller(oneshot::Sender<()>),
+}
+
+impl Done {
+    fn notify(self) {
+        match self {
+            Done::Library(callback) => callback.io_completed(Ok(())),
+            Done::Caller(sender) => _ = sender.send(()),
+        }
+    }
+}
+
+pub(crate) struct Writer {
+    host: Arc<dyn Host>,
+    replica: u64,
+    jobs: mpsc::UnboundedReceiver<Job>,
+    file_len: Arc<AtomicU64>,
+}
+
+impl LogStore {
+    /// The writer starts by rewriting the file, because data that could be read is not necessarily on disk.
+    pub(crate) fn new(host: Arc<dyn Host>, replica: u64, journal: Journal) -> (LogStore, Writer) {
+        let ((sender, jobs), file_len) = (mpsc::unbounded_channel(), Arc::<AtomicU64>::default());
+        let writer = Writer { host, replica, jobs, file_len: Arc::clone(&file_len) };
+        let store = LogStore { journal: Arc::new(Mutex::new(journal.clone())), jobs: sender, file_len };
+        store.queue(Job::Rewrite(journal));
+        (store, writer)
+    }
+
+    fn queue(&self, job: Job) {
+        // A writer that has stopped also stops the replica.
+        let _ = self.jobs.send(job);
+    }
+
+    fn write(&self, item: Item) {
+        lock(&self.journal).apply(item.clone());
+        self.queue(Job::Write(item));
+    }
+
+    /// Waits until all earlier changes are durable.
+    pub(crate) async fn sync(&self) -> io::Result<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.queue(Job::Done(Done::Caller(sender)));
+        receiver.await.map_err(|_| io::Error::other("the log is closed"))
+    }
+
+    pub(crate) fn last(&self) -> Option<LogId> {
+        lock(&self.journal).last()
+    }
+
+    pub(crate) fn file_len(&self) -> u64 {
+        self.file_len.load(Ordering::Relaxed)
+    }
+
+    /// The position up to which entries can be purged after a snapshot. The last `keep_bytes` before the snapshot remain,
+    /// so that a follower that is slightly behind does not need the snapshot.
+    pub(crate) fn purge_point(&self, snapshot: &LogId, keep_bytes: usize) -> Option<u64> {
+        let (journal, mut kept) = (lock(&self.journal), 0);
+        let mut covered = journal.entries.range(..journal.count_before(snapshot.index + 1));
+        let last_purged = covered.rfind(|entry| {
+            kept += entry_size(entry);
+            kept > keep_bytes
+        });
+        last_purged.map(|entry| entry.log_id.index)
+    }
+
+    fn entries(&self, start: u64, end: u64, bytes_max: usize) -> Vec<Entry> {
+        let (journal, mut bytes) = (lock(&self.journal), 0_usize);
+        let wanted = journal.entries.range(journal.count_before(start)..).take_while(|entry| {
+            bytes = bytes.saturating_add(entry_size(entry));
+            entry.log_id.index < end && bytes <= bytes_max
+        });
+        wanted.cloned().collect()
+    }
+}
+
+impl Writer {
+    /// Writes until the disk fails, and returns that error. Jobs that arrive during one write share the next.
+    pub(crate) async fn run(mut self) -> io::Error {
+        let mut next = None;
+        loop {
+            if next.is_none() {
+                next = self.jobs.recv().await;
+            }
+            let result = match next.take() {
+                None => return io::Error::other("the log is closed"),
+                Some(Job::Rewrite(journal)) => self.rewrite(journal).await,
+                Some(first) => self.write_batch(first).await.map(|rest| next = rest),
+            };
+            if let Err(error) = result {
+                return error;
+            }
+        }
+    }
+
+    async fn rewrite(&self, journal: Journal) -> io::Result<()> {
+        let replica = self.replica;
+        let bytes = offload(&*self.host, move || journal.encode(replica)).await?;
+        self.file_len.store(bytes.len() as u64, Ordering::Relaxed);
+        self.host.replace(File::Log, vec![bytes.into()]).await
+    }
+
+    /// Returns the first job that did not fit into the batch.
+    async fn write_batch(&mut self, first: Job) -> io::Result<Option<Job>> {
+        let (mut items, mut done, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, Some(first));
+        let rest = loop {
+            match next {
+                Some(Job::Write(item)) if bytes + item.size() <= BATCH_BYTES_MAX => {
+                    bytes += item.size();
+                    items.push(item);
+                }
+                Some(Job::Done(waiting)) => done.push(waiting),
+                rest => break rest,
+            }
+            next = self.jobs.try_recv().ok();
+        };
+        if bug!(self.host, AcknowledgesBeforeSync) {
+            done.drain(..).for_each(Done::notify);
+        }
+        if !items.is_empty() {
+            let batch = encode_batch(self.replica, self.file_len.load(Ordering::Relaxed), &items);
+            self.file_len.fetch_add(batch.len() as u64, Ordering::Relaxed);
+            timeout(SYNC_TIMEOUT, self.host.append(batch.into())).await.map_err(|_| {
+                io::Error::other(format!(
+                    "syncing {} took more than {} s",
+                    File::Log.name(),
+                    SYNC_TIMEOUT.as_secs()
+                ))
+            })??;
+        }
+        done.into_iter().for_each(Done::notify);
+        Ok(rest)
+    }
+}
+
+impl RaftLogReader<Types> for LogStore {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + Send>(
+        &mut self,
+        range: R,
+    ) -> io::Result<Vec<Entry>> {
+        let start = match range.start_bound() {
+            Bound::Included(start) => *start,
+            Bound::Excluded(before) => before + 1,
+            Bound::Unbounded => 0,
+        };
+        let end = match range.end_bound() {
+            Bound::Included(last) => last.saturating_add(1),
+            Bound::Excluded(end) => *end,
+            Bound::Unbounded => u64::MAX,
+        };
+        Ok(self.entries(start, end, usize::MAX))
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        Ok(self.entries(start, end, BATCH_BYTES_MAX))
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(lock(&self.journal).vote)
+    }
+}
+
+impl RaftLogStorage<Types> for LogStore {
+    type LogReader = LogStore;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+        let journal = lock(&self.journal);
+        Ok(LogState { last_purged_log_id: journal.purged, last_log_id: journal.last() })
+    }
+
+    async fn get_log_reader(&mut self) -> LogStore {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.write(Item::Vote(*vote));
+        self.sync().await
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = Entry> + Send,
+    {
+        entries.into_iter().for_each(|entry| self.write(Item::Entry(entry)));
+        self.queue(Job::Done(Done::Library(callback)));
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        self.write(Item::Truncate(next_position(last.as_ref())));
+        self.sync().await
+    }
+
+    async fn purge(&mut self, last: LogId) -> io::Result<()> {
+        let mut journal = lock(&self.journal);
+        journal.apply(Item::Purge(last));
+        self.queue(Job::Rewrite(journal.clone()));
+        Ok(())
+    }
+}

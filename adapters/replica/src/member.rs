@@ -1,0 +1,376 @@
+//! A replica that belongs to a store, from loading its files until it stops or is removed.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use openraft::{Config, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy};
+use openraft_rt::Instant as _;
+use openraft_rt::watch::WatchReceiver as _;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::files::Loaded;
+use crate::host::{Lane, Level, Settings, lock};
+use crate::leader::Leader;
+use crate::log_store::LogStore;
+use crate::machine::Machine;
+use crate::membership;
+use crate::message::{ENTRIES_MAX, Request};
+use crate::network::Network;
+use crate::replica::Shared;
+use crate::status::{Role, Status};
+use crate::types::{LogId, Types, term_of};
+
+/// In heartbeats: after this time without one, a replica asks the leader whether it is still a member.
+const FORGOTTEN_AFTER: u32 = 30;
+/// Time for the library to stop its tasks.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) struct Member {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) raft: openraft::Raft<Types, Machine>,
+    pub(crate) machine: Machine,
+    pub(crate) log: LogStore,
+    pub(crate) network: Network,
+    /// Held while a snapshot is read for a follower, or received.
+    pub(crate) snapshots: tokio::sync::Mutex<()>,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// Set while this replica serves requests.
+    leader: Option<Arc<Leader>>,
+    /// The spare that this replica is adding as a learner.
+    invited: Option<u64>,
+    /// When a leader was last heard from.
+    contact: Instant,
+    /// A leader's commit position that is not applied yet, and when it was received.
+    catching_up: Option<(LogId, Instant)>,
+    /// The last time at which the applied copy is known to have been up to date.
+    current_at: Option<Instant>,
+    /// The agent is about to exit.
+    is_stopping: bool,
+}
+
+/// Why a member has stopped.
+pub(crate) enum Ended {
+    Removed,
+    Failed(io::Error),
+    Stopped,
+}
+
+/// Runs a cleanup even if its future is dropped.
+struct OnDrop<F: FnMut()>(F);
+
+impl<F: FnMut()> Drop for OnDrop<F> {
+    fn drop(&mut self) {
+        (self.0)();
+    }
+}
+
+fn library_config(settings: &Settings) -> Config {
+    let heartbeat = settings.heartbeat.as_millis() as u64;
+    Config {
+        heartbeat_interval: heartbeat,
+        election_timeout_min: 3 * heartbeat,
+        election_timeout_max: 6 * heartbeat,
+        // Without it, a leader that has lost its quorum can keep the others from electing a successor.
+        quorum_loss_probe_interval: Some(20 * heartbeat),
+        enable_pre_vote: Some(true),
+        enable_leader_restore: Some(false),
+        allow_log_reversion: Some(false),
+        max_payload_entries: ENTRIES_MAX as u64,
+        // The library counts entries, whose sizes vary. `compact` counts bytes.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        ..Config::default()
+    }
+}
+
+/// Runs a replica from its files.
+pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
+    let Loaded { snapshot, snapshot_len, journal, .. } = loaded;
+    let (host, identity) = (&shared.host, snapshot.identity.clone());
+    let machine = Machine::new(Arc::clone(host), snapshot, snapshot_len);
+    let (log, writer) = LogStore::new(Arc::clone(host), identity.replica, journal);
+    let mut writer = tokio::spawn(writer.run());
+    let stop_writer = writer.abort_handle();
+    let _stop_writer = OnDrop(|| stop_writer.abort());
+    let network = Network { host: Arc::clone(host), identity, reverted: Arc::default() };
+    let start = async {
+        log.sync().await.ok()?;
+        let config =
+            Arc::new(library_config(&shared.settings).validate().expect("the timeouts are in order"));
+        Some(
+            openraft::Raft::new(
+                network.identity.replica,
+                config,
+                network.clone(),
+                log.clone(),
+                machine.clone(),
+            )
+            .await,
+        )
+    };
+    let raft = match start.await {
+        Some(Ok(raft)) => raft,
+        Some(Err(fatal)) => return Ended::Failed(io::Error::other(fatal)),
+        None => return Ended::Failed(writer.await.unwrap_or_else(io::Error::other)),
+    };
+    let state = State {
+        leader: None,
+        invited: None,
+        contact: Instant::now(),
+        catching_up: None,
+        current_at: None,
+        is_stopping: false,
+    };
+    let (snapshots, state) = (tokio::sync::Mutex::default(), Mutex::new(state));
+    let member =
+        Arc::new(Member { shared: Arc::clone(shared), raft, machine, log, network, snapshots, state });
+    shared.set_member(Some(Arc::clone(&member)));
+    let unset = OnDrop(|| shared.set_member(None));
+    let ended = tokio::select! {
+        biased;
+        error = &mut writer => Ended::Failed(error.unwrap_or_else(io::Error::other)),
+        error = member.lead_when_elected() => Ended::Failed(error),
+        // The library would keep counting that follower as current, and never send the entries again. A new leader does.
+        () = member.network.reverted.notified() => {
+            Ended::Failed(io::Error::other("a follower has lost log entries, probably because its disk was rolled back"))
+        }
+        () = member.wait_until_removed() => Ended::Removed,
+        never = member.compact() => match never {},
+        () = member.hand_over_on_stop() => Ended::Stopped,
+    };
+    drop(unset);
+    member.machine.close().await;
+    // The library may be waiting for a write that will never finish.
+    stop_writer.abort();
+    let _ = timeout(SHUTDOWN_TIMEOUT, member.raft.shutdown()).await;
+    ended
+}
+
+impl Member {
+    pub(crate) fn metrics(&self) -> RaftMetrics<Types> {
+        self.raft.metrics().borrow_watched().clone()
+    }
+
+    pub(crate) fn leader(&self) -> Option<Arc<Leader>> {
+        lock(&self.state).leader.clone()
+    }
+
+    /// The term in which a quorum has just confirmed this replica as its leader.
+    pub(crate) async fn confirm_leadership(&self) -> Option<u64> {
+        let linearizer = self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await.ok()?;
+        Some(term_of(linearizer.read_log_id().log_id()))
+    }
+
+    /// For a leader: the time since a quorum has last responded.
+    pub(crate) fn quorum_silence(&self) -> Duration {
+        self.raft.metrics().borrow_watched().last_quorum_acked.map_or(Duration::MAX, |at| at.elapsed())
+    }
+
+    /// Whether a replica is a member, or may be one after a change that is still pending.
+    pub(crate) fn knows(&self, replica: u64) -> bool {
+        let metrics = self.metrics();
+        let configs = [&metrics.membership_config, &metrics.committed_membership_config];
+        lock(&self.state).invited == Some(replica) || configs.iter().any(|it| it.get_node(&replica).is_some())
+    }
+
+    /// Counts a spare as a member until the result is dropped.
+    pub(crate) fn invite(&self, replica: u64) -> impl Drop {
+        lock(&self.state).invited = Some(replica);
+        OnDrop(|| lock(&self.state).invited = None)
+    }
+
+    /// The end of the snapshot or of the log. The caller syncs the log first.
+    pub(crate) fn durable_position(&self) -> Option<LogId> {
+        self.log.last().max(self.machine.saved_position())
+    }
+
+    pub(crate) fn on_leader_contact(&self, committed: Option<LogId>) {
+        self.staleness();
+        let (mut state, now) = (lock(&self.state), Instant::now());
+        state.contact = now;
+        state.catching_up = state.catching_up.or(committed.map(|id| (id, now)));
+    }
+
+    /// How old the applied copy may be. `None` if it has not caught up with a leader since this replica started.
+    pub(crate) fn staleness(&self) -> Option<Duration> {
+        let (applied, mut state) = (self.raft.metrics().borrow_watched().last_applied, lock(&self.state));
+        if let Some((_, at)) = state.catching_up.take_if(|(committed, _)| Some(*committed) <= applied) {
+            state.current_at = state.current_at.max(Some(at));
+        }
+        if state.leader.is_some() {
+            state.current_at = state.current_at.max(Instant::now().checked_sub(self.quorum_silence()));
+        }
+        state.current_at.filter(|_| !self.machine.is_new()).map(|at| at.elapsed())
+    }
+
+    pub(crate) fn describe(&self, status: &mut Status) {
+        let metrics = self.metrics();
+        status.role = match metrics.state {
+            ServerState::Learner => Role::Learner,
+            ServerState::Follower => Role::Follower,
+            ServerState::Candidate => Role::Candidate,
+            ServerState::Leader => Role::Leader,
+            ServerState::Shutdown => Role::Starting,
+        };
+        status.last_entry = self.log.last().map(|id| (term_of(&id), id.index));
+        let membership = &metrics.membership_config;
+        status.voters = membership.voter_ids().filter_map(|id| membership.get_node(&id).cloned()).collect();
+        status.voters.sort();
+        status.has_caught_up = self.staleness().is_some();
+        status.is_new =
+            self.machine.is_new() && metrics.last_applied >= self.log.last() && status.last_entry.is_some();
+        status.disk_bytes = self.log.file_len() + self.machine.file_len() as u64;
+    }
+
+    /// Returns when the library has stopped after a fatal error.
+    async fn lead_when_elected(&self) -> io::Error {
+        let mut server = self.raft.server_metrics();
+        loop {
+            let Ok(elected) = server.wait_until(|it| it.state == ServerState::Leader).await else { break };
+            tokio::select! {
+                biased;
+                deposed = server.wait_until(|it| it.state != ServerState::Leader || it.vote != elected.vote) => {
+                    // After a panic, the last metrics still show this replica as the leader.
+                    if deposed.is_err() {
+                        break;
+                    }
+                }
+                () = self.lead() => sleep(self.shared.settings.heartbeat).await,
+            }
+        }
+        // Only a call reveals that the library has panicked.
+        match self.raft.is_initialized().await {
+            Err(fatal) => io::Error::other(fatal),
+            Ok(_) => io::Error::other("the consensus library has stopped"),
+        }
+    }
+
+    /// Serves requests from one takeover until a proposal or a confirmation fails.
+    async fn lead(&self) {
+        let Some(leader) = Leader::take_over(self).await.map(Arc::new) else { return };
+        let _cleanup = OnDrop(|| {
+            leader.close();
+            self.stop_serving();
+            self.shared.advertise(|advert| advert.quorum = None);
+            self.shared.set_waiting(None);
+        });
+        let open = async {
+            // A spare joins only one store, so two bootstraps cannot both get this far with fewer than 2N agents.
+            while self.machine.is_new() {
+                let membership = self.metrics().committed_membership_config;
+                let voters = membership.get_joint_config();
+                if voters.len() > 1 || voters[0].len() < usize::from(self.shared.settings.voters) {
+                    sleep(self.shared.settings.heartbeat).await;
+                } else if leader.initialize().await.is_err() {
+                    return;
+                }
+            }
+            if !lock(&self.state).is_stopping {
+                lock(&self.state).leader = Some(Arc::clone(&leader));
+                self.shared.advertise(|advert| advert.leads = Some(leader.term));
+                self.shared
+                    .log(Level::Info, format_args!("This agent leads the store in term {}", leader.term));
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            () = leader.run(self) => {}
+            never = membership::manage(self) => match never {},
+            () = open => {}
+        }
+    }
+
+    fn stop_serving(&self) -> Option<Arc<Leader>> {
+        self.staleness();
+        let leader = lock(&self.state).leader.take()?;
+        self.shared.advertise(|advert| advert.leads = None);
+        self.shared.log(Level::Info, format_args!("This agent no longer leads the store"));
+        Some(leader)
+    }
+
+    /// Returns when the agent is about to exit, after a leader has passed its leadership to the most advanced voter.
+    async fn hand_over_on_stop(&self) {
+        self.shared.stop_requested().await;
+        lock(&self.state).is_stopping = true;
+        self.raft.runtime_config().elect(false);
+        let hand_over = async {
+            if let Some(leader) = self.stop_serving() {
+                leader.drain().await;
+            }
+            let metrics = self.metrics();
+            let recency = |id: &u64| {
+                let matched = metrics.replication.as_ref()?.get(id).copied();
+                let heard = *metrics.heartbeat.as_ref()?.get(id)?;
+                Some((
+                    heard?.elapsed() < self.shared.settings.election_timeout_max(),
+                    matched,
+                    heard.map(|it| *it),
+                ))
+            };
+            let others = metrics.membership_config.voter_ids().filter(|id| *id != metrics.id);
+            let successor = others.filter(|_| metrics.state == ServerState::Leader).max_by_key(recency)?;
+            self.raft.trigger().transfer_leader(successor).await.ok()?;
+            // The successor may need this replica's vote, and its acknowledgment of the takeover.
+            let is_replaced = |it: &RaftMetrics<Types>| {
+                it.last_applied.is_some_and(|id| {
+                    term_of(&id) > metrics.current_term && id.index > metrics.last_log_index.unwrap_or(0) + 1
+                })
+            };
+            self.raft.metrics().wait_until(is_replaced).await.ok()
+        };
+        // A transfer has no timeout in the library, which is why it happens only before an exit.
+        let _ = timeout(self.shared.settings.election_timeout_max() * 2, hand_over).await;
+    }
+
+    /// Returns when the leader has confirmed that this replica is no longer a member.
+    async fn wait_until_removed(&self) {
+        let (interval, store) =
+            (self.shared.settings.heartbeat * FORGOTTEN_AFTER, &self.machine.identity().store.id);
+        loop {
+            sleep(interval / 3).await;
+            let contact = lock(&self.state).contact;
+            if contact.elapsed() < interval || self.raft.is_leader() {
+                continue;
+            }
+            let peers = self.shared.host.cluster().peers.into_iter();
+            let leaders = peers.filter(|it| {
+                it.advert.quorum.is_some() && it.advert.store.as_ref().is_some_and(|it| it.id == *store)
+            });
+            let Some(leader) = leaders.max_by_key(|it| (it.is_alive, it.advert.leads)) else { continue };
+            let response = self
+                .network
+                .client(leader.advert.replica, &leader.node, Lane::Control)
+                .ask(Request::IsMember)
+                .await;
+            // The response may be older than an invitation by the next leader.
+            if response.is_ok_and(|is_member| !is_member) && lock(&self.state).contact == contact {
+                return;
+            }
+        }
+    }
+
+    /// Takes a snapshot when the log has outgrown the last one, and then purges the log.
+    async fn compact(&self) -> Infallible {
+        let (settings, mut purged_for) = (&self.shared.settings, None);
+        loop {
+            sleep(settings.heartbeat * 2).await;
+            // `lead_when_elected` reports a failure of the library.
+            if self.machine.needs_snapshot(settings.compact_bytes) {
+                let _ = self.raft.trigger().snapshot().await;
+            }
+            let snapshot = self.raft.metrics().borrow_watched().snapshot;
+            if std::mem::replace(&mut purged_for, snapshot) != snapshot
+                && let Some(position) =
+                    snapshot.and_then(|id| self.log.purge_point(&id, settings.compact_bytes / 4))
+            {
+                let _ = self.raft.trigger().purge_log(position).await;
+            }
+        }
+    }
+}

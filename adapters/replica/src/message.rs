@@ -1,0 +1,208 @@
+//! The messages between replicas.
+//!
+//! A request is a sequence of MessagePack values: the format version, the store's ID, the IDs of the sending and the
+//! receiving replica, a kind, and the fields of that kind. A response has only a kind and fields. The kinds are numbered in
+//! the order of [`Request`] and [`Response`], and `codec` describes the fields.
+
+use bytes::Bytes;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
+use tidings_core::Malformed;
+use tidings_core::wire::msgpack::Reader;
+
+use crate::codec::{
+    Out, decode, encode, read_entry, read_list, read_log_id, read_name, read_vote, require, write_entry,
+    write_log_id, write_vote,
+};
+use crate::snapshot::PREDECESSORS_MAX;
+use crate::types::{LogId, Types, Vote, next_position, term_of};
+
+const VERSION: u64 = 1;
+/// Maximum bytes of a request.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of entries in a request.
+pub(crate) const ENTRIES_MAX: usize = 1024;
+
+/// Who sends a request to whom. A node's name is not enough, because it outlives a wiped disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Envelope {
+    pub(crate) store: String,
+    pub(crate) from: u64,
+    pub(crate) to: u64,
+}
+
+#[derive(Debug)]
+pub(crate) enum Request {
+    Append(AppendEntriesRequest<Types>),
+    Vote(VoteRequest<Types>),
+    PreVote(VoteRequest<Types>),
+    TransferLeader(TransferLeaderRequest<Types>),
+    /// Asks the receiver to fetch the snapshot at this position from the leader on `node`, and to install it.
+    OfferSnapshot {
+        vote: Vote,
+        position: LogId,
+        node: String,
+    },
+    FetchSnapshot,
+    /// Asks a spare to join the store.
+    Invite {
+        predecessors: Vec<String>,
+    },
+    /// Asks the leader whether the sender still belongs to the store.
+    IsMember,
+}
+
+#[derive(Debug)]
+pub(crate) enum Response {
+    Append(AppendEntriesResponse<Types>),
+    Vote(VoteResponse<Types>),
+    /// The receiver's vote after an offer of a snapshot.
+    Installed(Vote),
+    /// The response to a transfer, an invitation or [`Request::IsMember`].
+    Decision(bool),
+}
+
+impl Request {
+    pub(crate) fn encode(&self, envelope: &Envelope) -> Bytes {
+        let vote_request = |w: &mut Out<'_>, request: &VoteRequest<Types>| {
+            write_vote(w, &request.vote);
+            write_log_id(w, request.last_log_id.as_ref());
+            w.bool(request.leadership_transfer);
+        };
+        let bytes = encode(|w| {
+            w.uint(VERSION).str(&envelope.store).uint(envelope.from).uint(envelope.to);
+            match self {
+                Request::Append(request) => {
+                    write_vote(w.uint(0), &request.vote);
+                    write_log_id(w, request.prev_log_id.as_ref());
+                    write_log_id(w, request.leader_commit.as_ref());
+                    w.array(request.entries.len());
+                    request.entries.iter().for_each(|entry| write_entry(w, entry));
+                }
+                Request::Vote(request) => vote_request(w.uint(1), request),
+                Request::PreVote(request) => vote_request(w.uint(2), request),
+                Request::TransferLeader(request) => {
+                    write_vote(w.uint(3), request.from_leader());
+                    write_log_id(w.uint(*request.to_node_id()), request.last_log_id());
+                }
+                Request::OfferSnapshot { vote, position, node } => {
+                    write_vote(w.uint(4), vote);
+                    write_log_id(w, Some(position));
+                    w.str(node);
+                }
+                Request::FetchSnapshot => _ = w.uint(5),
+                Request::Invite { predecessors } => {
+                    w.uint(6).array(predecessors.len());
+                    predecessors.iter().for_each(|id| _ = w.str(id));
+                }
+                Request::IsMember => _ = w.uint(7),
+            }
+        });
+        bytes.into()
+    }
+
+    /// Also checks what the library takes for granted, because it panics on a request that no correct replica sends.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<(Envelope, Request), Malformed> {
+        if bytes.len() > REQUEST_BYTES_MAX {
+            return Err(Malformed::TooLarge);
+        }
+        decode(bytes, |r| {
+            require(r.u64()? == VERSION)?;
+            let envelope = Envelope { store: read_name(r)?, from: r.u64()?, to: r.u64()? };
+            let sender_vote = |r: &mut Reader<'_>, is_leader: bool| {
+                let vote = read_vote(r)?;
+                require(vote.leader_id.voted_for == envelope.from && vote.committed == is_leader)
+                    .map(|()| vote)
+            };
+            let vote_request = |r: &mut Reader<'_>| -> Result<_, Malformed> {
+                Ok(VoteRequest {
+                    vote: sender_vote(r, false)?,
+                    last_log_id: read_log_id(r)?,
+                    leadership_transfer: r.bool()?,
+                })
+            };
+            let request = match r.u64()? {
+                0 => {
+                    let (vote, prev_log_id, leader_commit) =
+                        (sender_vote(r, true)?, read_log_id(r)?, read_log_id(r)?);
+                    let entries = read_list(r, ENTRIES_MAX, read_entry)?;
+                    let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+                    require(is_in_order(&request))?;
+                    Request::Append(request)
+                }
+                1 => Request::Vote(vote_request(r)?),
+                2 => Request::PreVote(vote_request(r)?),
+                3 => Request::TransferLeader(TransferLeaderRequest::new(
+                    sender_vote(r, true)?,
+                    r.u64()?,
+                    read_log_id(r)?,
+                )),
+                4 => {
+                    let (vote, position) = (sender_vote(r, true)?, read_log_id(r)?.ok_or(Malformed::Type)?);
+                    require(term_of(&position) <= vote.leader_id.term)?;
+                    Request::OfferSnapshot { vote, position, node: read_name(r)? }
+                }
+                5 => Request::FetchSnapshot,
+                6 => Request::Invite { predecessors: read_list(r, PREDECESSORS_MAX, read_name)? },
+                7 => Request::IsMember,
+                _ => return Err(Malformed::Type),
+            };
+            Ok((envelope, request))
+        })
+    }
+}
+
+/// Whether positions are consecutive, and terms neither decrease nor exceed the leader's.
+fn is_in_order(request: &AppendEntriesRequest<Types>) -> bool {
+    let mut last = request.prev_log_id.as_ref();
+    for entry in &request.entries {
+        if entry.log_id.index != next_position(last) || Some(&entry.log_id) < last {
+            return false;
+        }
+        last = Some(&entry.log_id);
+    }
+    last.into_iter().chain(&request.leader_commit).all(|id| term_of(id) <= request.vote.leader_id.term)
+}
+
+impl Response {
+    pub(crate) fn encode(&self) -> Bytes {
+        let bytes = encode(|w| match self {
+            Response::Append(AppendEntriesResponse::Success) => _ = w.uint(0).uint(0),
+            Response::Append(AppendEntriesResponse::Conflict) => _ = w.uint(0).uint(1),
+            Response::Append(AppendEntriesResponse::HigherVote(vote)) => write_vote(w.uint(0).uint(2), vote),
+            Response::Append(AppendEntriesResponse::PartialSuccess(id)) => {
+                write_log_id(w.uint(0).uint(3), id.as_ref())
+            }
+            Response::Vote(response) => {
+                write_vote(w.uint(1), &response.vote);
+                write_log_id(w.bool(response.vote_granted), response.last_log_id.as_ref());
+            }
+            Response::Installed(vote) => write_vote(w.uint(2), vote),
+            Response::Decision(decision) => _ = w.uint(3).bool(*decision),
+        });
+        bytes.into()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Response, Malformed> {
+        decode(bytes, |r| {
+            Ok(match r.u64()? {
+                0 => Response::Append(match r.u64()? {
+                    0 => AppendEntriesResponse::Success,
+                    1 => AppendEntriesResponse::Conflict,
+                    2 => AppendEntriesResponse::HigherVote(read_vote(r)?),
+                    3 => AppendEntriesResponse::PartialSuccess(read_log_id(r)?),
+                    _ => return Err(Malformed::Type),
+                }),
+                1 => Response::Vote(VoteResponse {
+                    vote: read_vote(r)?,
+                    vote_granted: r.bool()?,
+                    last_log_id: read_log_id(r)?,
+                }),
+                2 => Response::Installed(read_vote(r)?),
+                3 => Response::Decision(r.bool()?),
+                _ => return Err(Malformed::Type),
+            })
+        })
+    }
+}

@@ -1,0 +1,156 @@
+//! Sends the library's requests to other replicas.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, RaftNetworkFactory};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use tokio::sync::Notify;
+
+use crate::host::{Host, Lane};
+use crate::machine::SnapshotData;
+use crate::message::{Envelope, Request, Response};
+use crate::snapshot::Identity;
+use crate::types::{Types, Vote};
+
+/// The sending side of one replica.
+#[derive(Clone)]
+pub(crate) struct Network {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) identity: Identity,
+    /// Notified when a follower has lost entries that it had acknowledged.
+    pub(crate) reverted: Arc<Notify>,
+}
+
+/// Sends requests to one other replica.
+pub(crate) struct Client {
+    network: Network,
+    envelope: Envelope,
+    node: String,
+    lane: Lane,
+}
+
+impl Network {
+    pub(crate) fn client(&self, replica: u64, node: &str, lane: Lane) -> Client {
+        let envelope =
+            Envelope { store: self.identity.store.id.clone(), from: self.identity.replica, to: replica };
+        Client { network: self.clone(), envelope, node: node.to_owned(), lane }
+    }
+}
+
+impl Client {
+    pub(crate) async fn exchange(&self, lane: Lane, request: &Request) -> io::Result<Bytes> {
+        self.network.host.call(&self.node, lane, request.encode(&self.envelope)).await
+    }
+
+    async fn call(&self, lane: Lane, request: Request) -> io::Result<Response> {
+        Response::decode(&self.exchange(lane, &request).await?).map_err(io::Error::other)
+    }
+
+    /// Sends a request whose response is yes or no.
+    pub(crate) async fn ask(&self, request: Request) -> io::Result<bool> {
+        match self.call(Lane::Control, request).await? {
+            Response::Decision(decision) => Ok(decision),
+            _ => Err(io::Error::other("unexpected response")),
+        }
+    }
+
+    async fn call_for_vote(&self, request: Request) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, request).await {
+            Ok(Response::Vote(response)) => Ok(response),
+            other => Err(unreachable(other).into()),
+        }
+    }
+}
+
+/// Every failure makes the library back off before it retries.
+fn unreachable(result: io::Result<Response>) -> Unreachable<Types> {
+    Unreachable::new(&result.err().unwrap_or_else(|| io::Error::other("unexpected response")))
+}
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Client;
+
+    async fn new_client(&mut self, replica: u64, node: &String) -> Client {
+        self.client(replica, node, Lane::Log)
+    }
+
+    async fn new_heartbeat_client(&mut self, replica: u64, node: &String) -> Client {
+        self.client(replica, node, Lane::Control)
+    }
+}
+
+// The library's suggested timeouts are too short for a full batch or a snapshot. The host detects a silent peer instead.
+impl RaftNetworkV2<Types> for Client {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        match self.call(self.lane, Request::Append(request)).await {
+            // A heartbeat names the last entry that the follower has acknowledged.
+            Ok(Response::Append(AppendEntriesResponse::Conflict)) if self.lane == Lane::Control => {
+                self.network.reverted.notify_one();
+                Err(Unreachable::from_string("the follower has lost entries").into())
+            }
+            Ok(Response::Append(response)) => Ok(response),
+            other => Err(unreachable(other).into()),
+        }
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.call_for_vote(Request::Vote(request)).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.call_for_vote(Request::PreVote(request)).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, SnapshotData>,
+        canceled: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let position =
+            snapshot.meta.last_log_id.ok_or_else(|| Unreachable::from_string("the snapshot is empty"))?;
+        let offer = Request::OfferSnapshot { vote, position, node: self.network.identity.node.clone() };
+        tokio::select! {
+            biased;
+            closed = canceled => Err(closed.into()),
+            result = self.call(Lane::Log, offer) => match result {
+                Ok(Response::Installed(vote)) => Ok(SnapshotResponse::new(vote)),
+                other => Err(unreachable(other).into()),
+            },
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        _: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, Request::TransferLeader(request)).await {
+            Ok(Response::Decision(true)) => Ok(Ok(())),
+            other => Err(unreachable(other).into()),
+        }
+    }
+}

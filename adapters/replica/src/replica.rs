@@ -1,0 +1,370 @@
+//! The handle of a replica, and its life cycle: a spare joins or creates a store, and a member that is removed or finds its
+//! files damaged becomes a spare again.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use thiserror::Error;
+use tidings_core::Time;
+use tidings_core::store::{Commit, Session, SessionId, Store};
+use tokio::sync::{Notify, OwnedRwLockReadGuard, oneshot};
+use tokio::time::sleep;
+
+use crate::files::{self, Found};
+use crate::host::{File, Host, Level, Settings, bug, lock, offload};
+use crate::leader::Leader;
+use crate::machine::Contents;
+use crate::member::{self, Ended, Member};
+use crate::message::{Request, Response};
+use crate::runtime;
+use crate::server::Rejected;
+use crate::snapshot::{Identity, PREDECESSORS_MAX, Progress};
+use crate::spare::Bootstrap;
+use crate::status::{Advert, Role, Status, StoreName};
+
+/// Pause before a replica that has failed restarts from its files.
+const RESTART_PAUSE: Duration = Duration::from_secs(2);
+/// Interval at which a spare checks the conditions for a bootstrap.
+const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Why a request has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum Error {
+    /// The request has changed nothing, so it can be sent to the leader.
+    #[error("this replica is not the leader")]
+    NotLeader,
+    /// The write may or may not take effect.
+    #[error("the leader lost its quorum or its leadership")]
+    Unknown,
+}
+
+/// An agent's part in a replicated store. Clones share it.
+#[derive(Clone)]
+pub struct Replica(Arc<Shared>);
+
+pub(crate) struct Shared {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) settings: Settings,
+    state: Mutex<State>,
+    is_stopping: AtomicBool,
+    stop: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    advert: Advert,
+    waiting: Option<String>,
+    member: Option<Arc<Member>>,
+    /// A spare takes one invitation.
+    invitations: Option<oneshot::Sender<Invitation>>,
+}
+
+struct Invitation {
+    store: StoreName,
+    /// Notified when the files are written.
+    accepted: oneshot::Sender<()>,
+}
+
+impl Replica {
+    #[must_use]
+    pub fn new(host: Arc<dyn Host>, settings: Settings) -> Replica {
+        Replica(Arc::new(Shared {
+            host,
+            settings,
+            state: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
+            stop: Notify::new(),
+        }))
+    }
+
+    /// Runs the replica until [`stop`](Self::stop) is called. It needs a tokio runtime with a single thread.
+    pub async fn run(&self) {
+        let shared = &self.0;
+        runtime::seed(shared.host.random());
+        while !shared.is_stopping.load(Ordering::Relaxed) {
+            let Err(error) = shared.run_once().await else { continue };
+            let message = format!("the replica has stopped and will restart: {error}");
+            if lock(&shared.state).waiting.replace(message.clone()) != Some(message) {
+                shared.log(Level::Error, format_args!("The replica has stopped and will restart: {error}"));
+            }
+            tokio::select! {
+                biased;
+                () = shared.stop_requested() => {}
+                () = sleep(RESTART_PAUSE) => {}
+            }
+        }
+    }
+
+    /// Makes [`run`](Self::run) return. A leader first finishes its writes and hands over its leadership.
+    pub fn stop(&self) {
+        self.0.is_stopping.store(true, Ordering::Relaxed);
+        self.0.stop.notify_waiters();
+    }
+
+    /// Handles a message from another replica, and returns the response.
+    ///
+    /// # Errors
+    /// The message is invalid or misdirected, or the replica is not running.
+    pub async fn handle(&self, message: &[u8]) -> Result<Bytes, Rejected> {
+        let (envelope, request) = Request::decode(message)?;
+        if let Some(member) = self.member() {
+            return member.handle(&envelope, request).await;
+        }
+        let not_running = || Rejected::Unavailable(io::Error::other("it is not running"));
+        let (accepted, receiver) = oneshot::channel();
+        {
+            let mut state = lock(&self.0.state);
+            if state.advert.replica != envelope.to {
+                return Err(Rejected::OtherReplica);
+            }
+            let Request::Invite { predecessors } = request else { return Err(not_running()) };
+            let invitation = Invitation { store: StoreName { id: envelope.store, predecessors }, accepted };
+            state.invitations.take().ok_or_else(not_running)?.send(invitation).map_err(|_| not_running())?;
+        }
+        receiver.await.map_err(|_| not_running())?;
+        Ok(Response::Decision(true).encode())
+    }
+
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let mut status = {
+            let state = lock(&self.0.state);
+            let role = if state.invitations.is_some() { Role::Spare } else { Role::Starting };
+            Status { advert: state.advert.clone(), role, waiting: state.waiting.clone(), ..Status::default() }
+        };
+        self.member().inspect(|member| member.describe(&mut status));
+        status
+    }
+
+    fn member(&self) -> Option<Arc<Member>> {
+        lock(&self.0.state).member.clone()
+    }
+
+    fn leader(&self) -> Result<Arc<Leader>, Error> {
+        self.member().and_then(|member| member.leader()).ok_or(Error::NotLeader)
+    }
+
+    /// Runs a request against the store, and returns its result once its commit is on the disks of a quorum.
+    ///
+    /// # Errors
+    /// See [`Error`](enum@Error).
+    pub async fn write<T>(
+        &self,
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
+    ) -> Result<T, Error> {
+        self.leader()?.write(request).await
+    }
+
+    /// As [`write`](Self::write), for a request whose cost grows with the store.
+    ///
+    /// # Errors
+    /// See [`Error`](enum@Error).
+    pub async fn write_large<T: Send + 'static>(
+        &self,
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>) + Send + 'static,
+    ) -> Result<T, Error> {
+        self.leader()?.write_large(request).await
+    }
+
+    /// Restarts a session's TTL. Returns `None` if there is no such session.
+    ///
+    /// # Errors
+    /// [`Error::NotLeader`].
+    pub async fn renew(&self, id: SessionId) -> Result<Option<Session>, Error> {
+        self.leader()?.renew(id).await
+    }
+
+    /// A linearizable read. Commits wait for as long as `read` holds its argument.
+    ///
+    /// # Errors
+    /// [`Error::NotLeader`].
+    pub async fn read<F: Future>(
+        &self,
+        read: impl FnOnce(OwnedRwLockReadGuard<Contents>) -> F,
+    ) -> Result<F::Output, Error> {
+        let member = self.member().ok_or(Error::NotLeader)?;
+        let leader = member.leader().ok_or(Error::NotLeader)?;
+        // The leader acknowledges a write only after applying it, so this copy is current if the confirmation succeeds.
+        let value = read(Arc::clone(member.machine.contents()).read_owned().await).await;
+        if !bug!(self.0.host, UnconfirmedRead) {
+            leader.confirm().await?;
+        }
+        Ok(value)
+    }
+
+    /// This replica's copy of the store, which may be stale. Commits wait until it is dropped.
+    pub async fn contents(&self) -> Option<OwnedRwLockReadGuard<Contents>> {
+        Some(Arc::clone(self.member()?.machine.contents()).read_owned().await)
+    }
+
+    /// How old [`contents`](Self::contents) may be. `None` if the replica has not caught up with a leader since it started,
+    /// because its snapshot alone may be nearly empty.
+    #[must_use]
+    pub fn staleness(&self) -> Option<Duration> {
+        self.member()?.staleness()
+    }
+}
+
+impl Shared {
+    pub(crate) fn log(&self, level: Level, message: fmt::Arguments<'_>) {
+        self.host.log(level, &message.to_string());
+    }
+
+    pub(crate) fn advertise(&self, change: impl FnOnce(&mut Advert)) {
+        let changed = {
+            let mut state = lock(&self.state);
+            let before = state.advert.clone();
+            change(&mut state.advert);
+            (state.advert != before).then(|| state.advert.clone())
+        };
+        changed.inspect(|advert| self.host.advertise(advert));
+    }
+
+    pub(crate) fn set_waiting(&self, reason: Option<String>) {
+        let before = std::mem::replace(&mut lock(&self.state).waiting, reason.clone());
+        if let Some(reason) = reason.filter(|reason| Some(reason) != before.as_ref()) {
+            self.log(Level::Info, format_args!("Replicated store: {reason}"));
+        }
+    }
+
+    pub(crate) fn set_member(&self, member: Option<Arc<Member>>) {
+        let mut state = lock(&self.state);
+        state.waiting = None;
+        state.member = member;
+    }
+
+    pub(crate) async fn stop_requested(&self) {
+        let stop = self.stop.notified();
+        if !self.is_stopping.load(Ordering::Relaxed) {
+            stop.await;
+        }
+    }
+
+    fn new_advert(&self, replica: u64, store: Option<StoreName>) -> Advert {
+        let Settings { voters, bootstrap, key_fingerprint, .. } = self.settings.clone();
+        let bootstrap = bootstrap && store.is_none() && !self.host.has_set_aside();
+        Advert { replica, voters, bootstrap, key_fingerprint, store, leads: None, quorum: None }
+    }
+
+    /// A new ID each time, so that an empty disk never votes in the place of a lost one.
+    fn new_replica_id(&self) -> u64 {
+        if bug!(self.host, ReusesReplicaId) {
+            return self.settings.node.bytes().map(u64::from).sum();
+        }
+        // JavaScript reads 53 bits exactly.
+        self.host.random() >> 11
+    }
+
+    /// The identity of a store's first voter. Its ID is new, so that two copies of one directory never pass for one store.
+    fn founder(&self, replica: u64, predecessors: &[String]) -> Identity {
+        let id = SessionId::from_bytes(
+            (u128::from(self.host.random()) << 64 | u128::from(self.host.random())).to_be_bytes(),
+        );
+        let store = StoreName {
+            id: id.to_string(),
+            predecessors: predecessors.iter().take(PREDECESSORS_MAX).cloned().collect(),
+        };
+        Identity { store, replica, node: self.settings.node.clone() }
+    }
+
+    /// Does what the data directory calls for, until that changes.
+    async fn run_once(self: &Arc<Self>) -> io::Result<()> {
+        let (host, node) = (Arc::clone(&self.host), self.settings.node.clone());
+        let (store, log) = (host.read(File::Store).await?, host.read(File::Log).await?);
+        let examine = move || {
+            files::examine(&node, store.as_deref(), log.as_deref()).inspect(|found| match found {
+                Found::Replica(loaded) => host.on_loaded(&loaded.snapshot.store),
+                _ => host.on_loaded(&Store::new()),
+            })
+        };
+        match offload(&*self.host, examine).await?.map_err(io::Error::other)? {
+            Found::Nothing => self.run_spare().await,
+            Found::Leftover => self.host.clear(false).await,
+            Found::Damaged(reason) => {
+                self.host.clear(true).await?;
+                self.log(Level::Error, format_args!("The replica's files were set aside, because {reason}"));
+                Ok(())
+            }
+            Found::Single(store) => {
+                let mut contents = Contents::new(*store, Progress::default());
+                // The store may be a restored backup, whose clients have seen later indexes.
+                contents.raise(self.host.first_index());
+                let identity = self.founder(self.new_replica_id(), &self.settings.predecessors);
+                files::found(&*self.host, &identity, contents).await?;
+                self.log(
+                    Level::Info,
+                    format_args!(
+                        "Converted the single store into the replicated store {}",
+                        identity.store.id
+                    ),
+                );
+                Ok(())
+            }
+            Found::Replica(loaded) => {
+                if loaded.lost_last_batch {
+                    self.log(
+                        Level::Warn,
+                        format_args!("Dropped an incomplete last write from {}", File::Log.name()),
+                    );
+                }
+                let Identity { store, replica, .. } = loaded.snapshot.identity.clone();
+                let advert = self.new_advert(replica, Some(store));
+                self.advertise(|old| *old = advert);
+                match member::run(self, *loaded).await {
+                    Ended::Stopped => Ok(()),
+                    Ended::Failed(error) => Err(error),
+                    Ended::Removed => self.leave_store().await,
+                }
+            }
+        }
+    }
+
+    async fn leave_store(&self) -> io::Result<()> {
+        // Files without data must not push older ones out of the set-aside directories.
+        let log = self.host.read(File::Log).await?.unwrap_or_default();
+        let has_data = crate::journal::read(&log).map_or(true, |log| log.journal.last().is_some());
+        self.host.clear(has_data).await?;
+        self.log(Level::Warn, format_args!("This replica was removed from the store, and is now a spare"));
+        Ok(())
+    }
+
+    /// Returns when this agent has the files of a replica.
+    async fn run_spare(&self) -> io::Result<()> {
+        let (advert, (sender, mut invitations)) =
+            (self.new_advert(self.new_replica_id(), None), oneshot::channel());
+        lock(&self.state).invitations = Some(sender);
+        self.advertise(|old| *old = advert.clone());
+        let mut bootstrap = Bootstrap::new();
+        let invitation = loop {
+            tokio::select! {
+                biased;
+                () = self.stop_requested() => return Ok(()),
+                invitation = &mut invitations => break invitation.ok(),
+                () = sleep(BOOTSTRAP_INTERVAL) => match bootstrap.poll(&self.settings.node, &advert, &self.host.cluster()) {
+                    Ok(()) => break None,
+                    Err(reason) => self.set_waiting(reason),
+                },
+            }
+        };
+        lock(&self.state).invitations = None;
+        self.set_waiting(None);
+        match invitation {
+            Some(Invitation { store, accepted }) => {
+                let identity = Identity { store, replica: advert.replica, node: self.settings.node.clone() };
+                files::join(&*self.host, &identity).await?;
+                self.log(Level::Info, format_args!("Joining the replicated store {}", identity.store.id));
+                // If the leader has given up, it will confirm that this replica is not a member.
+                let _ = accepted.send(());
+            }
+            None => {
+                let identity = self.founder(advert.replica, &[]);
+                files::found(&*self.host, &identity, Contents::default()).await?;
+                self.log(Level::Info, format_args!("Created the replicated store {}", identity.store.id));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,105 @@
+//! Handles the requests of other replicas.
+
+use std::io;
+
+use bytes::Bytes;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use thiserror::Error;
+use tidings_core::Malformed;
+
+use crate::host::Lane;
+use crate::machine::SnapshotData;
+use crate::member::Member;
+use crate::message::{Envelope, Request, Response};
+use crate::types::{LogId, Types, Vote, term_of};
+
+/// Why a message was not handled.
+#[derive(Debug, Error)]
+pub enum Rejected {
+    #[error("the message is invalid: {0}")]
+    Malformed(#[from] Malformed),
+    #[error("the message is for another store")]
+    OtherStore,
+    /// This is normal after the node has lost its disk.
+    #[error("the message is for a replica that this node does not hold")]
+    OtherReplica,
+    #[error("the replica cannot handle the message now: {0}")]
+    Unavailable(#[from] io::Error),
+}
+
+impl Member {
+    pub(crate) async fn handle(&self, envelope: &Envelope, request: Request) -> Result<Bytes, Rejected> {
+        let identity = self.machine.identity();
+        if envelope.store != identity.store.id {
+            return Err(Rejected::OtherStore);
+        }
+        if envelope.to != identity.replica {
+            return Err(Rejected::OtherReplica);
+        }
+        let response = match request {
+            Request::Append(request) => Response::Append(self.append(request).await?),
+            Request::Vote(request) => {
+                Response::Vote(self.raft.vote(request).await.map_err(io::Error::other)?)
+            }
+            Request::PreVote(request) => {
+                Response::Vote(self.raft.pre_vote(request).await.map_err(io::Error::other)?)
+            }
+            Request::TransferLeader(request) => Response::Decision(
+                self.raft.handle_transfer_leader(request).await.map_err(io::Error::other)?.is_ok(),
+            ),
+            Request::OfferSnapshot { vote, position, node } => {
+                Response::Installed(self.install(vote, position, &node).await?)
+            }
+            Request::FetchSnapshot if self.knows(envelope.from) => {
+                // One read at a time bounds the memory.
+                let _only_one = self.snapshots.lock().await;
+                return Ok(self.machine.read_file().await?);
+            }
+            Request::FetchSnapshot => {
+                return Err(io::Error::other("the sender is not a member of the store").into());
+            }
+            // The leader did not receive the response to its first invitation.
+            Request::Invite { .. } => Response::Decision(true),
+            Request::IsMember => {
+                self.confirm_leadership().await.ok_or_else(|| io::Error::other("it is not the leader"))?;
+                Response::Decision(self.knows(envelope.from))
+            }
+        };
+        Ok(response.encode())
+    }
+
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<AppendEntriesResponse<Types>> {
+        // A leader knows what is committed only after it has committed an entry of its own term.
+        let committed = request.leader_commit.filter(|id| term_of(id) == request.vote.leader_id.term);
+        let response = self.raft.append_entries(request).await.map_err(io::Error::other)?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.on_leader_contact(committed);
+        }
+        Ok(response)
+    }
+
+    /// Fetches a snapshot from the leader, and installs it.
+    async fn install(&self, vote: Vote, position: LogId, node: &str) -> io::Result<Vote> {
+        // With two at once, the library can acknowledge the second before the first is durable.
+        let _only_one =
+            self.snapshots.try_lock().map_err(|_| io::Error::other("it is busy with another snapshot"))?;
+        let leader = self.network.client(vote.leader_id.voted_for, node, Lane::Snapshot);
+        let (snapshot, body) =
+            self.machine.decode(leader.exchange(Lane::Snapshot, &Request::FetchSnapshot).await?).await?;
+        let meta = snapshot.progress.meta.clone();
+        if meta.last_log_id != Some(position)
+            || snapshot.identity.store.id != self.machine.identity().store.id
+        {
+            return Err(io::Error::other("the leader's snapshot is not the one that it has offered"));
+        }
+        let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Decoded(snapshot, body) };
+        let response = self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?;
+        // If the log already reaches the position, the library responds at once, even if those entries are not synced.
+        self.log.sync().await?;
+        // An earlier installation may still be running, if its request was canceled.
+        if response.vote == vote && self.durable_position() < Some(position) {
+            return Err(io::Error::other("the snapshot is not durable yet"));
+        }
+        Ok(response.vote)
+    }
+}

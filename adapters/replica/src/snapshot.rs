@@ -1,0 +1,158 @@
+//! `store.log` in format 2: a replica's snapshot, in the framing of [`tidings_core::log`].
+//!
+//! | key | MessagePack value |
+//! |---|---|
+//! | `store` | 2, the format version |
+//! | `replica` | \[store ID, predecessors, replica ID, node name\] |
+//! | `position` | \[log ID, log ID of the membership, membership, epoch, sequence number, skipped ranges of indexes\] |
+//! | those of format 1 | the contents of the store, as commits |
+//! | `end` | nil, which distinguishes it from the end of a session |
+
+use std::ops::RangeInclusive;
+
+use tidings_core::log::{self, Entry};
+use tidings_core::store::{self, Commit, Store};
+use tidings_core::{Malformed, Time};
+
+use crate::codec::{
+    Out, decode, encode, read_array, read_counter, read_list, read_log_id, read_membership, read_name,
+    require, write_log_id, write_membership,
+};
+use crate::status::StoreName;
+use crate::types::{SnapshotMeta, StoredMembership};
+
+pub(crate) const FORMAT: u64 = 2;
+/// A store names at most this many predecessors.
+pub(crate) const PREDECESSORS_MAX: usize = 4;
+/// Only this many of the latest skipped ranges are kept.
+pub(crate) const SKIPPED_MAX: usize = 16;
+/// Changes per commit in a file.
+const CHANGES_PER_COMMIT: usize = 64;
+/// The records up to `replica` fit into this many bytes.
+const HEAD_BYTES_MAX: usize = 8 << 10;
+
+const STORE: &[u8] = b"store";
+const REPLICA: &[u8] = b"replica";
+const POSITION: &[u8] = b"position";
+const END: Entry<'static> = Entry::Put { key: b"end", value: &[0xc0] };
+
+/// Whose files these are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) store: StoreName,
+    pub(crate) replica: u64,
+    pub(crate) node: String,
+}
+
+/// How far the log has been applied.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Progress {
+    pub(crate) meta: SnapshotMeta,
+    /// The position of the last takeover.
+    pub(crate) epoch: u64,
+    /// The sequence number of the next piece.
+    pub(crate) sequence: u64,
+    /// Indexes that no commit of this store has had.
+    pub(crate) skipped: Vec<RangeInclusive<u64>>,
+}
+
+pub(crate) struct Snapshot {
+    pub(crate) identity: Identity,
+    pub(crate) progress: Progress,
+    pub(crate) store: Store,
+}
+
+pub(crate) fn put(out: &mut Vec<u8>, key: &[u8], write: impl FnOnce(&mut Out<'_>)) {
+    log::append(out, Entry::Put { key, value: &encode(write) }).expect("the value has a bounded size");
+}
+
+/// The part of the file that differs between replicas.
+pub(crate) fn encode_head(Identity { store, replica, node }: &Identity) -> Vec<u8> {
+    let mut out = log::HEADER.to_vec();
+    put(&mut out, STORE, |w| _ = w.uint(FORMAT));
+    put(&mut out, REPLICA, |w| {
+        w.array(4).str(&store.id).array(store.predecessors.len());
+        store.predecessors.iter().for_each(|id| _ = w.str(id));
+        w.uint(*replica).str(node);
+    });
+    out
+}
+
+/// The rest of the file. `dump` comes from [`Store::to_commit`].
+pub(crate) fn encode_body(progress: &Progress, dump: Commit) -> Vec<u8> {
+    let (mut out, Progress { meta, epoch, sequence, skipped }) = (Vec::new(), progress);
+    put(&mut out, POSITION, |w| {
+        write_log_id(w.array(6), meta.last_log_id.as_ref());
+        write_log_id(w, meta.last_membership.log_id().as_ref());
+        write_membership(w, meta.last_membership.membership());
+        w.uint(*epoch).uint(*sequence).array(skipped.len());
+        skipped.iter().for_each(|range| _ = w.array(2).uint(*range.start()).uint(*range.end()));
+    });
+    append_dump(&mut out, dump);
+    log::append(&mut out, END).expect("it is short");
+    out
+}
+
+/// Appends a dump as short commits, so that a reader of format 1 never buffers all of it.
+pub(crate) fn append_dump(out: &mut Vec<u8>, Commit { index, changes }: Commit) {
+    let mut changes = changes.into_iter().peekable();
+    while changes.peek().is_some() {
+        store::log::append(
+            out,
+            &Commit { index, changes: changes.by_ref().take(CHANGES_PER_COMMIT).collect() },
+        );
+    }
+}
+
+fn head_entries(file: &[u8]) -> log::Entries<'_> {
+    log::replay(&file[..file.len().min(HEAD_BYTES_MAX)]).entries()
+}
+
+fn value_of<'a>(entry: Option<Entry<'a>>, wanted: &[u8]) -> Result<&'a [u8], Malformed> {
+    match entry {
+        Some(Entry::Put { key, value }) if key == wanted => Ok(value),
+        _ => Err(Malformed::Type),
+    }
+}
+
+/// The format version of a `store.log`, if its first record is intact.
+pub(crate) fn format_of(file: &[u8]) -> Option<u64> {
+    decode(value_of(head_entries(file).next(), STORE).ok()?, |r| r.u64()).ok()
+}
+
+/// Whether a `store.log` that starts with these bytes belongs to a replica.
+#[must_use]
+pub fn is_replica_file(start: &[u8]) -> bool {
+    format_of(start) == Some(FORMAT)
+}
+
+pub(crate) fn read_identity(file: &[u8]) -> Result<Identity, Malformed> {
+    require(is_replica_file(file))?;
+    decode(value_of(head_entries(file).nth(1), REPLICA)?, |r| {
+        read_array(r, 4)?;
+        let store = StoreName { id: read_name(r)?, predecessors: read_list(r, PREDECESSORS_MAX, read_name)? };
+        Ok(Identity { store, replica: r.u64()?, node: read_name(r)? })
+    })
+}
+
+/// # Errors
+/// Any part of the file is damaged or missing.
+pub(crate) fn read(file: &[u8], now: Time) -> Result<Snapshot, Malformed> {
+    let (identity, replay) = (read_identity(file)?, log::replay(file));
+    // A replica that receives the file replaces its head.
+    require(replay.fault().is_none() && file.starts_with(&encode_head(&identity)))?;
+    let mut entries = replay.entries().skip(2).peekable();
+    let progress = decode(value_of(entries.next(), POSITION)?, |r| {
+        read_array(r, 6)?;
+        let last_log_id = read_log_id(r)?;
+        let last_membership = StoredMembership::new(read_log_id(r)?, read_membership(r)?);
+        let (epoch, sequence) = (read_counter(r)?, read_counter(r)?);
+        let skipped = read_list(r, SKIPPED_MAX, |r| read_array(r, 2).and_then(|()| Ok(r.u64()?..=r.u64()?)))?;
+        Ok(Progress { meta: SnapshotMeta { last_log_id, last_membership }, epoch, sequence, skipped })
+    })?;
+    let commits = store::log::decode_commits(std::iter::from_fn(|| entries.next_if(|entry| *entry != END)))?;
+    require(entries.eq([END]))?;
+    let mut store = Store::new();
+    commits.into_iter().for_each(|commit| store.apply(now, commit));
+    Ok(Snapshot { identity, progress, store })
+}

@@ -1,0 +1,104 @@
+//! What replicas tell each other through gossip, and what they report to operators.
+
+use serde::{Deserialize, Serialize};
+
+/// The identity of a store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StoreName {
+    pub id: String,
+    /// The stores that this one was converted or recovered from, newest first.
+    pub predecessors: Vec<String>,
+}
+
+/// What every replica and spare publishes through gossip. It changes rarely.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Advert {
+    /// The replica's ID, or the ID that a spare will have.
+    pub replica: u64,
+    /// The N of `-store=N`.
+    pub voters: u8,
+    /// Whether a spare permits a bootstrap.
+    pub bootstrap: bool,
+    pub key_fingerprint: String,
+    /// `None` for a spare.
+    pub store: Option<StoreName>,
+    /// The term in which this replica serves requests.
+    pub leads: Option<u64>,
+    /// Only a leader knows this.
+    pub quorum: Option<Quorum>,
+}
+
+/// The members of a store, as its leader sees them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Quorum {
+    pub members: Vec<MemberState>,
+    /// How many more voters can fail before the store becomes unavailable.
+    pub failure_tolerance: u8,
+}
+
+/// A voter or a learner.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberState {
+    pub node: String,
+    pub replica: u64,
+    pub is_voter: bool,
+    /// It responds to the leader, and has caught up.
+    pub is_current: bool,
+}
+
+/// Another agent that has `-store=N`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Peer {
+    pub node: String,
+    pub is_alive: bool,
+    pub advert: Advert,
+}
+
+/// What gossip says about the other agents.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cluster {
+    /// Sorted by name.
+    pub peers: Vec<Peer>,
+    /// A member that announces a store, even if it has failed or left, or on which an agent remembers one.
+    pub known_store_host: Option<String>,
+    /// This agent has received the cluster's state, so an absent store is really absent.
+    pub is_complete: bool,
+}
+
+/// What an agent with `-store=N` is doing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// It is loading its files, or restarting after an error.
+    #[default]
+    Starting,
+    Spare,
+    Learner,
+    Follower,
+    Candidate,
+    Leader,
+}
+
+/// One agent's own account of its replica.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    pub advert: Advert,
+    pub role: Role,
+    /// The term and the position of the last log entry. The replica with the highest pair has the most data.
+    pub last_entry: Option<(u64, u64)>,
+    /// The nodes of the voters in this replica's log.
+    pub voters: Vec<String>,
+    /// It has caught up with a leader since it started.
+    pub has_caught_up: bool,
+    /// The store was bootstrapped, and has never served a request.
+    pub is_new: bool,
+    /// The size of both files.
+    pub disk_bytes: u64,
+    /// What the replica is waiting for, or why it has stopped.
+    pub waiting: Option<String>,
+}

@@ -1,0 +1,100 @@
+//! The library's own test suites, run against our storage and our runtime.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use openraft::StorageError;
+use openraft::testing::log::{StoreBuilder, Suite};
+use openraft_rt::AsyncRuntime as _;
+use tidings_core::store::{Change, Store};
+
+use super::formats::identity;
+use crate::host::{BoxFuture, File, Host, Lane, Level, lock};
+use crate::journal::Journal;
+use crate::log_store::LogStore;
+use crate::machine::Machine;
+use crate::runtime::Runtime;
+use crate::snapshot::{Progress, Snapshot};
+use crate::status::{Advert, Cluster};
+use crate::types::Types;
+
+/// A host that has only a disk, in memory.
+#[derive(Default)]
+struct Files(Mutex<BTreeMap<File, Vec<u8>>>);
+
+impl Host for Files {
+    fn call<'a>(&'a self, _: &'a str, _: Lane, _: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async { Err(io::ErrorKind::NetworkDown.into()) })
+    }
+
+    fn read(&self, file: File) -> BoxFuture<'_, io::Result<Option<Bytes>>> {
+        Box::pin(async move { Ok(lock(&self.0).get(&file).cloned().map(Bytes::from)) })
+    }
+
+    fn append(&self, bytes: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        lock(&self.0).entry(File::Log).or_default().extend(bytes);
+        Box::pin(async { Ok(()) })
+    }
+
+    fn replace(&self, file: File, parts: Vec<Bytes>) -> BoxFuture<'_, io::Result<()>> {
+        lock(&self.0).insert(file, parts.concat());
+        Box::pin(async { Ok(()) })
+    }
+
+    fn clear(&self, _: bool) -> BoxFuture<'_, io::Result<()>> {
+        lock(&self.0).clear();
+        Box::pin(async { Ok(()) })
+    }
+
+    fn has_set_aside(&self) -> bool {
+        false
+    }
+
+    fn cluster(&self) -> Cluster {
+        Cluster::default()
+    }
+
+    fn advertise(&self, _: &Advert) {}
+
+    fn on_loaded(&self, _: &Store) {}
+
+    fn on_changes(&self, _: &[Change]) {}
+
+    fn offload(&self, work: Box<dyn FnOnce() + Send>) {
+        work();
+    }
+
+    fn random(&self) -> u64 {
+        1
+    }
+
+    fn first_index(&self) -> u64 {
+        1
+    }
+
+    fn log(&self, _: Level, _: &str) {}
+}
+
+struct Builder;
+
+impl StoreBuilder<Types, LogStore, Machine> for Builder {
+    async fn build(&self) -> Result<((), LogStore, Machine), StorageError<Types>> {
+        let host: Arc<dyn Host> = Arc::new(Files::default());
+        let (log, writer) = LogStore::new(Arc::clone(&host), 1, Journal::default());
+        tokio::spawn(writer.run());
+        let snapshot = Snapshot { identity: identity(), progress: Progress::default(), store: Store::new() };
+        Ok(((), log, Machine::new(host, snapshot, 0)))
+    }
+}
+
+#[test]
+fn the_storage_passes_the_suite_of_the_library() {
+    Runtime::run(Suite::test_all(Builder)).unwrap();
+}
+
+#[test]
+fn the_runtime_passes_the_suite_of_the_library() {
+    openraft_rt::testing::Suite::<Runtime>::test_all();
+}
