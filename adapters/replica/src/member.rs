@@ -49,13 +49,11 @@ struct State {
     catching_up: Option<(LogId, Instant)>,
     /// The last time at which the applied copy is known to have been up to date.
     current_at: Option<Instant>,
-    /// The agent is about to exit.
-    is_stopping: bool,
 }
 
 /// Why a member has stopped.
 pub(crate) enum Ended {
-    Removed,
+    Removed { has_data: bool },
     Failed(io::Error),
     Stopped,
 }
@@ -98,34 +96,18 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     let stop_writer = writer.abort_handle();
     let _stop_writer = OnDrop(|| stop_writer.abort());
     let network = Network { host: Arc::clone(host), identity, reverted: Arc::default() };
-    let start = async {
-        log.sync().await.ok()?;
-        let config =
-            Arc::new(library_config(&shared.settings).validate().expect("the timeouts are in order"));
-        Some(
-            openraft::Raft::new(
-                network.identity.replica,
-                config,
-                network.clone(),
-                log.clone(),
-                machine.clone(),
-            )
-            .await,
-        )
+    if log.sync().await.is_err() {
+        return Ended::Failed(writer.await.unwrap_or_else(io::Error::other));
+    }
+    let config = Arc::new(library_config(&shared.settings).validate().expect("the timeouts are in order"));
+    let replica = network.identity.replica;
+    let raft = match openraft::Raft::new(replica, config, network.clone(), log.clone(), machine.clone()).await
+    {
+        Ok(raft) => raft,
+        Err(fatal) => return Ended::Failed(io::Error::other(fatal)),
     };
-    let raft = match start.await {
-        Some(Ok(raft)) => raft,
-        Some(Err(fatal)) => return Ended::Failed(io::Error::other(fatal)),
-        None => return Ended::Failed(writer.await.unwrap_or_else(io::Error::other)),
-    };
-    let state = State {
-        leader: None,
-        invited: None,
-        contact: Instant::now(),
-        catching_up: None,
-        current_at: None,
-        is_stopping: false,
-    };
+    let state =
+        State { leader: None, invited: None, contact: Instant::now(), catching_up: None, current_at: None };
     let (snapshots, state) = (tokio::sync::Mutex::default(), Mutex::new(state));
     let member =
         Arc::new(Member { shared: Arc::clone(shared), raft, machine, log, network, snapshots, state });
@@ -139,7 +121,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         () = member.network.reverted.notified() => {
             Ended::Failed(io::Error::other("a follower has lost log entries, probably because its disk was rolled back"))
         }
-        () = member.wait_until_removed() => Ended::Removed,
+        () = member.wait_until_removed() => Ended::Removed { has_data: member.log.last().is_some() },
         never = member.compact() => match never {},
         () = member.hand_over_on_stop() => Ended::Stopped,
     };
@@ -190,7 +172,7 @@ impl Member {
     }
 
     pub(crate) fn on_leader_contact(&self, committed: Option<LogId>) {
-        self.staleness();
+        self.update_current_at();
         let (mut state, now) = (lock(&self.state), Instant::now());
         state.contact = now;
         state.catching_up = state.catching_up.or(committed.map(|id| (id, now)));
@@ -198,6 +180,12 @@ impl Member {
 
     /// How old the applied copy may be. `None` if it has not caught up with a leader since this replica started.
     pub(crate) fn staleness(&self) -> Option<Duration> {
+        self.update_current_at();
+        lock(&self.state).current_at.filter(|_| !self.machine.is_new()).map(|at| at.elapsed())
+    }
+
+    /// Records the latest time at which the applied copy is known to have been up to date.
+    fn update_current_at(&self) {
         let (applied, mut state) = (self.raft.metrics().borrow_watched().last_applied, lock(&self.state));
         if let Some((_, at)) = state.catching_up.take_if(|(committed, _)| Some(*committed) <= applied) {
             state.current_at = state.current_at.max(Some(at));
@@ -205,7 +193,6 @@ impl Member {
         if state.leader.is_some() {
             state.current_at = state.current_at.max(Instant::now().checked_sub(self.quorum_silence()));
         }
-        state.current_at.filter(|_| !self.machine.is_new()).map(|at| at.elapsed())
     }
 
     pub(crate) fn describe(&self, status: &mut Status) {
@@ -270,7 +257,7 @@ impl Member {
                     return;
                 }
             }
-            if !lock(&self.state).is_stopping {
+            if !self.shared.is_stopping() {
                 lock(&self.state).leader = Some(Arc::clone(&leader));
                 self.shared.advertise(|advert| advert.leads = Some(leader.term));
                 self.shared
@@ -287,7 +274,7 @@ impl Member {
     }
 
     fn stop_serving(&self) -> Option<Arc<Leader>> {
-        self.staleness();
+        self.update_current_at();
         let leader = lock(&self.state).leader.take()?;
         self.shared.advertise(|advert| advert.leads = None);
         self.shared.log(Level::Info, format_args!("This agent no longer leads the store"));
@@ -297,7 +284,6 @@ impl Member {
     /// Returns when the agent is about to exit, after a leader has passed its leadership to the most advanced voter.
     async fn hand_over_on_stop(&self) {
         self.shared.stop_requested().await;
-        lock(&self.state).is_stopping = true;
         self.raft.runtime_config().elect(false);
         let hand_over = async {
             if let Some(leader) = self.stop_serving() {

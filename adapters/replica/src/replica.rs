@@ -84,7 +84,7 @@ impl Replica {
     pub async fn run(&self) {
         let shared = &self.0;
         runtime::seed(shared.host.random());
-        while !shared.is_stopping.load(Ordering::Relaxed) {
+        while !shared.is_stopping() {
             let Err(error) = shared.run_once().await else { continue };
             let message = format!("the replica has stopped and will restart: {error}");
             if lock(&shared.state).waiting.replace(message.clone()) != Some(message) {
@@ -236,9 +236,13 @@ impl Shared {
         state.member = member;
     }
 
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Relaxed)
+    }
+
     pub(crate) async fn stop_requested(&self) {
         let stop = self.stop.notified();
-        if !self.is_stopping.load(Ordering::Relaxed) {
+        if !self.is_stopping() {
             stop.await;
         }
     }
@@ -316,16 +320,14 @@ impl Shared {
                 match member::run(self, *loaded).await {
                     Ended::Stopped => Ok(()),
                     Ended::Failed(error) => Err(error),
-                    Ended::Removed => self.leave_store().await,
+                    Ended::Removed { has_data } => self.leave_store(has_data).await,
                 }
             }
         }
     }
 
-    async fn leave_store(&self) -> io::Result<()> {
+    async fn leave_store(&self, has_data: bool) -> io::Result<()> {
         // Files without data must not push older ones out of the set-aside directories.
-        let log = self.host.read(File::Log).await?.unwrap_or_default();
-        let has_data = crate::journal::read(&log).map_or(true, |log| log.journal.last().is_some());
         self.host.clear(has_data).await?;
         self.log(Level::Warn, format_args!("This replica was removed from the store, and is now a spare"));
         Ok(())

@@ -69,7 +69,7 @@ impl Member {
     }
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<AppendEntriesResponse<Types>> {
-        // A leader knows what is committed only after it has committed an entry of its own term.
+        // A leader knows what is committed only after it has committed an entry in the current term.
         let committed = request.leader_commit.filter(|id| term_of(id) == request.vote.leader_id.term);
         let response = self.raft.append_entries(request).await.map_err(io::Error::other)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
