@@ -155,14 +155,15 @@ fn check(world: &mut World, record: &Record) -> Result<Summary, String> {
 
 #[test]
 fn keys_and_locks_survive_random_faults() {
-    let totals = std::sync::Mutex::new((0, 0, 0));
+    let totals = std::sync::Mutex::new((0, 0, 0, 0));
     each_seed_parallel(0..12, |seed| {
         let summary = run(seed, None).unwrap_or_else(|wrong| panic!("{wrong}"));
-        let (runs, successes, holds) = &mut *totals.lock().unwrap();
+        let (runs, successes, holds, digest) = &mut *totals.lock().unwrap();
+        *digest ^= summary.digest;
         (*runs, *successes, *holds) = (*runs + 1, *successes + summary.successes, *holds + summary.holds);
     });
-    let (runs, successes, holds) = totals.into_inner().unwrap();
-    println!("{runs} runs, {successes} successful calls, {holds} holders of the lock");
+    let (runs, successes, holds, digest) = totals.into_inner().unwrap();
+    println!("{runs} runs, {successes} successful calls, {holds} holders of the lock, digest {digest:016x}");
     assert!(
         runs < 10 || successes > 50 * runs && holds > runs,
         "the faults leave the clients too little to do"

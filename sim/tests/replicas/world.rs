@@ -1,16 +1,17 @@
 //! Runs replicas in virtual time. Each process has its own paused tokio runtime, so it can crash, pause and drift alone.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::Poll;
 use std::time::Duration;
 
 use tidings_core::store::{Condition, Entry, Operation, Session};
-use tidings_replica::{Bug, Error, Level, Peer, Replica, Role, Settings, Status};
+use tidings_replica::{BoxFuture, Bug, Error, Level, Peer, Replica, Role, Settings, Status};
 use tidings_sim::{Purpose, SeededRng};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::task::JoinHandle;
 
-use crate::host::{Disk, Event, Node, Shared, SimHost, State, name};
+use crate::host::{Disk, Event, Job, Node, Shared, SimHost, State, name};
 
 /// All processes advance by this much in turn. No message is faster.
 const TICK: Duration = Duration::from_millis(5);
@@ -30,16 +31,38 @@ pub(crate) struct World {
     pub(crate) clients: Runtime,
 }
 
+type RunningJob = Mutex<Option<BoxFuture<'static, ()>>>;
+
 pub(crate) struct Process {
     runtime: Runtime,
     replica: Replica,
     task: JoinHandle<()>,
+    /// The requests that it is handling, oldest first.
+    jobs: Vec<Weak<RunningJob>>,
     number: u32,
     /// How fast its clock runs.
     pub(crate) rate: f64,
     pub(crate) is_paused: bool,
     /// Time that has passed, and that its runtime has not seen yet.
     lag: Duration,
+}
+
+impl Process {
+    fn spawn(&mut self, job: Job) {
+        let job = Arc::new(Mutex::new(Some(job(self.replica.clone()))));
+        self.jobs.retain(|job| job.strong_count() > 0);
+        self.jobs.push(Arc::downgrade(&job));
+        self.runtime.spawn(std::future::poll_fn(move |cx| {
+            job.lock().unwrap().as_mut().map_or(Poll::Ready(()), |job| job.as_mut().poll(cx))
+        }));
+    }
+}
+
+impl Drop for Process {
+    /// Dropping a job wakes its caller. tokio would drop them in the order of their task IDs, which all threads share.
+    fn drop(&mut self) {
+        self.jobs.iter().filter_map(Weak::upgrade).for_each(|job| drop(job.lock().map(|mut job| job.take())));
+    }
 }
 
 fn paused_runtime() -> Runtime {
@@ -102,6 +125,7 @@ impl World {
                 runtime,
                 replica,
                 task,
+                jobs: Vec::new(),
                 number,
                 rate: 1.0,
                 is_paused: false,
@@ -179,12 +203,12 @@ impl World {
         state.events.first_entry().filter(|first| first.key().0 <= state.now).map(|first| first.remove())
     }
 
-    fn deliver(&self, event: Event) {
+    fn deliver(&mut self, event: Event) {
         match event {
             Event::Job(node, job) => {
-                self.processes[node]
-                    .as_ref()
-                    .map(|process| process.runtime.spawn(job(process.replica.clone())));
+                if let Some(process) = self.process(node) {
+                    process.spawn(job);
+                }
             }
             Event::Response(respond) => respond(),
             Event::Stalled(link, event) => {
