@@ -1,6 +1,6 @@
 //! Replicates the key-value store across three or five agents. `adapters/replica/README.md` explains the design.
 //!
-//! The agent does not use this crate yet. It is internal, and its API can change in any release.
+//! This crate is an internal part of the agent, and its API can change in any release.
 //!
 //! Consensus comes from `openraft`. The leader replicates commits, not requests: it runs each request against its working
 //! copy of the store, and proposes the changes that result. Only the leader reads a clock, so the expiry of a session is an

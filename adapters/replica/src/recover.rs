@@ -7,7 +7,7 @@ use tidings_core::store::{self, Change, Commit, SessionId};
 use crate::files::{Unusable, check_formats, continue_from};
 use crate::journal::{self, Damage};
 use crate::machine::{Contents, Effect, Unchecked};
-use crate::snapshot::{self, PREDECESSORS_MAX, append_dump};
+use crate::snapshot::{self, PREDECESSORS_MAX};
 use crate::types::{next_position, term_of};
 
 /// The lost voters may have committed this many more changes, and issued their indexes as fencing tokens.
@@ -110,7 +110,7 @@ impl Survivor {
         sessions.iter().for_each(|id| drop(store.destroy_session(Time::ZERO, *id)));
         let (mut file, index) = (Vec::new(), store.index());
         store::log::start(&mut file, &Commit { index, changes: Vec::new() });
-        append_dump(&mut file, store.to_commit(Time::ZERO));
+        store::log::append_dump(&mut file, store.to_commit(Time::ZERO));
         Recovered { file, index, ended_sessions: sessions.len() }
     }
 }

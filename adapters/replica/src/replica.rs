@@ -200,6 +200,12 @@ impl Replica {
         Some(Arc::clone(self.member()?.machine.contents()).read_owned().await)
     }
 
+    /// As [`contents`](Self::contents), but `None` while a large commit is being applied.
+    #[must_use]
+    pub fn try_contents(&self) -> Option<OwnedRwLockReadGuard<Contents>> {
+        Arc::clone(self.member()?.machine.contents()).try_read_owned().ok()
+    }
+
     /// How old [`contents`](Self::contents) may be. `None` if the replica has not caught up with a leader since it started,
     /// because its snapshot alone may be nearly empty.
     #[must_use]

@@ -26,8 +26,6 @@ pub(crate) const FORMAT: u64 = 2;
 pub(crate) const PREDECESSORS_MAX: usize = 4;
 /// Only this many of the latest skipped ranges are kept.
 pub(crate) const SKIPPED_MAX: usize = 16;
-/// Changes per commit in a file.
-const CHANGES_PER_COMMIT: usize = 64;
 /// The records up to `replica` fit into this many bytes.
 const HEAD_BYTES_MAX: usize = 8 << 10;
 
@@ -88,20 +86,9 @@ pub(crate) fn encode_body(progress: &Progress, dump: Commit) -> Vec<u8> {
         w.uint(*epoch).uint(*sequence).array(skipped.len());
         skipped.iter().for_each(|range| _ = w.array(2).uint(*range.start()).uint(*range.end()));
     });
-    append_dump(&mut out, dump);
+    store::log::append_dump(&mut out, dump);
     log::append(&mut out, END).expect("it is short");
     out
-}
-
-/// Appends a dump as short commits, so that a reader of format 1 never buffers all of it.
-pub(crate) fn append_dump(out: &mut Vec<u8>, Commit { index, changes }: Commit) {
-    let mut changes = changes.into_iter().peekable();
-    while changes.peek().is_some() {
-        store::log::append(
-            out,
-            &Commit { index, changes: changes.by_ref().take(CHANGES_PER_COMMIT).collect() },
-        );
-    }
 }
 
 fn head_entries(file: &[u8]) -> log::Entries<'_> {

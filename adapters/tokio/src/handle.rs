@@ -243,8 +243,25 @@ impl Handle {
         body: impl Into<Bytes>,
         within: Duration,
     ) -> Result<MemberAnswer, Error> {
+        self.send_request(RequestCommand::Ask { member: member.into(), body: body.into(), within }).await
+    }
+
+    /// As [`ask_member`](Self::ask_member), but the member may be this node, which must then respond `within` that time.
+    #[doc(hidden)]
+    pub async fn ask_any_member(
+        &self,
+        member: &str,
+        body: Bytes,
+        within: Duration,
+    ) -> Result<MemberAnswer, Error> {
+        if member != self.config().name {
+            return self.ask_member(member, body, within).await;
+        }
+        self.send_request(RequestCommand::Send { member: member.into(), body, timeout: within }).await
+    }
+
+    async fn send_request(&self, command: RequestCommand) -> Result<MemberAnswer, Error> {
         let (sender, receiver) = oneshot::channel();
-        let command = RequestCommand::Ask { member: member.into(), body: body.into(), within };
         match self.request(Command::Request(command), None, Some(sender)).await? {
             Reply::Asked { .. } => receiver.await.map_err(|_| Error::Stopped),
             other => unexpected(&other),

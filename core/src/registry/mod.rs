@@ -62,7 +62,7 @@ pub(crate) use self::state::Registry;
 pub use crate::log;
 
 pub use self::own::{NODE_MAINTENANCE, OwnCheck, SERVICE_MAINTENANCE};
-#[doc(hidden)]
-pub use self::properties::ACCESS_PROPERTY;
 pub use self::properties::VERSION_PROPERTY;
+#[doc(hidden)]
+pub use self::properties::{ACCESS_PROPERTY, REPLICA_PROPERTY};
 pub use self::view::RegistryView;

@@ -26,8 +26,12 @@ pub const VERSION_PROPERTY: &str = "tidings-version";
 #[doc(hidden)]
 pub const ACCESS_PROPERTY: &str = "tidings-access";
 
+/// The key of the property in which an agent announces its part in the replicated store.
+#[doc(hidden)]
+pub const REPLICA_PROPERTY: &str = "tidings.replica";
+
 /// The properties that describe the running process. They are never stored, and do not count toward `own_records_max`.
-pub(super) const TRANSIENT: [&str; 2] = [VERSION_PROPERTY, ACCESS_PROPERTY];
+pub(super) const TRANSIENT: [&str; 3] = [VERSION_PROPERTY, ACCESS_PROPERTY, REPLICA_PROPERTY];
 
 /// Bytes of a value at most.
 const VALUE_MAX: usize = 128 << 10;

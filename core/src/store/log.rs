@@ -96,6 +96,19 @@ pub fn append(out: &mut Vec<u8>, commit: &Commit) {
     });
 }
 
+/// Changes per commit in a dump.
+#[doc(hidden)]
+pub const DUMP_CHANGES: usize = 64;
+
+/// Appends a dump as short commits, so that a reader never buffers all of it.
+#[doc(hidden)]
+pub fn append_dump(out: &mut Vec<u8>, Commit { index, changes }: Commit) {
+    let mut changes = changes.into_iter().peekable();
+    while changes.peek().is_some() {
+        append(out, &Commit { index, changes: changes.by_ref().take(DUMP_CHANGES).collect() });
+    }
+}
+
 fn entry(out: &mut Vec<u8>, key: &[u8], write: impl FnOnce(&mut Writer<'_, Vec<u8>>)) {
     let mut value = Vec::new();
     write(&mut Writer::new(&mut value, Dialect::Rpc));
