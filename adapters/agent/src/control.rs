@@ -4,7 +4,7 @@ pub(crate) mod join_state;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
 use tidings_core::{Command, CommandError, KeyCommand, KeyReport, QueryParams, RemovalReport};
@@ -12,8 +12,11 @@ use tidings_tokio::{Error, Handle, Joined, QueryStream};
 
 use self::join_state::{JoinMethod, JoinState};
 use crate::access::Gate;
+use crate::catalog::LiveCatalog;
 use crate::config::{SeedList, render_tags};
 use crate::log::Log;
+use crate::store::StoreBackend;
+use crate::store::announce::HostedStore;
 use crate::store::tracker::StoreTracker;
 use crate::util::files;
 use crate::util::mutex::lock;
@@ -28,6 +31,8 @@ struct Inner {
     gate: Gate,
     join_state: JoinState,
     store: StoreTracker,
+    /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
+    backend: OnceLock<Weak<StoreBackend>>,
     tags_file: Option<PathBuf>,
     /// The current tags. The protocol version determines which of them other members see.
     tags: Mutex<BTreeMap<String, String>>,
@@ -46,8 +51,8 @@ impl Control {
     ) -> Control {
         let (tags, tags_lock) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
         let gate = Gate::new(&node.config().name, log.clone());
-        let (join_state, store) = (JoinState::default(), StoreTracker::default());
-        Control(Arc::new(Inner { node, log, gate, join_state, store, tags_file, tags, tags_lock }))
+        let (join_state, store, backend) = (JoinState::default(), StoreTracker::default(), OnceLock::new());
+        Control(Arc::new(Inner { node, log, gate, join_state, store, backend, tags_file, tags, tags_lock }))
     }
 
     /// The agent's access control. Its servers authorize their clients; these commands do not.
@@ -63,6 +68,23 @@ impl Control {
     /// The state of the cluster's store.
     pub(crate) fn store(&self) -> &StoreTracker {
         &self.0.store
+    }
+
+    /// This agent's own backend, of any kind.
+    pub(crate) fn backend(&self) -> Option<Arc<StoreBackend>> {
+        self.0.backend.get()?.upgrade()
+    }
+
+    /// See [`StoreTracker::start`].
+    pub(crate) fn track_store(
+        &self,
+        catalog: LiveCatalog,
+        backend: Option<&Arc<StoreBackend>>,
+        single: Option<HostedStore>,
+        file: Option<PathBuf>,
+    ) -> impl Future<Output = ()> + use<> {
+        self.0.backend.get_or_init(|| backend.map(Arc::downgrade).unwrap_or_default());
+        self.0.store.start(catalog, backend.map(|it| Arc::clone(it) as _), single, file, self.0.log.clone())
     }
 
     /// The underlying node.
@@ -142,7 +164,7 @@ impl Control {
     /// A leave is already in progress.
     pub async fn leave(&self) -> Result<(), Error> {
         self.0.log.info("agent", format_args!("requesting graceful leave from Serf"));
-        self.0.store.leave();
+        self.0.store.leave().await;
         self.0.node.leave().await
     }
 

@@ -58,8 +58,30 @@ tests:
             exp_annotations:
               summary: The store (KV, sessions and locks) is unavailable in cluster prod, store host db1
               description: >-
-                The store host is down or has left, the store was replaced by a new one, or more than one agent is hosting
-                a store. Run `tidings kv list` to see the cause and how to fix it.
+                The store host is down or has left, a replicated store has no leader, the store was replaced by a new one,
+                or the cluster has more than one store. Run `tidings store status` to see the cause and how to fix it.
+
+  - name: a replicated store is degraded only while it has a leader and lacks a voter
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_voters_wanted{job="prod"}', values: "3x30" }
+      - { series: 'tidings_store_voters_current{job="prod"}', values: "3x9 2x9 0x9" }
+      - { series: 'tidings_store_failure_tolerance{job="prod"}', values: "1x9 0x19" }
+      - { series: 'tidings_store_leader_term{job="prod"}', values: "4x19 0x9" }
+      - { series: 'tidings_store_replica_current{job="prod", node="db1", role="leader"}', values: "1x19" }
+      - { series: 'tidings_store_replica_current{job="prod", node="db2", role="follower"}', values: "1x9 0x9" }
+    alert_rule_test:
+      - { alertname: TidingsStoreDegraded, eval_time: 14m, exp_alerts: [] }
+      - alertname: TidingsStoreDegraded
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { job: prod, severity: warning }
+            exp_annotations:
+              summary: The replicated store in cluster prod is missing a voter, and can lose 0 more, db2 is down or behind
+              description: >-
+                The store still serves requests, but no spare has replaced the voter. Run `tidings store status`, and then
+                restart the voter or start another agent with the same -store flag.
+      - { alertname: TidingsStoreDegraded, eval_time: 28m, exp_alerts: [] }
 
   - name: only a cluster with a store needs recent backups
     interval: 1m

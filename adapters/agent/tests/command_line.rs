@@ -84,7 +84,8 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "keygen" | "version" => continue,
             // It calls no agent.
             "token create" => ("--stdin", &["[default: false]"]),
-            "handlers add" | "handlers remove" => ("--rpc-addr <ADDR>", &["127.0.0.1:7373"]),
+            "store recover" => ("--data-dir <DIR>", &["[default: false]"]),
+            "handlers add" | "handlers remove" | "store status" => ("--rpc-addr <ADDR>", &["127.0.0.1:7373"]),
             _ if command.contains(' ') || over_http.contains(&command) => {
                 ("--http-addr <ADDR>", &["the port defaults to 8500", "the agent on 127.0.0.1"])
             }

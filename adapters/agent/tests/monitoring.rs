@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::Value;
-use tidings_test_support::wait::poll_async;
+use tidings_test_support::wait::{poll_async, until_async};
 
 use crate::access;
 use crate::support::start_alpha;
@@ -14,16 +14,23 @@ const PAGE: &str = include_str!("../docs/monitoring.md");
 const ALERTS: &str = include_str!("../packaging/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../packaging/monitoring/dashboard.json");
 
-/// Type and help of the metrics of a store host with HTTP and DNS, by name.
+/// Type and help of the metrics of a store host with HTTP and DNS, and of the replica that it then becomes, by name.
 async fn served() -> BTreeMap<String, (String, String)> {
-    let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(
-        dir.path(),
-        &["-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", "-store", "-data-dir=data"],
-    );
-    let addr = agent.shown("HTTP addr");
-    assert_eq!(put(addr, "/v1/kv/a", "1").await.status, 200);
-    let text = get(addr, "/metrics").await.text();
+    let (dir, mut served) = (tempfile::tempdir().unwrap(), BTreeMap::new());
+    for (store, last) in [("-store", "tidings_store_keys"), ("-store=3", "tidings_store_replica_current")] {
+        let agent = start_alpha(
+            dir.path(),
+            &["-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", store, "-data-dir=data"],
+        );
+        let addr = agent.shown("HTTP addr");
+        until_async("the store is available", async || put(addr, "/v1/kv/a", "1").await.status == 200).await;
+        until_async("it is reported", async || get(addr, "/metrics").await.text().contains(last)).await;
+        served.extend(described(&get(addr, "/metrics").await.text()));
+    }
+    served
+}
+
+fn described(text: &str) -> BTreeMap<String, (String, String)> {
     let comments = |start| text.lines().filter_map(move |line| line.strip_prefix(start)?.split_once(' '));
     let mut served = BTreeMap::new();
     for ((name, help), (typed, kind)) in comments("# HELP ").zip(comments("# TYPE ")) {

@@ -17,7 +17,7 @@ use crate::support::{Process, own_addr, start_alpha};
 /// The operator's token in `access::config`.
 const TOKEN: &str = "the-secret-of-operator-for-tests";
 /// The commands that call no agent.
-const LOCAL: [&str; 4] = ["agent", "keygen", "token create", "version"];
+const LOCAL: [&str; 5] = ["agent", "keygen", "store recover", "token create", "version"];
 
 /// A working directory and the complete environment for commands.
 struct Shell {
@@ -152,6 +152,7 @@ backup store.snap |
 restore -force store.snap |
 kv delete app/b |
 session list |
+store status | is available on alpha
 lock job echo locked | locked
 elect job echo elected | elected
 token self | operator

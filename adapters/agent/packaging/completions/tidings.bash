@@ -49,6 +49,8 @@ _tidings_flags() {
     'session info') echo '-format= -http-addr= -http-ca-file= -token= -token-file= -help' ;;
     'session list') echo '-format= -http-addr= -http-ca-file= -node= -token= -token-file= -help' ;;
     'session renew') echo '-format= -http-addr= -http-ca-file= -token= -token-file= -help' ;;
+    'store recover') echo '-data-dir= -from= -yes -help' ;;
+    'store status') echo '-format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -token= -token-file= -help' ;;
     'sync') echo '-http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -token= -token-file= -help' ;;
     'tags') echo '-delete= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -set= -token= -token-file= -help' ;;
     'token create') echo '-node= -policy= -secret-file= -service= -stdin -ttl= -help' ;;
@@ -424,6 +426,15 @@ _tidings_values() {
     'session renew:http-ca-file') echo '<file>' ;;
     'session renew:token') echo '<any>' ;;
     'session renew:token-file') echo '<file>' ;;
+    'store recover:data-dir') echo '<dir>' ;;
+    'store recover:from') echo '<dir>' ;;
+    'store status:format') echo 'text json' ;;
+    'store status:http-addr') echo '<any>' ;;
+    'store status:http-ca-file') echo '<file>' ;;
+    'store status:rpc-addr') echo '<any>' ;;
+    'store status:rpc-auth') echo '<any>' ;;
+    'store status:token') echo '<any>' ;;
+    'store status:token-file') echo '<file>' ;;
     'sync:http-addr') echo '<any>' ;;
     'sync:http-ca-file') echo '<file>' ;;
     'sync:rpc-addr') echo '<any>' ;;
@@ -489,6 +500,7 @@ _tidings_second() {
     handlers) echo 'add remove' ;;
     kv) echo 'delete export get import list put' ;;
     session) echo 'create destroy info list renew' ;;
+    store) echo 'recover status' ;;
     token) echo 'create list may self' ;;
     esac
 }
@@ -568,5 +580,5 @@ _tidings() {
     esac
 }
 
-_tidings_commands='agent apps backup datacenters deregister doctor elect event fail force-leave handlers handlers health help info join keygen keys kv leave lock maint members monitor nodes pass query reachability register reload restore routers rtt service services session sync tags token top version warn watch'
+_tidings_commands='agent apps backup datacenters deregister doctor elect event fail force-leave handlers handlers health help info join keygen keys kv leave lock maint members monitor nodes pass query reachability register reload restore routers rtt service services session store sync tags token top version warn watch'
 complete -F _tidings tidings

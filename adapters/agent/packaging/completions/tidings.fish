@@ -80,6 +80,9 @@ complete -c tidings -n '__tidings_second session' -a destroy -d 'Destroys sessio
 complete -c tidings -n '__tidings_second session' -a info -d 'Shows the details of a session'
 complete -c tidings -n '__tidings_second session' -a list -d 'Lists active sessions'
 complete -c tidings -n '__tidings_second session' -a renew -d 'Renews sessions'
+complete -c tidings -n __tidings_first -a store
+complete -c tidings -n '__tidings_second store' -a recover -d 'Turns a surviving replica into a single store'
+complete -c tidings -n '__tidings_second store' -a status -d 'Shows the state of the store and its replicas'
 complete -c tidings -n __tidings_first -a token
 complete -c tidings -n '__tidings_second token' -a create -d 'Generates an ACL token to add to the configuration'
 complete -c tidings -n '__tidings_second token' -a list -d 'Lists the agent\'s ACL tokens'
@@ -135,7 +138,7 @@ complete -c tidings -n '__tidings_is agent' -o role -x -d 'Deprecated; use -tag 
 complete -c tidings -n '__tidings_is agent' -o rpc-addr -x -d 'Address to listen on for RPC: host:port, unix:///PATH or off [default: 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is agent' -o service-ttl -x -d 'Remove an app that was registered through the Blued REST API if it sends no heartbeat for this many seconds [default: 60]'
 complete -c tidings -n '__tidings_is agent' -o snapshot -r -F -d 'File that records known members, so the agent can rejoin after a restart'
-complete -c tidings -n '__tidings_is agent' -o store -d 'Host the store for keys, sessions and locks on this agent, in -data-dir. To use etcd instead, pass -store=etcd://HOST:2379'
+complete -c tidings -n '__tidings_is agent' -o store -d 'Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it (preview), pass -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass -store=etcd://HOST:2379'
 complete -c tidings -n '__tidings_is agent' -o syslog -d 'Also log to syslog'
 complete -c tidings -n '__tidings_is agent' -o tag -x -d 'Tags to set on this node; repeatable'
 complete -c tidings -n '__tidings_is agent' -o tags-file -r -F -d 'JSON file in which the agent saves its tags so that they survive a restart; cannot be combined with -tag'
@@ -643,6 +646,22 @@ complete -c tidings -n '__tidings_is session renew' -o http-ca-file -r -F -d 'PE
 complete -c tidings -n '__tidings_is session renew' -o token -x -d 'ACL token [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is session renew' -o token-file -r -F -d 'File containing the ACL token; unlike -token, this flag does not expose the token in the process list [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session renew' -o help -d 'Show help for this command'
+
+# store recover
+complete -c tidings -n '__tidings_is store recover' -o data-dir -x -a '(__fish_complete_directories)' -d 'The data directory of the replica'
+complete -c tidings -n '__tidings_is store recover' -o from -x -a '(__fish_complete_directories)' -d 'Read the replica from this directory below DIR/set-aside instead'
+complete -c tidings -n '__tidings_is store recover' -o yes -d 'Confirm that all other replicas are stopped and will stay off, instead of being asked [default: false]'
+complete -c tidings -n '__tidings_is store recover' -o help -d 'Show help for this command'
+
+# store status
+complete -c tidings -n '__tidings_is store status' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is store status' -o http-addr -x -d 'Address of the agent\'s HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set $CONSUL_HTTP_SSL to true [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or the agent on 127.0.0.1]'
+complete -c tidings -n '__tidings_is store status' -o http-ca-file -r -F -d 'PEM file of CA certificates to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]'
+complete -c tidings -n '__tidings_is store status' -o rpc-addr -x -d 'Use RPC instead of HTTP, at this address: HOST:PORT, or a Unix socket such as unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR, or 127.0.0.1:7373 unless an HTTP address is set]'
+complete -c tidings -n '__tidings_is store status' -o rpc-auth -x -d 'RPC auth key of the agent [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is store status' -o token -x -d 'ACL token [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is store status' -o token-file -r -F -d 'File containing the ACL token; unlike -token, this flag does not expose the token in the process list [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is store status' -o help -d 'Show help for this command'
 
 # sync
 complete -c tidings -n '__tidings_is sync' -o http-addr -x -d 'Address of the agent\'s HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set $CONSUL_HTTP_SSL to true [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or the agent on 127.0.0.1]'

@@ -47,8 +47,25 @@ groups:
             {{- range query (printf "max by (node) (tidings_store_host_info{job=%q})" $labels.job) }},
             store host {{ .Labels.node }}{{ end }}
           description: >-
-            The store host is down or has left, the store was replaced by a new one, or more than one agent is hosting
-            a store. Run `tidings kv list` to see the cause and how to fix it.
+            The store host is down or has left, a replicated store has no leader, the store was replaced by a new one,
+            or the cluster has more than one store. Run `tidings store status` to see the cause and how to fix it.
+
+      - alert: TidingsStoreDegraded
+        expr: >-
+          max by (job) (tidings_store_failure_tolerance)
+          and max by (job) (tidings_store_voters_current) < max by (job) (tidings_store_voters_wanted)
+          and max by (job) (tidings_store_leader_term) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The replicated store in cluster {{ $labels.job }} is missing a voter, and can lose {{ $value }} more
+            {{- range query (printf "max by (node) (tidings_store_replica_current{job=%q}) == 0" $labels.job) }},
+            {{ .Labels.node }} is down or behind{{ end }}
+          description: >-
+            The store still serves requests, but no spare has replaced the voter. Run `tidings store status`, and then
+            restart the voter or start another agent with the same -store flag.
 
       - alert: TidingsBackupStale
         # A cluster on etcd is expected to have backups only once it has taken one.

@@ -12,6 +12,7 @@ pub(crate) mod unsupported;
 pub(crate) use self::decode::Fields;
 #[doc(hidden)]
 pub use self::directory::Directory;
+pub(crate) use self::directory::Touched;
 pub use self::directory::{LiveCatalog, Watch};
 pub(crate) use self::dns_warnings::{warning_of, warnings};
 pub use self::registration::Allowed;

@@ -62,9 +62,9 @@ const CONSUL_COMMANDS: &[ConsulCommand] = &[
     },
     ConsulCommand {
         names: &["operator"],
-        advice: "Tidings has no Raft servers or Autopilot to manage. To check the cluster and its KV store, use \
+        advice: "Tidings has no servers or Autopilot to manage. To check the cluster and its KV store, use \
                  these commands:",
-        equivalents: &[("operator raft list-peers", "members"), ("operator autopilot state", "doctor")],
+        equivalents: &[("operator raft list-peers", "store status"), ("operator autopilot state", "doctor")],
     },
     ConsulCommand {
         names: &["services register", "services deregister"],

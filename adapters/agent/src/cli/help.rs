@@ -17,7 +17,7 @@ use crate::util::spelling::did_you_mean;
 const GROUPS: &[(&str, &str)] = &[
     ("Cluster", "agent members join leave force-leave tags datacenters"),
     ("Services", "services service register deregister health watch nodes pass warn fail maint"),
-    ("Keys, locks and elections", "kv lock elect session backup restore"),
+    ("Keys, locks and elections", "kv lock elect session store backup restore"),
     ("Events and queries", "event query handlers"),
     ("Troubleshooting", "doctor top monitor info reachability rtt"),
     ("Configuration and security", "reload keygen keys token"),

@@ -44,7 +44,7 @@ use self::locks::{elect, guard, lock};
 use self::serf::{
     event, force_leave, info, join, keygen, keys, leave, members, monitor, query, reachability, rtt, tags,
 };
-use self::store::{backup, session};
+use self::store::{backup, recover, session, status};
 use self::terminal::{Failure, Terminal, without_control_characters};
 use crate::util::flag_syntax::with_plain_dash;
 
@@ -160,6 +160,8 @@ const COMMANDS: &[Command] = &[
     client!(Own, session::InfoFlags, session::info, "session info", "Shows the details of a session"),
     client!(Own, session::ListFlags, session::list, "session list", "Lists active sessions"),
     client!(Own, session::RenewFlags, session::renew, "session renew", "Renews sessions"),
+    client!(Own, recover, "store recover", "Turns a surviving replica into a single store"),
+    client!(Own, status, "store status", "Shows the state of the store and its replicas"),
     client!(Own, sync, "sync", "Copies service addresses from another agent"),
     client!(Serf, tags, "tags", "Modify tags of a running agent"),
     client!(

@@ -10,13 +10,14 @@ use tidings_core::registry::node::NodeInfo;
 use super::access::AccessConfig;
 use super::dns::{DnsConfig, domain_name};
 use super::error::ConfigError;
+use super::keys::decode_key;
 use super::listeners::{self, HttpConfig, RestConfig};
 use super::settings::row;
 use super::settings::values::Settings;
 use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
-use crate::store::EtcdConfig;
 use crate::store::announce::RESERVED;
+use crate::store::{EtcdConfig, ReplicaConfig};
 use crate::util::go;
 use crate::web::Limits;
 
@@ -33,6 +34,15 @@ pub enum StoreConfig {
     Disk,
     /// In etcd, shared by all agents that use it.
     Etcd(EtcdConfig),
+    /// In the data directories of three or five agents, for the whole cluster.
+    Replicated(ReplicaConfig),
+}
+
+impl StoreConfig {
+    /// Whether the agent keeps the cluster's store, or a replica of it, in its data directory.
+    pub(crate) const fn is_on_disk(&self) -> bool {
+        matches!(self, StoreConfig::Disk | StoreConfig::Replicated(_))
+    }
 }
 
 /// Configuration of the registry and its servers.
@@ -93,7 +103,7 @@ impl RegistryConfig {
         check_meta(&meta)
             .map_err(|what| format!("Invalid node metadata: {what}"))
             .map_err(ConfigError::setting("node_meta"))?;
-        Ok(RegistryConfig {
+        let config = RegistryConfig {
             access: AccessConfig::new(settings)?,
             wan: WanConfig::new(settings)?,
             http: listeners::http(settings)?,
@@ -108,13 +118,30 @@ impl RegistryConfig {
             discard_output: settings.discard_check_output,
             defines: !settings.definitions.is_empty(),
             node_meta: settings.node_meta.clone(),
-        })
+        };
+        config.check_store_key(&config.access)?;
+        Ok(config)
+    }
+
+    /// # Errors
+    /// `access` has rules, and this agent is a replica without a `store_key`.
+    pub(crate) fn check_store_key(&self, access: &AccessConfig) -> Result<(), ConfigError> {
+        match &self.store {
+            Some(StoreConfig::Replicated(replica)) if access.tokens.is_some() && !replica.has_key() => {
+                let reason = "a replicated store with 'access' needs 'store_key', because any member could otherwise \
+                    pose as a spare and receive all keys. Generate one with `tidings keygen`, and restart every agent \
+                    that has -store=3 or -store=5 with it";
+                Err(ConfigError::Setting { key: "store_key", reason: reason.to_owned() })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Warns of settings that have no effect because their server is off.
     pub(super) fn warn_of_unused(&self, settings: &Settings, notice: &mut dyn FnMut(&str)) {
         let (http, rest) = (self.http.is_some(), self.rest.is_some());
         let token = !settings.http_token.is_empty();
+        let is_replica = matches!(self.store, Some(StoreConfig::Replicated(_)));
         for (flag, given, on, needed) in [
             ("-ui", settings.ui, http, "-http-addr"),
             ("-http-token", token, http || rest, "-http-addr or -rest-addr"),
@@ -122,6 +149,7 @@ impl RegistryConfig {
             ("-http-cert-file", !settings.http_cert_file.is_empty(), http, "-http-addr"),
             ("-http-client-ca-file", !settings.http_client_ca_file.is_empty(), http, "-http-addr"),
             ("-service-ttl", settings.service_ttl != 0, rest, "-rest-addr"),
+            ("store_key", !settings.store_key.is_empty(), is_replica, "-store=3 or -store=5"),
         ] {
             if given && !on {
                 notice(&format!("Warning: '{flag}' has no effect without {needed}"));
@@ -197,11 +225,41 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
                 .to_owned(),
         ),
         (Some(true), _) => Ok(Some(StoreConfig::Disk)),
+        (None, "3") => replica(settings, 3).map(Some),
+        (None, "5") => replica(settings, 5).map(Some),
+        (None, number) if number.parse::<i32>().is_ok() => wrong(format!(
+            "-store={number} is not supported: a replicated store has 3 voters, which tolerate one failure, or 5, which \
+             tolerate two. For a store on one agent, use -store"
+        )),
         // The value may contain a password.
         (None, _) => wrong(
-            "Invalid store: it must be true, false, or a URL that begins with etcd:// or etcds://".to_owned(),
+            "Invalid store: it must be true, false, 3, 5, or a URL that begins with etcd:// or etcds://"
+                .to_owned(),
         ),
     }
+}
+
+fn replica(settings: &Settings, voters: u8) -> Result<StoreConfig, ConfigError> {
+    if settings.dev || settings.data_dir.is_empty() {
+        let advice = if settings.dev { "use -data-dir instead of -dev" } else { "set -data-dir" };
+        let reason =
+            format!("-store={voters} keeps a replica on disk, so it needs a data directory: {advice}");
+        return Err(ConfigError::Setting { key: "store", reason });
+    }
+    let invalid = |why: &str| {
+        let reason = format!("Invalid store_key: {why}. Generate one with `tidings keygen`");
+        ConfigError::Setting { key: "store_key", reason }
+    };
+    let key = Some(&settings.store_key).filter(|text| !text.is_empty()).map(|text| decode_key(text));
+    let key = key.transpose().map_err(|error| invalid(&error))?;
+    if key.as_ref().is_some_and(|key| ![16, 24, 32].contains(&key.len())) {
+        return Err(invalid("it must have 16, 24 or 32 bytes"));
+    }
+    if key.is_some() && key == decode_key(&settings.encrypt_key).ok() {
+        return Err(invalid("it must differ from 'encrypt_key', which every member has"));
+    }
+    let (bootstrap, is_wan) = (settings.store_bootstrap.unwrap_or(true), settings.profile == "wan");
+    Ok(StoreConfig::Replicated(ReplicaConfig::new(voters, key.as_deref(), bootstrap, is_wan)))
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use crate::lookup::Lookups;
 use crate::operations::{Operator, Process};
 use crate::store::StoreBackend;
 use crate::store::forward::Forwarder;
+use crate::store::replicated::Replicated;
 use crate::web::Response;
 
 /// The state that all handlers share.
@@ -52,9 +53,19 @@ impl ConsulApi {
         &self.catalog.node().config().name
     }
 
-    /// Whether this agent hosts the cluster's store.
+    /// Whether this agent hosts the cluster's store, or is one of its replicas or spares.
     pub(super) fn announces(&self) -> bool {
-        self.store_backend.is_some() && self.registry.store == Some(StoreConfig::Disk)
+        self.store_backend.is_some() && self.registry.store.as_ref().is_some_and(StoreConfig::is_on_disk)
+    }
+
+    /// This agent's part in a replicated store.
+    pub(super) fn replica(&self) -> Option<&Replicated> {
+        self.store_backend.as_deref()?.replicated()
+    }
+
+    /// This agent's store, unless it is a replica that does not lead at the moment.
+    pub(super) fn serving_backend(&self) -> Option<&StoreBackend> {
+        self.store_backend.as_deref().filter(|backend| backend.is_serving())
     }
 
     /// This agent's store.

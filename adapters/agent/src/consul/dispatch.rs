@@ -1,13 +1,17 @@
 //! Routes a request to its endpoint, and handles forwarding, caching and blocking queries.
 
+use std::time::Duration;
+
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
+use tokio::time::Instant;
 
 use super::agent::control;
 use super::api::ConsulApi;
 use super::catalog::reading;
 use super::query::execution;
 use super::routes::{self, Crossing, Endpoint};
+use super::store::kv::NOT_LEADER;
 use super::store::{kv, store_host, txn};
 use super::{authorize, parameters, remote_dc, unsupported};
 use crate::access::{Need, Resource};
@@ -15,8 +19,9 @@ use crate::catalog::Watch;
 use crate::log::Log;
 use crate::lookup::node_named;
 use crate::lookup::remote::TRANSLATE;
-use crate::store::forward::ForwardResult;
+use crate::store::StoreError;
 use crate::store::forward::upload::SNAPSHOT;
+use crate::store::forward::{ACCEPT_TIMEOUT, ForwardResult, wait_options};
 use crate::ui;
 use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
@@ -117,7 +122,23 @@ impl Api for ConsulApi {
     }
 }
 
-pub(super) async fn answer(api: &ConsulApi, request: Request) -> Response {
+/// Serves a client of this agent, or of a remote datacenter.
+pub(super) fn answer(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
+    route(api, request, Origin::Client)
+}
+
+/// Serves a request that another member has forwarded. The response can have the status [`NOT_LEADER`].
+pub(super) fn answer_member(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
+    route(api, request, Origin::Member)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Client,
+    Member,
+}
+
+async fn route(api: &ConsulApi, request: Request, origin: Origin) -> Response {
     if let Some(clean) = cleaned(&request.path) {
         return moved(&request, clean);
     }
@@ -158,6 +179,16 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Response {
     {
         return answer;
     }
+    if api.replica().is_some() {
+        if origin == Origin::Client {
+            return serve_at_replica(api, endpoint, request).await;
+        }
+        // A replica does not forward it again, because the leader would take it for a client of this agent.
+        if let Err(error) = api.forwarder.check_only_holder().await {
+            return error.into();
+        }
+        return authorize_and_serve(api, endpoint, &mut request).await;
+    }
     // An in-memory store serves only this agent, and each agent reaches etcd directly.
     if endpoint.stored && (api.store_backend.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
@@ -166,7 +197,48 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Response {
             ForwardResult::Forwarded(answer) => return store_host::name_in_refusal(api, answer),
         }
     }
-    authorize_and_serve(api, endpoint, request).await
+    authorize_and_serve(api, endpoint, &mut request).await
+}
+
+/// Serves a client of a replica or spare. Leadership can move at any moment, so a request that this agent could not execute
+/// is routed again.
+async fn serve_at_replica(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
+    let is_for_leader = endpoint.stored && !txn::uses_catalog(&request);
+    let (wait_end, mut until) = (wait_options(&request).map(|it| it.end), Instant::now() + ACCEPT_TIMEOUT);
+    // Shortens a blocking query by the time that it has waited elsewhere.
+    let keep_deadline = |request: &mut Request, since: Instant| {
+        if let Some(end) = wait_end.filter(|_| since.elapsed() > Duration::from_millis(100)) {
+            let left = end.saturating_duration_since(Instant::now()).as_millis().max(1);
+            request.params =
+                std::mem::take(&mut request.params).without(&["wait"]).with("wait", format!("{left}ms"));
+            return true;
+        }
+        false
+    };
+    loop {
+        let begun = Instant::now();
+        if is_for_leader {
+            // Boxed: `route` has the same large future.
+            match Box::pin(api.forwarder.answer(api.serving_backend().is_some(), &request)).await {
+                ForwardResult::Here => _ = keep_deadline(&mut request, begun),
+                ForwardResult::NoStore => return StoreError::NoLeader.into(),
+                ForwardResult::Forwarded(answer) => return store_host::name_in_refusal(api, answer),
+            }
+        }
+        let answer = authorize_and_serve(api, endpoint, &mut request).await;
+        if answer.status != NOT_LEADER {
+            return answer;
+        }
+        if keep_deadline(&mut request, begun) {
+            until = Instant::now() + ACCEPT_TIMEOUT;
+        }
+        if Instant::now() >= until {
+            return StoreError::NoLeader.into();
+        }
+        // Lets the tracker notice the change.
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        api.forwarder.pause_after(api.name()).await;
+    }
 }
 
 /// Serves a request for a remote datacenter in the way that its route names.
@@ -198,17 +270,17 @@ async fn serve_remote(
 }
 
 /// Answers a request with the rights of its credentials, and logs it.
-async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
+async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     let waits = request.method == Method::GET && matches!(request.params.waiting(), Ok(Some(_)));
-    let mut answer = attempt(api, endpoint, &mut request).await;
+    let mut answer = attempt(api, endpoint, request).await;
     if waits && request.caller.is_outdated() {
         request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);
-        answer = attempt(api, endpoint, &mut request).await;
+        answer = attempt(api, endpoint, request).await;
     }
     let caller = &request.caller;
     authorize::adopt_filtered(caller, &mut answer);
-    if endpoint.need != Need::Nothing {
-        record(&request, &answer);
+    if endpoint.need != Need::Nothing && answer.status != NOT_LEADER {
+        record(request, &answer);
     }
     // A handler may also pass on another agent's 403.
     if caller.is_rejected() || caller.was_refused() || request.path.starts_with(ACL) {

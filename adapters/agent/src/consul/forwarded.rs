@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use http::Method;
 use tidings_core::federation::Fetch;
 use tidings_tokio::{MemberReply, MemberRequest};
 use tokio::sync::mpsc;
@@ -12,10 +13,16 @@ use super::api::ConsulApi;
 use super::store_channel;
 use super::store_requests::{self, WaitLimits};
 use crate::operations::{datacenters, examine};
+use crate::store::backup::offload;
 use crate::store::forward::frames::CHANNEL_PATH;
-use crate::store::forward::{read_request, write_answer};
+use crate::store::forward::upload::SNAPSHOT;
+use crate::store::forward::{leader_search, read_request, write_answer};
+use crate::store::replicated::{status, transport};
 use crate::web::request::Request;
 use crate::web::response::{self, Response};
+
+const REPLICA_PATHS: [&str; 4] =
+    [transport::CHANNEL_PATH, transport::STREAM_PATH, status::PATH, leader_search::PATH];
 
 /// Serves each request in a task of its own, until aborted.
 pub(super) async fn serve_all<F>(
@@ -63,6 +70,9 @@ pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request
                 Err(reason) => reply.refuse(reason),
             }
         }
+        Ok(request) if REPLICA_PATHS.contains(&&*request.path) => {
+            for_replica(&api, &limits, from, request, reply).await
+        }
         Ok(request) => for_store(&api, &limits, request, reply).await,
         Err(error) => reply.refuse(format!("cannot decode the request: {error}")),
     }
@@ -78,6 +88,36 @@ async fn for_other_datacenter(api: &ConsulApi, fetch: Fetch, mut reply: MemberRe
     }
 }
 
+/// Serves a request at one of the [`REPLICA_PATHS`].
+async fn for_replica(
+    api: &ConsulApi,
+    limits: &WaitLimits,
+    from: Arc<str>,
+    mut request: Request,
+    mut reply: MemberReply,
+) {
+    let Some(replica) = api.replica() else {
+        return reply.refuse("it was not started with -store=3 or -store=5");
+    };
+    match &*request.path {
+        status::PATH => reply.answer(response::written(&replica.status())),
+        leader_search::PATH => {
+            // The agent opens its channel only after this request, so the two can share a permit.
+            let _permit =
+                match store_requests::check_store(api, &mut request).and_then(|()| limits.channel_permit()) {
+                    Ok(permit) => permit,
+                    Err(reason) => return reply.refuse(reason),
+                };
+            tokio::select! {
+                term = replica.leadership() => reply.answer(term.to_string()),
+                () = tokio::time::sleep(leader_search::WAIT) => reply.refuse(store_requests::NOT_LEADING),
+                () = reply.withdrawn() => {}
+            }
+        }
+        _ => replica.serve_replica(from, request, reply).await,
+    }
+}
+
 /// Serves a request for the store that has a dedicated stream.
 async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, mut reply: MemberReply) {
     if let Err(reason) = store_requests::admit(api, &mut request) {
@@ -88,8 +128,17 @@ async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, m
         Ok(permit) => permit,
         Err(error) => return reply.answer(write_answer(error.into())),
     };
+    let is_backup = request.path == SNAPSHOT && request.method == Method::GET;
     tokio::select! {
-        answer = store_requests::execute(api, request) => reply.answer(write_answer(answer)),
+        answer = store_requests::execute(api, request) => match answer {
+            // Encoding copies the file, which would delay the heartbeats of a replica.
+            Ok(answer) if is_backup => match offload(move || write_answer(answer)).await {
+                Ok(bytes) => reply.answer(bytes),
+                Err(error) => reply.refuse(error.to_string()),
+            },
+            Ok(answer) => reply.answer(write_answer(answer)),
+            Err(reason) => reply.refuse(reason),
+        },
         // The client has hung up, or its agent is unavailable.
         () = reply.withdrawn() => {}
     }

@@ -192,8 +192,7 @@ impl Server {
         let bounds = setup.directory.node().config().requests.clone();
         let members = MemberRequests { lan: None, wan: None, bounds };
         // There is no agent that would track the store.
-        let (catalog, log) = (setup.directory.clone(), setup.control.log().clone());
-        let tracking = setup.control.store().start(catalog, setup.store.0.as_ref(), None, None, log);
+        let tracking = setup.control.track_store(setup.directory.clone(), setup.store.0.as_ref(), None, None);
         let federation = Federation::new(setup.directory.node(), None, &setup.registry.datacenter, false);
         let lookups = Lookups::new(
             setup.directory.clone(),

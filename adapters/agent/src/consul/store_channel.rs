@@ -14,11 +14,11 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::api::ConsulApi;
 use super::store::{kv, txn};
-use super::store_requests::{self, WaitLimits};
+use super::store_requests::{self, NOT_LEADING, WaitLimits};
 use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::store::forward::limits::{IN_FLIGHT_MAX, watch_weight};
 use crate::store::forward::{read_request, wait_options, write_answer};
-use crate::store::{ReadTarget, StoreBackend, WaitOptions};
+use crate::store::{ReadTarget, WaitOptions};
 use crate::web::request::Request;
 
 /// Responses that are being built or written for one agent, in each of the three classes of [`Peer`].
@@ -191,8 +191,13 @@ impl Peer {
         since: WaitOptions,
         permit: OwnedSemaphorePermit,
     ) -> Done {
-        if let Some(StoreBackend::Local(store)) = self.api.store_backend.as_deref() {
+        if let Some(store) = &self.api.store_backend {
             store.wait(&target, since).await;
+        }
+        // A stale read would succeed, although nothing has changed.
+        if self.api.serving_backend().is_none() {
+            let message = Message::Refused(id, NOT_LEADING.to_owned());
+            return Done { id, message, priority: Priority::Normal, permits: [None, Some(permit)] };
         }
         self.execute(id, request, Some(permit)).await
     }
@@ -209,7 +214,10 @@ impl Peer {
             None => None,
         };
         // Boxed: a watch needs this large future only for a moment.
-        let response = Box::pin(store_requests::execute(&self.api, request)).await;
-        Done { id, message: Message::Body(id, write_answer(response)), priority, permits: [permit, watch] }
+        let message = match Box::pin(store_requests::execute(&self.api, request)).await {
+            Ok(response) => Message::Body(id, write_answer(response)),
+            Err(reason) => Message::Refused(id, reason.to_owned()),
+        };
+        Done { id, message, priority, permits: [permit, watch] }
     }
 }

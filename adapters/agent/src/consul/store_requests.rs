@@ -7,19 +7,24 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use super::api::ConsulApi;
 use super::query::replication;
+use super::store::kv::NOT_LEADER;
 use super::store::store_host;
 use super::{dispatch, routes};
 use crate::federation;
 use crate::log::ConditionLog;
 use crate::store::StoreError;
 use crate::store::forward::STORE_ID;
+use crate::store::forward::is_stale_read;
 use crate::store::forward::limits::{CHANNELS_MAX, waiting_max, watches_max};
+use crate::store::forward::replica_reads::OWN_COPY;
+use crate::store::replicated::Replicated;
 use crate::util::listen;
 use crate::util::quote::Quoted;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
 const NOT_HOSTED: &str = "it does not host a store that can serve this request";
+pub(super) const NOT_LEADING: &str = "it is not the leader";
 
 /// Bounds on requests that may wait, so that there is always room for others.
 pub(super) struct WaitLimits {
@@ -113,8 +118,7 @@ impl WaitLimits {
 /// # Errors
 /// The reason for refusing the request.
 pub(super) fn check_store(api: &ConsulApi, request: &mut Request) -> Result<(), &'static str> {
-    if request.params.get(STORE_ID).zip(api.control.store().own_id()).is_some_and(|(meant, own)| meant != own)
-    {
+    if request.params.get(STORE_ID).is_some_and(|meant| api.control.store().hosts_other_store(meant)) {
         return Err("it hosts a new store, not the one that the cluster has been using");
     }
     request.params = std::mem::take(&mut request.params).without(&[STORE_ID]);
@@ -131,13 +135,29 @@ pub(super) fn admit(api: &ConsulApi, request: &mut Request) -> Result<(), &'stat
         || request.path == replication::PATH
         || replication::is_change(request)
         || store_host::is_requested(request);
-    if is_stored { Ok(()) } else { Err(NOT_HOSTED) }
+    if !is_stored {
+        return Err(NOT_HOSTED);
+    }
+    if api.serving_backend().is_some() || reads_own_copy(request) { Ok(()) } else { Err(NOT_LEADING) }
+}
+
+fn reads_own_copy(request: &Request) -> bool {
+    request.params.has(OWN_COPY) && is_stale_read(request)
 }
 
 /// Clients' requests are authorized like those of this agent's own. Any member may read the prepared queries.
-pub(super) async fn execute(api: &ConsulApi, request: Request) -> Response {
-    if request.path == replication::PATH {
-        return Box::pin(replication::serve(api, &request)).await.into();
+///
+/// # Errors
+/// The reason for refusing the request, which has changed nothing.
+pub(super) async fn execute(api: &ConsulApi, request: Request) -> Result<Response, &'static str> {
+    let staleness = api.replica().filter(|_| reads_own_copy(&request)).and_then(Replicated::staleness);
+    let response = match request.path == replication::PATH {
+        true => Box::pin(replication::serve(api, &request)).await.into(),
+        false => dispatch::answer_member(api, request).await,
+    };
+    match staleness {
+        _ if response.status == NOT_LEADER => Err(NOT_LEADING),
+        Some(age) => Ok(response.stale(age)),
+        None => Ok(response),
     }
-    dispatch::answer(api, request).await
 }

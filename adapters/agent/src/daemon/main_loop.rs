@@ -154,6 +154,11 @@ impl MainLoop<'_> {
 
     /// Takes the place of a leave on the store host. A leave would remove the store, but a signal usually means a reboot.
     async fn stop_store(&self, agent: &Agent) {
+        if agent.parts.replica().is_some() {
+            let text =
+                "This agent holds a replica of the store, so it is stopping without leaving the cluster";
+            return self.log.info("agent", format_args!("{text}"));
+        }
         let text = "This agent hosts the store, so it is stopping without leaving the cluster. To leave the cluster \
             and remove the store, use `tidings leave`";
         self.log.info("agent", format_args!("{text}"));

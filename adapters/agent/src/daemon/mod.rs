@@ -221,6 +221,9 @@ impl Agent {
     pub async fn shutdown(self, left: bool) {
         let Agent { control, server, parts, federation, dispatcher, .. } = self;
         let log = control.log();
+        if let Some(replica) = parts.replica() {
+            replica.stop().await;
+        }
         log.info("agent", format_args!("requesting serf shutdown"));
         if !left {
             log.warn("serf", format_args!("Shutdown without a Leave"));

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use tidings_core::Config;
 use tidings_tokio::Options;
+use tokio::runtime::{self, RuntimeFlavor};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -16,7 +17,9 @@ use super::config_services::ConfigServices;
 use super::error::{Interface, ReloadError, ServicesError, StartError};
 use crate::catalog::LiveCatalog;
 use crate::checks::ProbeQueue;
-use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
+use crate::config::{
+    AgentConfig, ConfigError, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig,
+};
 use crate::consul::{self, MemberRequests};
 use crate::control::Control;
 use crate::federation::{self, Gateway};
@@ -24,10 +27,13 @@ use crate::log::Log;
 use crate::lookup::Lookups;
 use crate::operations::Operator;
 use crate::persist::data_dir::{DataDir, QUERIES};
-use crate::persist::{self, DataError, SnapshotMembers};
+use crate::persist::{self, SnapshotMembers};
+use crate::store::announce::HostedStore;
 use crate::store::etcd::Etcd;
 use crate::store::forward::limits::CHANNELS_MAX;
 use crate::store::local::Local;
+use crate::store::replicated::Replicated;
+use crate::store::replicated::transport::STREAMS_MAX;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
 use crate::util::version;
 use crate::{blued, dns};
@@ -77,13 +83,18 @@ impl BoundParts {
         let gateway =
             registry.wan.gateway.as_ref().map(|it| Gateway::start(it, core, &registry.datacenter, log));
         let (gateway, wan) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
-        let lan = (store.id.is_some() || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
+        let is_store_host = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk) && data.is_some();
+        let lan = (is_store_host || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
         let (sender, lan) = lan.unzip();
         options.requests = sender;
         let requests = MemberRequests { lan, wan, bounds: core.requests.clone() };
         federation::reserve_requests(&mut core.requests, gateway.is_some());
-        if store.id.is_some() {
+        if is_store_host {
             core.requests.open_max = core.requests.open_max.saturating_add(CHANNELS_MAX);
+        }
+        if store.backend.as_deref().and_then(StoreBackend::replicated).is_some() {
+            core.requests.open_max = core.requests.open_max.saturating_add(STREAMS_MAX);
+            core.requests.per_member_max = core.requests.per_member_max.saturating_add(STREAMS_MAX);
         }
         writer.spawn(options);
         let checks = registry.is_on().then(|| ProbeQueue::build(options));
@@ -105,8 +116,10 @@ impl BoundParts {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
         };
-        announce(control, self.store.id.as_deref(), None).await;
-        parts.store_id = self.store.id;
+        // A replica announces its store once it has read its files.
+        if parts.replica().is_none() {
+            announce(control, self.store.single.as_ref(), None).await;
+        }
         if let Err(error) = version::publish(control.node()).await {
             log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
         }
@@ -116,8 +129,12 @@ impl BoundParts {
             catalog.delay_until_synced();
         }
         let known_store = registry.data_dir.as_ref().map(|dir| dir.join(tracker::FILE));
-        let (store, store_id) = (parts.store.as_ref(), parts.store_id.clone());
-        parts.tasks.spawn(control.store().start(catalog.clone(), store, store_id, known_store, log.clone()));
+        let (store, single) = (parts.store.as_ref(), self.store.single);
+        parts.tasks.spawn(control.track_store(catalog.clone(), store, single, known_store));
+        if let Some(replica) = parts.replica() {
+            let publishing = replica.start(catalog.clone(), control.store().clone(), control.gate().clone());
+            parts.tasks.spawn(publishing);
+        }
         parts.tasks.spawn(operator.federation.follow(catalog.clone(), log.clone()));
         parts.services = Some(ConfigServices::new(catalog.clone(), registry.data_dir.as_deref()));
         if let Some(store) = parts.store.clone() {
@@ -157,8 +174,8 @@ impl BoundParts {
     }
 }
 
-async fn announce(control: &Control, store_id: Option<&str>, stopped: Option<DateTime<Utc>>) {
-    if let Err(error) = announce::publish(control.node(), store_id, control.gate().mode(), stopped).await {
+async fn announce(control: &Control, store: Option<&HostedStore>, stopped: Option<DateTime<Utc>>) {
+    if let Err(error) = announce::publish(control.node(), store, control.gate().mode(), stopped).await {
         control.log().error("store", format_args!("Failed to announce the store to other agents: {error}"));
     }
 }
@@ -166,26 +183,33 @@ async fn announce(control: &Control, store_id: Option<&str>, stopped: Option<Dat
 #[derive(Default)]
 struct OpenStore {
     backend: Option<Arc<StoreBackend>>,
-    /// The store's ID, if this agent hosts it for the cluster.
-    id: Option<String>,
+    /// Set if this agent alone hosts the cluster's store.
+    single: Option<HostedStore>,
 }
 
 impl OpenStore {
-    fn build(config: &AgentConfig, data: Option<&DataDir>, log: &Log) -> Result<OpenStore, DataError> {
-        let mut shared = None;
+    fn build(config: &AgentConfig, data: Option<&DataDir>, log: &Log) -> Result<OpenStore, StartError> {
+        let mut single = None;
         let backend = match (&config.registry.store, data) {
             (None, _) => return Ok(OpenStore::default()),
             (Some(StoreConfig::Etcd(etcd)), _) => {
                 StoreBackend::Etcd(Etcd::start(etcd.clone(), config.core.name.clone(), log.clone()))
             }
             (Some(StoreConfig::Disk), Some(data)) => {
-                let (local, id) = data.store(log)?;
-                shared = Some(id);
+                let (local, hosted) = data.store(log)?;
+                single = Some(hosted);
                 StoreBackend::Local(local)
+            }
+            (Some(StoreConfig::Replicated(replica)), Some(data)) => {
+                if runtime::Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread {
+                    let reason = "a replicated store needs a current-thread tokio runtime".to_owned();
+                    return Err(ConfigError::Setting { key: "store", reason }.into());
+                }
+                StoreBackend::Replicated(data.replica(&config.core.name, replica, log)?)
             }
             (Some(_), _) => StoreBackend::Local(Local::in_memory()),
         };
-        Ok(OpenStore { backend: Some(Arc::new(backend)), id: shared })
+        Ok(OpenStore { backend: Some(Arc::new(backend)), single })
     }
 }
 
@@ -200,8 +224,6 @@ pub(super) struct Parts {
     pub(super) rest: Option<blued::Rest>,
     pub(super) dns: Option<dns::Server>,
     store: Option<Arc<StoreBackend>>,
-    /// The ID of the cluster's store, if this agent hosts it.
-    store_id: Option<String>,
     services: Option<ConfigServices>,
 }
 
@@ -232,14 +254,18 @@ impl Parts {
 
     /// Announces the store again, with whether this agent authorizes the requests for it.
     pub(super) async fn announce_store(&self, control: &Control) {
-        if self.store_id.is_some() {
-            announce(control, self.store_id.as_deref(), None).await;
+        if let Some(store) = control.store().hosted() {
+            announce(control, Some(&store), None).await;
         }
     }
 
     /// Tells the other agents that the store is about to stop, and will be back.
     pub(super) async fn announce_store_stop(&self, control: &Control) {
-        announce(control, self.store_id.as_deref(), Some(Utc::now())).await;
+        announce(control, control.store().hosted().as_ref(), Some(Utc::now())).await;
+    }
+
+    pub(super) fn replica(&self) -> Option<&Replicated> {
+        self.store.as_deref()?.replicated()
     }
 
     /// Replaces the services and checks from configuration files: all of them or none.

@@ -18,6 +18,7 @@ mod process;
 pub(crate) mod remove;
 mod serf;
 pub(crate) mod stats;
+pub(crate) mod store_status;
 mod streams;
 pub(crate) mod traffic;
 pub(crate) mod versions;
@@ -116,6 +117,7 @@ const OPERATIONS: &[Operation] = &[
     operation!(POST "remove-key", Write(Keyring), keys::remove),
     operation!(POST "respond", InHandler, serf::respond),
     operation!(GET "stats", Read(Agent), serf::stats),
+    operation!(GET "store-status", Read(Resource::Operator), store_status::run),
     operation!(GET LINES "stream", InHandler, streams::stream),
     operation!(POST "sync-routers", Write(Agent), apps::sync),
     operation!(POST "tags", Write(Agent), serf::tags),

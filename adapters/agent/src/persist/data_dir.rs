@@ -12,10 +12,14 @@ use nix::fcntl::{Flock, FlockArg};
 use serde_json::Value;
 use tidings_core::registry::log::{self, Defect};
 
-use super::DataError;
+use super::error::DataError;
+use super::store_files::{self, Holds};
 use crate::log::Log;
+use crate::store::announce::HostedStore;
 use crate::store::disk;
 use crate::store::local::Local;
+use crate::store::replicated::files::ReplicaFiles;
+use crate::store::replicated::{ReplicaConfig, Replicated};
 use crate::util::append_file::{AppendFile, back_up_damaged};
 use crate::util::errors::FileError;
 use crate::util::files;
@@ -167,15 +171,44 @@ impl DataDir {
     ///
     /// # Errors
     /// Its log is unusable. The log is not overwritten.
-    pub(crate) fn store(&self, log: &Log) -> Result<(Local, String), DataError> {
+    pub(crate) fn store(&self, log: &Log) -> Result<(Local, HostedStore), DataError> {
         let path = self.path.join(disk::LOG);
-        let has_content = fs::metadata(&path).is_ok_and(|log| log.len() > 0);
+        let has_content = store_files::check(&self.path, None)? != Holds::Nothing;
         if !has_content && self.path.join(STORE_ID).exists() {
             let path = path.display();
             log.warn("store", format_args!("{path} is missing or empty: starting with an empty store"));
         }
         let id = self.id(STORE_ID, !has_content)?;
-        Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, id))
+        let hosted = HostedStore {
+            predecessors: store_files::predecessors(&self.path, &id),
+            id,
+            is_replicated: false,
+        };
+        Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, hosted))
+    }
+
+    /// Prepares the replica of `node`, which converts a single store when it starts.
+    ///
+    /// # Errors
+    /// The files belong to another node or to a newer version, or are not those of a store.
+    pub(crate) fn replica(
+        &self,
+        node: &str,
+        config: &ReplicaConfig,
+        log: &Log,
+    ) -> Result<Replicated, DataError> {
+        let mut predecessors = Vec::new();
+        if store_files::check(&self.path, Some(node))? == Holds::SingleStore {
+            // With a replica's log beside it, the file may be a damaged snapshot, which must not be truncated.
+            if !self.path.join(tidings_replica::File::Log.name()).exists() {
+                disk::repair(&self.path, Arc::clone(&self.lock), log)?;
+            }
+            let id = self.id(STORE_ID, false)?;
+            predecessors = store_files::predecessors(&self.path, &id);
+            predecessors.insert(0, id);
+        }
+        let files = ReplicaFiles::new(&self.path, Arc::clone(&self.lock));
+        Ok(Replicated::new(node, config, files, predecessors, log.clone()))
     }
 
     fn log_path(&self) -> PathBuf {

@@ -1,28 +1,26 @@
 //! The node's state on disk: [`restore`] reads what the previous run left, and the [`Writer`] updates it.
 
 pub(crate) mod data_dir;
+mod error;
 pub(crate) mod offline_restore;
+pub(crate) mod recover;
 pub(crate) mod snapshot;
+pub(crate) mod store_files;
 mod writer;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use thiserror::Error;
 use tidings_core::Config;
-use tidings_core::registry::log::Fault;
 use tidings_tokio::Options;
 use tokio::sync::oneshot;
 
 use self::data_dir::DataDir;
+pub use self::error::DataError;
 use self::snapshot::SnapshotFile;
 use self::writer::Writer;
 use crate::config::AgentConfig;
 use crate::log::Log;
-use crate::store::LogError;
-use crate::util::errors::FileError;
-use crate::util::uuid::NoRandomBytes;
 
 /// The members that the previous run knew.
 pub(crate) struct SnapshotMembers {
@@ -64,33 +62,4 @@ pub(crate) fn restore(
     let late = snapshot.as_mut().map(SnapshotFile::late_members);
     let (keyring, registrations) = (config.keyring_file.clone(), data.map(DataDir::log));
     Ok((Writer { keyring, registrations, snapshot, log: log.clone() }, SnapshotMembers { known, late }))
-}
-
-/// Why a data directory cannot be used.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum DataError {
-    /// A file in it cannot be read or written.
-    #[error(transparent)]
-    File(#[from] FileError),
-    /// Another agent has locked the directory.
-    #[error("data directory {} is in use by another agent", .0.display())]
-    InUse(PathBuf),
-    /// The registration log has an unknown version or format. It is not overwritten.
-    #[error("cannot read {}: {fault}; move the file aside to start without it", path.display())]
-    Unreadable {
-        /// The log.
-        path: PathBuf,
-        /// What is wrong with it.
-        fault: Fault,
-    },
-    /// The file at the snapshot path is not a snapshot. It is not overwritten.
-    #[error("{} is not a snapshot: choose another path, or move the file aside", .0.display())]
-    NoSnapshot(PathBuf),
-    /// The log of keys and sessions cannot be used.
-    #[error(transparent)]
-    Store(#[from] LogError),
-    /// No random ID could be generated.
-    #[error(transparent)]
-    NoId(#[from] NoRandomBytes),
 }

@@ -12,8 +12,8 @@ use tidings_core::Time;
 use tidings_core::log::Defect;
 use tidings_core::store::log;
 
-use super::DataError;
 use super::data_dir::{DATACENTER, DataDir, LOCK, STORE_ID};
+use super::{DataError, store_files};
 use crate::store::backup::offline::restored_log;
 use crate::store::backup::{Backup, RestoreReport};
 use crate::store::{LogError, disk};
@@ -49,6 +49,7 @@ pub(crate) fn restore(dir: &Path, backup: Backup, source: Option<&str>) -> Resul
         given.map_err(|error| FileError::new("chown", &lock, error))?;
     }
 
+    store_files::check(dir, None)?;
     let old = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read.map_err(|error| FileError::new("open", &path, error))?,
@@ -99,7 +100,7 @@ pub(crate) fn restore(dir: &Path, backup: Backup, source: Option<&str>) -> Resul
 }
 
 /// Gives a new file to the owner of the directory. The restore usually runs as root, and the agent does not.
-fn give_to(owner: &Metadata, file: &File) -> io::Result<()> {
+pub(super) fn give_to(owner: &Metadata, file: &File) -> io::Result<()> {
     if owner.uid() == 0 || file.metadata()?.uid() != 0 {
         return Ok(());
     }
@@ -107,7 +108,8 @@ fn give_to(owner: &Metadata, file: &File) -> io::Result<()> {
 }
 
 /// The files and directories that the restore has created. Dropping it removes them.
-struct Undo {
+#[derive(Default)]
+pub(super) struct Undo {
     files: Vec<PathBuf>,
     /// Innermost first.
     dirs: Vec<PathBuf>,
@@ -115,7 +117,12 @@ struct Undo {
 
 impl Undo {
     /// Writes and syncs a temporary file beside `target`, and returns its path.
-    fn write_beside(&mut self, target: &Path, bytes: &[u8], owner: &Metadata) -> Result<PathBuf, FileError> {
+    pub(super) fn write_beside(
+        &mut self,
+        target: &Path,
+        bytes: &[u8],
+        owner: &Metadata,
+    ) -> Result<PathBuf, FileError> {
         let temporary = tidings_tokio::files::temporary(target);
         // A leftover might have other permissions, or be a link.
         let _ = fs::remove_file(&temporary);

@@ -13,7 +13,7 @@ use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Restored, Time};
 use tokio::sync::oneshot;
 
-use super::DataError;
+use super::error::DataError;
 use crate::log::Log;
 use crate::util::append_file::AppendFile;
 use crate::util::errors::FileError;

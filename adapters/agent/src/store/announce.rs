@@ -1,15 +1,18 @@
 //! The agent that hosts the store announces it as an instance in the catalog.
 //!
 //! The instance is reserved (`registry.reserved`), and counts only as an agent's record about itself. A failed agent still
-//! announces its store; one that has left does not. `tracker` decides which announced store is used.
+//! announces its store; one that has left does not. All replicas of a store announce the same ID. `tracker` decides which
+//! announced store is used.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use tidings_core::Status;
 use tidings_core::federation::GATEWAY_SERVICE;
+use tidings_core::registry::catalog::Node;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
+use tidings_replica::{Advert, StoreName};
 use tidings_tokio::{Error, Handle};
 
 use crate::access::Mode;
@@ -19,6 +22,10 @@ use crate::catalog::LiveCatalog;
 pub(crate) const SERVICE: &str = "tidings-store";
 /// The metadata key of the store's ID.
 const ID: &str = "store";
+/// The metadata key of the IDs that the store had before a conversion or a recovery, separated by commas.
+const PREDECESSORS: &str = "predecessors";
+/// The metadata by which a replica differs from the host of a single store.
+const REPLICA: (&str, &str) = ("replicated", "true");
 /// Characters of an ID, which is a UUID.
 const ID_LEN: usize = 36;
 /// The metadata by which a host announces that it stays a member when a signal stops it. Release 0.2.0 leaves instead.
@@ -36,7 +43,25 @@ pub(crate) fn is_reserved(name: &str) -> bool {
     RESERVED.contains(&name)
 }
 
-/// A store as its host announces it.
+/// The store that this agent holds for the cluster, alone or as a replica.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostedStore {
+    pub(crate) id: String,
+    /// The stores that it was converted or recovered from, newest first.
+    pub(crate) predecessors: Vec<String>,
+    pub(crate) is_replicated: bool,
+}
+
+impl HostedStore {
+    /// `None` for a spare.
+    pub(crate) fn of_replica(advert: &Advert) -> Option<HostedStore> {
+        let StoreName { id, predecessors } = advert.store.clone()?;
+        Some(HostedStore { id, predecessors, is_replicated: true })
+    }
+}
+
+/// A store as its host announces it. For a replicated store, the host is the first replica by name, and its status is
+/// alive if that of any replica is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Announcement {
     pub(crate) id: String,
@@ -47,37 +72,64 @@ pub(crate) struct Announcement {
     pub(crate) stopped: Option<DateTime<Utc>>,
     /// The host leaves the cluster only on request.
     pub(crate) stays: bool,
+    pub(crate) predecessors: Vec<String>,
+    /// Sorted by name. Empty for a single store.
+    pub(crate) replicas: Vec<String>,
 }
 
-/// Announces that this agent hosts the store with this ID, or none. `stopped`: the agent is about to exit.
+impl Announcement {
+    /// Whether this is the store with this ID, or has taken over its data.
+    pub(super) fn continues(&self, id: &str) -> bool {
+        self.id == id || self.predecessors.iter().any(|it| it == id)
+    }
+
+    pub(super) fn hosts(&self) -> &[String] {
+        if self.replicas.is_empty() { std::slice::from_ref(&self.host) } else { &self.replicas }
+    }
+}
+
+/// Announces that this agent hosts this store, or none. `stopped`: the agent is about to exit.
 ///
 /// # Errors
 /// It could not be registered.
 pub(crate) async fn publish(
     node: &Handle,
-    store: Option<&str>,
+    store: Option<&HostedStore>,
     mode: Mode,
     stopped: Option<DateTime<Utc>>,
 ) -> Result<(), Error> {
     let access = MODES.iter().filter(|it| it.0 == mode).map(|(_, word)| (ACCESS, *word));
     let stopped = stopped.map(|time| time.to_rfc3339_opts(SecondsFormat::Secs, true));
-    let service = store.map(|id| {
+    let predecessors = store.map(|store| store.predecessors.join(",")).unwrap_or_default();
+    let service = store.map(|store| {
+        let meta = access
+            .chain([if store.is_replicated { REPLICA } else { STAYS }])
+            .chain(stopped.as_deref().map(|time| (STOPPED, time)))
+            .chain((!predecessors.is_empty()).then_some((PREDECESSORS, &*predecessors)))
+            .chain([(ID, &*store.id)]);
         let meta =
-            access.chain([STAYS]).chain(stopped.as_deref().map(|time| (STOPPED, time))).chain([(ID, id)]);
-        let meta = meta.map(|(key, value)| (key.into(), value.into())).collect();
+            BTreeMap::from_iter(meta).into_iter().map(|(key, value)| (key.into(), value.into())).collect();
         Service { name: SERVICE.into(), meta, ..Service::default() }
     });
     node.register(RegistryCommand::Announce { id: SERVICE.into(), service }).await
 }
 
-/// All announced stores, sorted by host. `own_id`: the ID of the store that this agent hosts.
-pub(super) fn all(catalog: &LiveCatalog, own_id: Option<&str>) -> Vec<Announcement> {
-    let (hosts, view) = (holders(catalog, own_id.is_some()), catalog.node().view());
+/// All announced stores, sorted by host.
+pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Announcement> {
+    let (hosts, view) = (holders(catalog, own.is_some()), catalog.node().view());
     let catalog = catalog.catalog();
     let read = |host: &Text| {
-        if let Some(id) = own_id.filter(|_| **host == *view.local_name()) {
-            let (id, host) = (id.to_owned(), host.to_string());
-            return Some(Announcement { id, host, status: Status::Alive, stopped: None, stays: true });
+        let replicas = |is_replicated: bool| Vec::from_iter(is_replicated.then(|| host.to_string()));
+        if let Some(own) = own.filter(|_| **host == *view.local_name()) {
+            return Some(Announcement {
+                id: own.id.clone(),
+                host: host.to_string(),
+                status: Status::Alive,
+                stopped: None,
+                stays: !own.is_replicated,
+                predecessors: own.predecessors.clone(),
+                replicas: replicas(own.is_replicated),
+            });
         }
         let service = catalog.node(host)?.service(SERVICE)?.record().service()?;
         let meta =
@@ -88,9 +140,41 @@ pub(super) fn all(catalog: &LiveCatalog, own_id: Option<&str>) -> Vec<Announceme
             status: view.get(host).map(|member| member.status()).filter(|it| *it != Status::Left)?,
             stopped: meta(STOPPED).and_then(|time| time.parse().ok()),
             stays: meta(STAYS.0) == Some(STAYS.1),
+            predecessors: meta(PREDECESSORS)
+                .iter()
+                .flat_map(|ids| ids.split(','))
+                .map(str::to_owned)
+                .collect(),
+            replicas: replicas(meta(REPLICA.0) == Some(REPLICA.1)),
         })
     };
-    hosts.iter().filter_map(read).collect()
+    let mut stores: Vec<Announcement> = Vec::new();
+    for store in hosts.iter().filter_map(read) {
+        let is_same = |it: &&mut Announcement| it.id == store.id && !it.replicas.is_empty();
+        match stores.iter_mut().find(is_same).filter(|_| !store.replicas.is_empty()) {
+            Some(first) => {
+                first.status = if store.status == Status::Alive { Status::Alive } else { first.status };
+                first.replicas.push(store.host);
+            }
+            None => stores.push(store),
+        }
+    }
+    stores
+}
+
+pub(crate) fn is_replica(node: &Node) -> bool {
+    let service = node.service(SERVICE).and_then(|it| it.record().service());
+    service.is_some_and(|it| it.meta.iter().any(|(key, value)| (&**key, &**value) == REPLICA))
+}
+
+/// A member that announces a store, even if it has left. Runs in time proportional to the size of the registry.
+pub(super) fn any_host(node: &Handle) -> Option<String> {
+    let (view, registry) = (node.view(), node.registry());
+    let mut keys =
+        registry.records().iter().filter(|record| record.service().is_some()).map(|record| record.key());
+    let is_other_member = |name: &str| name != view.local_name() && view.get(name).is_some();
+    keys.find(|key| *key.id == *SERVICE && key.owner == key.node && is_other_member(&key.owner))
+        .map(|key| key.owner.to_string())
 }
 
 /// How far the agent with the store authorizes forwarded requests.

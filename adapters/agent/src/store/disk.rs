@@ -12,7 +12,7 @@ use tidings_core::Time;
 use tidings_core::log::{Defect, Fault};
 use tidings_core::store::{Commit, Store, log};
 
-use crate::log::Level;
+use crate::log::{Level, Log};
 use crate::util::append_file::{AppendError, AppendFile, back_up_damaged};
 use crate::util::errors::FileError;
 use crate::util::files;
@@ -23,8 +23,6 @@ pub(crate) const LOG: &str = "store.log";
 const GROWTH_MIN: u64 = 4 << 20;
 /// The overhead of an entry besides its key and value.
 const ENTRY_BYTES: usize = 50;
-/// Changes per record in a compacted log.
-pub(super) const PIECE: usize = 64;
 
 /// Why a log cannot be opened.
 #[derive(Debug, Error)]
@@ -200,6 +198,17 @@ impl Disk {
     }
 }
 
+/// Truncates a damaged log to its intact part, as a start with a single store does.
+///
+/// # Errors
+/// The log cannot be used.
+pub(crate) fn repair(dir: &Path, lock: Arc<Flock<File>>, log: &Log) -> Result<(), LogError> {
+    if let Some((level, message)) = Disk::open(dir, lock, Time::ZERO)?.damage {
+        log.write(level, "store", format_args!("{message}"));
+    }
+    Ok(())
+}
+
 /// Estimates the length of the compacted log.
 fn length_of(store: &Store) -> u64 {
     store.with_prefix(b"").map(|it| (it.key.len() + it.value.len() + ENTRY_BYTES) as u64).sum()
@@ -240,7 +249,10 @@ impl Compaction {
             log::start(&mut bytes, &Commit { index, changes: Vec::new() });
             let mut changes = changes.into_iter().peekable();
             while changes.peek().is_some() {
-                log::append(&mut bytes, &Commit { index, changes: changes.by_ref().take(PIECE).collect() });
+                log::append(
+                    &mut bytes,
+                    &Commit { index, changes: changes.by_ref().take(log::DUMP_CHANGES).collect() },
+                );
                 file.write_all(&bytes)?;
                 bytes.clear();
             }

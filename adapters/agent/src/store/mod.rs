@@ -1,10 +1,13 @@
-//! The backends of the key-value store: this host, or etcd. Both apply the rules of `tidings_core::store`. A new backend is
-//! a variant of `StoreBackend`. The stores for registrations and elections are in `tidings_client::discovery::store`.
+//! The backends of the key-value store: this host, replicas, or etcd. All apply the rules of `tidings_core::store`. A new
+//! backend is a variant of `StoreBackend`. The stores for registrations and elections are in
+//! `tidings_client::discovery::store`.
 //!
 //! | file | purpose |
 //! |---|---|
 //! | `local` | the backend in memory or on this host's disk |
 //! | `disk` | its log |
+//! | `replicated` | the backend that is replicated across three or five agents |
+//! | `indexes` | what those two backends derive from the store: watchers, lock holders and the sessions of each node |
 //! | `etcd` | the etcd backend |
 //! | `or_empty` | the `get-or-empty` verb of transactions |
 //! | `holders` | which host holds each lock, and since when |
@@ -19,9 +22,11 @@ pub(crate) mod disk;
 pub(crate) mod etcd;
 pub(crate) mod forward;
 pub(crate) mod holders;
+mod indexes;
 pub(crate) mod local;
 mod nodes;
 mod or_empty;
+pub(crate) mod replicated;
 pub(crate) mod session_invalidation;
 pub(crate) mod tracker;
 mod types;
@@ -29,12 +34,17 @@ mod types;
 use std::sync::Arc;
 
 use tidings_core::store::{Operation, Outcome, Session, SessionId};
+use tidings_replica::{Advert, BoxFuture};
 
 pub use self::disk::LogError;
 use self::etcd::Etcd;
 pub use self::etcd::{EtcdConfig, EtcdSettings};
 use self::holders::Holders;
+use self::indexes::Indexes;
 use self::local::Local;
+pub use self::replicated::ReplicaConfig;
+use self::replicated::Replicated;
+use self::tracker::OwnBackend;
 use crate::counters::family::Family;
 use crate::log::Log;
 
@@ -50,10 +60,50 @@ pub(crate) use self::types::{
 
 pub(crate) enum StoreBackend {
     Local(Local),
+    Replicated(Replicated),
     Etcd(Etcd),
 }
 
+impl OwnBackend for StoreBackend {
+    fn write_error(&self) -> Option<String> {
+        match self {
+            StoreBackend::Local(it) => it.write_error(),
+            StoreBackend::Replicated(_) | StoreBackend::Etcd(_) => None,
+        }
+    }
+
+    fn advert(&self) -> Option<Advert> {
+        Some(self.replicated()?.advert().clone())
+    }
+
+    fn stop_replica(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(replica) = self.replicated() {
+                replica.stop().await;
+            }
+        })
+    }
+}
+
 impl StoreBackend {
+    pub(crate) const fn replicated(&self) -> Option<&Replicated> {
+        if let StoreBackend::Replicated(it) = self { Some(it) } else { None }
+    }
+
+    /// False for a replica that does not lead, whose requests fail with [`StoreError::NotLeader`].
+    pub(crate) fn is_serving(&self) -> bool {
+        self.replicated().is_none_or(Replicated::is_leading)
+    }
+
+    /// Waits like a blocking query, without reading. With etcd it returns at once, because no agent forwards to it.
+    pub(crate) async fn wait(&self, target: &ReadTarget, since: WaitOptions) {
+        match self {
+            StoreBackend::Local(it) => it.wait(target, since).await,
+            StoreBackend::Replicated(it) => it.wait(target, since).await,
+            StoreBackend::Etcd(_) => {}
+        }
+    }
+
     /// Reads. With `since` it blocks until the index is higher or the deadline passes. With `stale` any replica may answer.
     ///
     /// # Errors
@@ -66,6 +116,7 @@ impl StoreBackend {
     ) -> Result<ReadResult, StoreError> {
         match self {
             StoreBackend::Local(it) => it.read(target, since).await,
+            StoreBackend::Replicated(it) => it.read(target, since, stale).await,
             StoreBackend::Etcd(it) => it.read(target, since, stale).await,
         }
     }
@@ -90,6 +141,7 @@ impl StoreBackend {
     ) -> Result<Outcome, StoreError> {
         match self {
             StoreBackend::Local(it) => it.transact(operations, or_empty).await,
+            StoreBackend::Replicated(it) => it.transact(operations, or_empty).await,
             StoreBackend::Etcd(it) => it.transact(operations, or_empty).await,
         }
     }
@@ -102,6 +154,7 @@ impl StoreBackend {
     pub(crate) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
         match self {
             StoreBackend::Local(it) => it.raise(index).await,
+            StoreBackend::Replicated(it) => it.raise(index).await,
             StoreBackend::Etcd(it) => it.index().await,
         }
     }
@@ -113,6 +166,7 @@ impl StoreBackend {
     pub(crate) async fn create_session(&self, session: Session) -> Result<(), StoreError> {
         match self {
             StoreBackend::Local(it) => it.begin(session).await,
+            StoreBackend::Replicated(it) => it.begin(session).await,
             StoreBackend::Etcd(it) => it.begin(session).await,
         }
     }
@@ -124,6 +178,7 @@ impl StoreBackend {
     pub(crate) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         match self {
             StoreBackend::Local(it) => it.renew(id).await,
+            StoreBackend::Replicated(it) => it.renew(id).await,
             StoreBackend::Etcd(it) => it.renew(id).await,
         }
     }
@@ -135,15 +190,8 @@ impl StoreBackend {
     pub(crate) async fn destroy_session(&self, id: SessionId) -> Result<(), StoreError> {
         match self {
             StoreBackend::Local(it) => it.end(id).await,
+            StoreBackend::Replicated(it) => it.end(id).await,
             StoreBackend::Etcd(it) => it.end(id).await,
-        }
-    }
-
-    /// Why the last write to this host's disk failed, if it did.
-    pub(crate) fn write_error(&self) -> Option<String> {
-        match self {
-            StoreBackend::Local(it) => it.write_error(),
-            StoreBackend::Etcd(_) => None,
         }
     }
 
@@ -151,14 +199,17 @@ impl StoreBackend {
     pub(crate) fn metrics(&self) -> Vec<Family> {
         match self {
             StoreBackend::Local(it) => it.metrics(),
+            StoreBackend::Replicated(it) => it.metrics(),
             StoreBackend::Etcd(_) => Vec::new(),
         }
     }
 
     /// Closes the store. Its local files can be reopened when this returns.
     pub(crate) async fn close(&self) {
-        if let StoreBackend::Local(it) = self {
-            it.close().await;
+        match self {
+            StoreBackend::Local(it) => it.close().await,
+            StoreBackend::Replicated(it) => it.close().await,
+            StoreBackend::Etcd(_) => {}
         }
     }
 
@@ -184,7 +235,8 @@ impl StoreBackend {
     /// The store is unavailable.
     pub(crate) async fn holders(&self) -> Result<Holders, StoreError> {
         match self {
-            StoreBackend::Local(it) => Ok(it.holders()),
+            StoreBackend::Local(it) => Ok(it.with_indexes(Indexes::holders)),
+            StoreBackend::Replicated(it) => Ok(it.with_indexes(Indexes::holders)),
             StoreBackend::Etcd(it) => it.holders().await,
         }
     }
@@ -192,8 +244,10 @@ impl StoreBackend {
     /// Records that a session was created or renewed through this agent. With etcd, the agent that acquires a lock
     /// records its own name instead.
     pub(crate) fn record_agent(&self, session: SessionId, agent: &str) {
-        if let StoreBackend::Local(it) = self {
-            it.record_agent(session, agent);
+        match self {
+            StoreBackend::Local(it) => it.record_agent(session, agent),
+            StoreBackend::Replicated(it) => it.record_agent(session, agent),
+            StoreBackend::Etcd(_) => {}
         }
     }
 }

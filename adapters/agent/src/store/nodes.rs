@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
-use tidings_core::store::{Change, Commit, Session, SessionId, Store};
+use tidings_core::store::{Change, Session, SessionId, Store};
 
 use crate::catalog::SERF_HEALTH;
 
@@ -29,8 +29,8 @@ impl Nodes {
         nodes
     }
 
-    pub(super) fn follow(&mut self, commit: &Commit) {
-        for change in &commit.changes {
+    pub(super) fn follow(&mut self, changes: &[Change]) {
+        for change in changes {
             match change {
                 Change::Begin(session) => self.begin(session),
                 Change::End(id) => self.end(*id),

@@ -9,12 +9,12 @@ use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
 
 use super::StoreBackend;
-use super::local::Local;
+use super::indexes::Indexes;
 use crate::catalog::LiveCatalog;
-use crate::catalog::SERF_HEALTH;
+use crate::catalog::{SERF_HEALTH, Touched};
 use crate::log::Log;
 
-/// How long sessions of unknown nodes survive after start-up, while the agent learns the members.
+/// How long sessions of unknown nodes survive after start-up or a change of leader, while the agent learns the members.
 const STARTUP_GRACE: Duration = Duration::from_secs(60);
 /// Pause before a failed invalidation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -29,11 +29,28 @@ pub(crate) fn health(node: &Node, check: &str) -> Option<Health> {
 
 /// Runs until it is aborted.
 pub(crate) async fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: Log) {
-    let local = match &*backend {
-        StoreBackend::Local(local) => local,
-        StoreBackend::Etcd(etcd) => return etcd.end_with_checks(&catalog).await,
-    };
-    let touched = catalog.touched();
+    match &*backend {
+        StoreBackend::Local(_) => follow(&catalog, &catalog.touched(), &backend, &log).await,
+        StoreBackend::Etcd(etcd) => etcd.end_with_checks(&catalog).await,
+        StoreBackend::Replicated(replica) => {
+            let touched = catalog.touched();
+            loop {
+                // Earlier changes do not count: a follower that was cut off has seen every node fail.
+                tokio::select! {
+                    biased;
+                    _ = touched.next() => continue,
+                    _ = replica.leadership() => {}
+                }
+                tokio::select! {
+                    () = replica.deposed() => {}
+                    () = follow(&catalog, &touched, &backend, &log) => {}
+                }
+            }
+        }
+    }
+}
+
+async fn follow(catalog: &LiveCatalog, touched: &Touched, backend: &StoreBackend, log: &Log) {
     catalog.synced().await;
     let all_known = tokio::time::sleep(STARTUP_GRACE);
     tokio::pin!(all_known);
@@ -51,12 +68,12 @@ pub(crate) async fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: L
             () = again => BTreeSet::new(),
             () = &mut all_known, if !is_complete => {
                 is_complete = true;
-                local.nodes().iter().map(|node| Text::from(node.as_str())).collect()
+                with_indexes(backend, Indexes::nodes).iter().map(|node| Text::from(node.as_str())).collect()
             }
         };
         nodes.append(&mut left_over);
         for node in nodes {
-            if !end_on(&catalog, local, &node, &log).await {
+            if !end_on(catalog, backend, &node, log).await {
                 left_over.insert(node);
             }
         }
@@ -64,13 +81,21 @@ pub(crate) async fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: L
 }
 
 /// Destroys a node's invalid sessions. Returns whether that succeeded.
-async fn end_on(catalog: &LiveCatalog, local: &Local, node: &Text, log: &Log) -> bool {
-    let invalid = local.invalid_sessions(&catalog.catalog(), node);
+async fn end_on(catalog: &LiveCatalog, backend: &StoreBackend, node: &Text, log: &Log) -> bool {
+    let invalid = with_indexes(backend, |it| it.invalid_sessions(&catalog.catalog(), node));
     for (id, reason) in invalid {
-        if local.end(id).await.is_err() {
+        if backend.destroy_session(id).await.is_err() {
             return false;
         }
         log.info("store", format_args!("Invalidated session {id}: {reason}"));
     }
     true
+}
+
+fn with_indexes<T>(backend: &StoreBackend, read: impl FnOnce(&Indexes) -> Vec<T>) -> Vec<T> {
+    match backend {
+        StoreBackend::Local(it) => it.with_indexes(read),
+        StoreBackend::Replicated(it) => it.with_indexes(read),
+        StoreBackend::Etcd(_) => Vec::new(),
+    }
 }

@@ -86,6 +86,9 @@ pub(crate) enum StoreError {
     /// The store is unavailable. Consul's clients recognise this message, and retry.
     #[error("No cluster leader")]
     NoLeader,
+    /// This replica does not serve requests. Nothing has changed, and the agent retries at the leader.
+    #[error("No cluster leader")]
+    NotLeader,
     /// The session is too large, or its ID exists. Nothing has changed.
     #[error(transparent)]
     Refused(Failure),

@@ -1,6 +1,7 @@
 //! HTTP responses.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode};
@@ -114,6 +115,17 @@ impl Response {
             return self;
         }
         self.with(REFUSED_BY, agent)
+    }
+
+    /// The value of a numeric header.
+    pub(crate) fn number(&self, header: &str) -> Option<u64> {
+        self.headers.iter().find(|(name, _)| name == header)?.1.to_str().ok()?.parse().ok()
+    }
+
+    /// Marks a response that may be outdated by this long.
+    pub(crate) fn stale(mut self, age: Duration) -> Self {
+        self.headers.retain(|(name, _)| name != KNOWN_LEADER && name != LAST_CONTACT);
+        self.with(KNOWN_LEADER, "false").with(LAST_CONTACT, age.as_millis().max(1))
     }
 
     /// Adds a header; an invalid one is omitted.

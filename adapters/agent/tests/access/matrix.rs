@@ -142,6 +142,7 @@ remove-handler | {} | agent:write | 500
 remove-key | {"key":"?"} | keyring:write | 500
 respond | {"id":"1-1"} | event:write | 500
 stats | {} | agent:read | 200
+store-status | {} | operator:read | 200
 sync-routers | {} | agent:write | 200
 stream | {} | event/node:read | 200
 tags | {} | agent:write | 200

@@ -107,6 +107,7 @@ const OWN: &[&str] = &[
     "service",
     "services",
     "session",
+    "store",
     "sync",
     "token",
     "top",

@@ -1,7 +1,9 @@
 //! Keys and sessions as the commands use them, over an agent's HTTP interface.
 
 pub(crate) mod backup;
+pub(crate) mod recover;
 pub(crate) mod session;
+pub(crate) mod status;
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
 //! Keys and flags of Consul's agent that this one lacks, and what takes their place
 //! (`adapters/agent/docs/from-consul.md`).
 
-const NO_SERVERS: &str = "remove it; Tidings has no servers. For KV and locks, set `store` on one agent";
-const NO_RAFT: &str = "remove it; Tidings does not use Raft";
+const NO_SERVERS: &str =
+    "remove it; Tidings has no servers. For KV and locks, set `store` to true on one agent, or to 3 on three";
+const NO_RAFT: &str = "remove it; Tidings has no Raft settings";
 const NO_MESH: &str = "remove it; Tidings has no service mesh";
 const NO_SERVER_TLS: &str =
     "remove it; traffic between agents is encrypted with `encrypt_key` instead of TLS";
@@ -99,7 +100,7 @@ const FLAGS: &[(&str, &str)] = &[
     ("join-wan retry-join-wan", "use -wan-join"),
     (
         "server server-port bootstrap*",
-        "remove it; Tidings has no servers. For KV and locks, start one agent with -store",
+        "remove it; Tidings has no servers. For KV and locks, start one agent with -store, or three with -store=3",
     ),
     ("raft-protocol non-voting-server read-replica", NO_RAFT),
     ("grpc-port grpc-tls-port", NO_MESH),

@@ -173,6 +173,7 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
         (Slot::Text(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
         (Slot::Choice(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
         (Slot::Choice(field), Value::Bool(on)) => *field = on.to_string(),
+        (Slot::Choice(field), Value::Number(number)) => *field = number.to_string(),
         (Slot::Text(_) | Slot::Choice(_), _) => errors.push(wrong("string")),
         (Slot::Duration(_), Value::String(_) | Value::Number(_)) => {}
         (Slot::Duration(_), _) => errors.push(wrong("string")),

@@ -68,7 +68,7 @@ mod tests {
                 r#"{"bind_addr": "a", "Encrypt": "k"}"#,
                 "`Encrypt`: use `encrypt_key`\n`bind_addr`: use `bind`",
             ),
-            (r#"{"raft_protocol": 3}"#, "`raft_protocol`: remove it; Tidings does not use Raft"),
+            (r#"{"raft_protocol": 3}"#, "`raft_protocol`: remove it; Tidings has no Raft settings"),
             (r#"{"node": "a"}"#, "`node`: did you mean `node_name`?"),
             (
                 r#"{"dns_config": {"node_tll": "1s"}}"#,

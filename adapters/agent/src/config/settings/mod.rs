@@ -293,9 +293,18 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     }
     "Key-value store" {
         "store" => Choice(store),
-            "Host the store for keys, sessions and locks on this agent, in -data-dir. To use etcd instead, pass \
+            "Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it (preview), pass \
+             -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass \
              -store=etcd://HOST:2379",
             flag("store", ""), set_once();
+        "store_key" => Text(store_key),
+            "Key that encrypts messages between the [replicas of the store](../docs/replicated-store.md#security), from \
+             `tidings keygen`. Required with `access`",
+            set_once();
+        "store_bootstrap" => Switch(store_bootstrap),
+            "Allow this agent to take part in creating a new, empty replicated store. Set it to false once the store \
+             exists",
+            default("true");
         "store.endpoints" => Texts(etcd.endpoints), "Addresses of the etcd servers";
         "store.user" => Text(etcd.user), "Username for etcd", set_once();
         "store.password" => Text(etcd.password), "Password for etcd", set_once();

@@ -15,7 +15,7 @@ fn row(setting: &Setting) -> String {
     let Setting { key, help, .. } = setting;
     let mut value = match (setting.slot)(&mut Settings::default()) {
         Slot::Text(_) => "string",
-        Slot::Choice(_) => "boolean, string or object",
+        Slot::Choice(_) => "boolean, number, string or object",
         Slot::Bool(_) | Slot::Switch(_) => "boolean",
         Slot::Int(_) => setting.unit.unwrap_or("integer"),
         Slot::Duration(_) => "duration",

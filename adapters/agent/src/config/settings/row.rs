@@ -138,7 +138,7 @@ pub(crate) fn find(key: &str) -> Option<&'static Setting> {
 /// Whether messages must hide every value of this key.
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    ["password", "token", "encrypt_key", "wan_encrypt", "rpc_auth", "secret"]
+    ["password", "token", "encrypt_key", "store_key", "wan_encrypt", "rpc_auth", "secret"]
         .iter()
         .any(|word| key.contains(word))
 }

@@ -132,8 +132,13 @@ pub struct Settings {
     pub service_ttl: i64,
     /// Directory for persistent data; empty: registrations are lost at exit.
     pub data_dir: String,
-    /// The key-value store: `true` for a local one, or an etcd URL. Empty: none, except with `dev`.
+    /// The key-value store: `true` for a local one, `3` or `5` for a replicated one, or an etcd URL.
+    /// Empty: none, except with `dev`.
     pub store: String,
+    /// The key that encrypts messages between replicas, in base64. Empty: none.
+    pub store_key: String,
+    /// Whether this agent may take part in creating a new replicated store; it may by default.
+    pub store_bootstrap: Option<bool>,
     /// Settings for etcd that the URL in `store` does not contain.
     pub etcd: EtcdSettings,
     /// Name of the datacenter; `dc1` by default.

@@ -136,6 +136,7 @@ fn agent(api: &ConsulApi) -> Value {
     let store = api.registry.store.as_ref().map(|store| match store {
         StoreConfig::Memory => "memory",
         StoreConfig::Disk => "disk",
+        StoreConfig::Replicated(_) => "replicated",
         StoreConfig::Etcd(_) => "etcd",
     });
     json!({
@@ -183,6 +184,9 @@ struct NodeJson<'a> {
     address: String,
     meta: BTreeMap<&'a str, &'a str>,
     hosts_store: bool,
+    /// That store is replicated.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    holds_replica: bool,
     #[serde(flatten)]
     member: Option<MemberJson>,
     services: BTreeMap<&'a str, Option<ServiceJson<'a>>>,
@@ -229,6 +233,7 @@ impl<'a> NodeJson<'a> {
             address,
             meta: info.map(|info| pairs(&info.meta)).unwrap_or_default(),
             hosts_store: node.is_some_and(|node| node.service(announce::SERVICE).is_some()),
+            holds_replica: node.is_some_and(announce::is_replica),
             member: member.map(|member| MemberJson {
                 port: member.addr().port(),
                 tags: member.tags().iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),

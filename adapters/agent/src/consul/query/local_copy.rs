@@ -54,7 +54,7 @@ pub(super) fn key(id: &str) -> Bytes {
 /// Brings this agent's copy up to date, and returns its version.
 pub(super) async fn load(api: &ConsulApi) -> Result<String, Response> {
     let mut history = api.lookups.queries.history.lock().await;
-    if let Some(backend) = &api.store_backend {
+    if let Some(backend) = api.serving_backend() {
         load_from_backend(api, backend, &mut history).await?;
     } else {
         let params = history.version().map(|version| Params::default().with(SINCE, version));

@@ -24,6 +24,7 @@ use crate::access::{Level, Resource};
 use crate::lookup::LookupError;
 use crate::lookup::query::PreparedQuery;
 use crate::lookup::query_set::Draft;
+use crate::store::StoreError;
 use crate::store::forward::ForwardResult;
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
@@ -165,8 +166,10 @@ async fn change(
     match replication::place(api) {
         Place::Here(backend) if !is_own => replication::change(api, backend, change).await?,
         Place::Elsewhere(_) | Place::Unavailable if !is_own => {
-            let ForwardResult::Forwarded(answer) = api.forwarder.answer(false, request).await else {
-                return Err(unsupported::store());
+            let answer = match api.forwarder.answer(false, request).await {
+                ForwardResult::Forwarded(answer) => answer,
+                ForwardResult::Here => return Err(StoreError::NotLeader.into()),
+                ForwardResult::NoStore => return Err(unsupported::store()),
             };
             if answer.status == StatusCode::OK {
                 // So that the client reads what it has written. After a failure the copy follows soon.

@@ -17,10 +17,11 @@ use tokio::time::{Instant, sleep};
 pub(crate) use super::local_copy::PATH;
 use super::local_copy::{self, NO_VERSION, ask_store, keep, key, load, load_from_backend};
 use crate::consul::api::ConsulApi;
+use crate::consul::store::kv::NOT_LEADER;
 use crate::lookup::query::PreparedQuery;
 use crate::lookup::query_set::{Changes, Draft, QuerySet};
 use crate::store::backup::QUERIES_VERSION;
-use crate::store::tracker::StoreState;
+use crate::store::tracker::{Location, StoreState};
 use crate::store::{ReadTarget, StoreBackend, WaitOptions, first_index};
 use crate::web::request::Request;
 use crate::web::response::{self, Body, Response};
@@ -50,14 +51,19 @@ pub(crate) enum Place<'a> {
 }
 
 pub(crate) fn place(api: &ConsulApi) -> Place<'_> {
-    if let Some(backend) = &api.store_backend {
+    if let Some(backend) = api.serving_backend() {
         return Place::Here(backend);
     }
-    match api.control.store().state() {
-        StoreState::At { host } => {
-            api.catalog.node().property(&host, PROPERTY).map_or(Place::Nowhere, Place::Elsewhere)
-        }
+    let Location { state, replication, .. } = api.control.store().location();
+    match state {
+        StoreState::At { host } => match api.catalog.node().property(&host, PROPERTY) {
+            Some(version) => Place::Elsewhere(version),
+            // A new leader is about to publish it.
+            None if replication.is_some() => Place::Unavailable,
+            None => Place::Nowhere,
+        },
         StoreState::Away(_) | StoreState::Several(_) | StoreState::Replaced(_) => Place::Unavailable,
+        _ if replication.is_some() || api.replica().is_some() => Place::Unavailable,
         _ => Place::Nowhere,
     }
 }
@@ -85,7 +91,7 @@ pub(crate) async fn change(
         let version = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
         let value = match backend {
             // A store host of version 0.2.0 gossips the whole value, so it must stay short.
-            StoreBackend::Local(_) => version.clone().into(),
+            StoreBackend::Local(_) | StoreBackend::Replicated(_) => version.clone().into(),
             StoreBackend::Etcd(_) => history.publish(&version, changes.keys().cloned().collect()).into(),
         };
         let condition = Condition::Index(version_index);
@@ -211,7 +217,7 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
 }
 
 async fn offer(api: &ConsulApi, batch: &[PreparedQuery]) -> Result<(), Response> {
-    if let Some(backend) = &api.store_backend {
+    if let Some(backend) = api.serving_backend() {
         return adopt(api, backend, batch).await;
     }
     let mut list = batch.to_vec();
@@ -252,7 +258,10 @@ pub(crate) async fn follow(api: Arc<ConsulApi>) {
                 handed
             }
         };
-        if let Err(Response { body, .. }) = result {
+        // After a change of leader, the next place is known at once.
+        if let Err(Response { body, status, .. }) = result
+            && (status != NOT_LEADER || api.serving_backend().is_some())
+        {
             if let Body::Text(why) = body {
                 api.control
                     .log()

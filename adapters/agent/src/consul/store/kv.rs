@@ -136,11 +136,16 @@ impl Serialize for Listing<'_> {
     }
 }
 
+/// The status of [`StoreError::NotLeader`]. It never leaves the agent: the request is retried, or refused to the member
+/// that has forwarded it.
+pub(crate) const NOT_LEADER: StatusCode = StatusCode::MISDIRECTED_REQUEST;
+
 impl From<StoreError> for Response {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::TooLarge(_) => Response::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
             StoreError::Busy(_) => Response::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
+            StoreError::NotLeader => Response::error(NOT_LEADER, error.to_string()),
             _ => Response::refused(error.to_string()),
         }
     }

@@ -16,8 +16,8 @@ use crate::catalog::decode::{self, DecodeError, Fields, Names};
 use crate::consul::api::ConsulApi;
 use crate::consul::catalog::reading::ReadMetadata;
 use crate::consul::{authorize, unsupported};
-use crate::store::INDEX_MAX;
 use crate::store::forward::ForwardResult;
+use crate::store::{INDEX_MAX, StoreError};
 use crate::util::quote::Quoted;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
@@ -56,10 +56,11 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     let parsed = read(&request.body)?;
     let TransactionRequest { mut keys, mut registry, writes } = parsed;
     let caller = &request.caller;
-    // Keys are authorized where the store is.
-    let mut refused =
-        if api.store_backend.is_some() { authorize_keys(caller, &mut keys) } else { Vec::new() };
     let has_registry = !registry.is_empty();
+    // Keys are authorized where the store is. This is decided only once, because a replica can become the leader at any
+    // moment. One without catalog operations gets here only as the leader.
+    let store = if has_registry { api.serving_backend() } else { api.store_backend.as_deref() };
+    let mut refused = if store.is_some() { authorize_keys(caller, &mut keys) } else { Vec::new() };
     if has_registry {
         api.catalog.synced().await;
         registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
@@ -80,8 +81,9 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     let reached = match number(&request.params, "above")? {
         None => None,
         Some(above) if above <= INDEX_MAX => {
+            let store = store.ok_or_else(unsupported::store)?;
             authorize::store::raise(api, caller, above).await?;
-            Some(api.store_backend()?.raise(above).await?)
+            Some(store.raise(above).await?)
         }
         Some(above) => {
             return Err(Response::bad(format!("above={above} is too large; the maximum is {INDEX_MAX}")));
@@ -89,12 +91,12 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     };
     let key_positions: Vec<usize> = keys.iter().map(|step| step.at).collect();
     let mut results = Vec::new();
-    if !keys.is_empty() && api.store_backend.is_none() {
+    if !keys.is_empty() && store.is_none() {
         results = forward_keys(api, request, &key_positions).await?;
     } else if !keys.is_empty() || !has_registry {
         let or_empty: Vec<usize> = (0..keys.len()).filter(|index| keys[*index].or_empty).collect();
         let operations = keys.into_iter().map(|step| step.operation).collect();
-        match api.store_backend()?.transact_or_empty(operations, &or_empty).await? {
+        match store.ok_or_else(unsupported::store)?.transact_or_empty(operations, &or_empty).await? {
             Ok(entries) => {
                 let visible = entries.iter().filter(|entry| caller.sees(Resource::Key, &entry.key));
                 results.extend(visible.map(|entry| json!({ "KV": entry_json(entry) })))
@@ -162,7 +164,8 @@ async fn forward_keys(
             Ok(outcome.results.unwrap_or_default())
         }
         ForwardResult::Forwarded(refusal) => Err(refusal),
-        ForwardResult::Here | ForwardResult::NoStore => Err(unsupported::store()),
+        ForwardResult::Here => Err(StoreError::NotLeader.into()),
+        ForwardResult::NoStore => Err(unsupported::store()),
     }
 }
 

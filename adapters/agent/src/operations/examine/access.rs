@@ -3,7 +3,7 @@
 use super::finding::{Finding, abridged};
 use crate::access::{Mode, RuleGroup, hosts_by_rules};
 use crate::control::Control;
-use crate::store::tracker::StoreState;
+use crate::store::tracker::{Location, StoreState};
 
 pub(crate) fn finding(control: &Control) -> Option<Finding> {
     let groups = hosts_by_rules(control.node());
@@ -14,9 +14,14 @@ pub(crate) fn finding(control: &Control) -> Option<Finding> {
         groups.len(),
         abridged(descriptions.iter().map(String::as_str), "; ")
     );
-    let state = control.store().state();
+    let Location { state, replication, .. } = control.store().location();
     let is_here = matches!(state, StoreState::Here { .. });
-    if let Some(host) = if is_here { Some(&*control.node().config().name) } else { state.host() } {
+    if let Some(replication) = replication.filter(|it| !it.replicas.is_empty()) {
+        let replicas = abridged(replication.replicas.iter().map(String::as_str), ", ");
+        seen += &format!(
+            " KV and session requests are authorized by whichever replica leads the store ({replicas})."
+        );
+    } else if let Some(host) = if is_here { Some(&*control.node().config().name) } else { state.host() } {
         seen += &format!(" KV and session requests are authorized by the store host, {host}.");
     }
     let advice = "Deploy the same `access` files to every agent, and run `tidings reload` on each. The rules that most \

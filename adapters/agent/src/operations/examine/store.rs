@@ -14,7 +14,8 @@ use crate::control::Control;
 use crate::store::StoreBackend;
 use crate::store::etcd::EtcdHealth;
 use crate::store::forward::{read_answer, write_request};
-use crate::store::tracker::StoreState;
+use crate::store::replicated::status::ReplicaReport;
+use crate::store::tracker::{Location, StoreState};
 use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::Body;
@@ -27,6 +28,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long [`RecentFinding`] reuses a result.
 const REUSE_TIME: Duration = Duration::from_secs(2);
 
+const ALL_FAIL: &str = "All KV, session and lock requests are failing.";
 const UNREACHABLE: &str = "store-unreachable";
 const WRITE_FAILED: &str = "store-error";
 
@@ -52,20 +54,79 @@ impl RecentFinding {
 
 /// Probes the store that this agent uses. `None` if it works, or if the cluster has never had one.
 pub(super) async fn finding(control: &Control) -> Option<Finding> {
+    examine(control).await.finding
+}
+
+pub(crate) struct Examined {
+    pub(crate) location: Location,
+    /// Set if the store is replicated.
+    pub(crate) report: Option<ReplicaReport>,
+    pub(crate) finding: Option<Finding>,
+}
+
+pub(crate) async fn examine(control: &Control) -> Examined {
     // An agent without a catalog has no store, and its tracker never starts.
     if control.node().config().registry.enabled {
         let _ = timeout(RESPONSE_TIMEOUT, control.store().synced()).await;
     }
-    match control.store().state() {
-        StoreState::Private => of_etcd(control, &*control.store().backend()?).await,
-        StoreState::At { host } => of_host(control, host).await,
-        _ => own_finding(control),
+    let location = control.store().location();
+    if let Some(replication) = &location.replication {
+        let report = ReplicaReport::gather(control.node(), location.id.as_deref(), replication).await;
+        return Examined {
+            finding: of_replicas(&report, location.id.is_some()),
+            report: Some(report),
+            location,
+        };
     }
+    let finding = match (&location.state, control.backend()) {
+        (StoreState::Private, Some(backend)) => of_etcd(control, &backend).await,
+        (StoreState::At { host }, _) => of_host(control, host.clone()).await,
+        _ => own_finding(control),
+    };
+    Examined { location, report: None, finding }
+}
+
+fn of_replicas(report: &ReplicaReport, is_created: bool) -> Option<Finding> {
+    // A reason can begin with the name of a node, so it is not capitalized.
+    let waiting = &report.waiting;
+    let advice = |default: &str| {
+        if waiting.is_empty() { default.to_owned() } else { format!("Status: {}.", waiting.join("; ")) }
+    };
+    let Some(leader) = &report.leader else {
+        let what = if is_created { "has no leader" } else { "has not been created yet" };
+        let members = report.replicas.iter().map(|it| it.node.clone()).collect();
+        let advice =
+            advice("Check that the replicas are running, and can reach each other's gossip port over TCP.");
+        return Some(Finding::new(
+            "store-leaderless",
+            members,
+            format!("The replicated store {what}. {ALL_FAIL}"),
+            advice,
+        ));
+    };
+    if report.is_healthy() {
+        return None;
+    }
+    let mut members: Vec<String> = report.failing_voters().map(|it| it.node.clone()).collect();
+    let current = report.voters - members.len();
+    if members.is_empty() {
+        members.push(leader.clone());
+    }
+    let seen = format!(
+        "The store is available, but only {current} of its {} voters {} up to date. {}",
+        report.voters.max(report.wanted_voters.into()),
+        if current == 1 { "is" } else { "are" },
+        match report.failure_tolerance {
+            0 => "Another failure would make it unavailable.".to_owned(),
+            more => format!("It can lose {more} more."),
+        }
+    );
+    let advice = advice("Start the missing agents again. A spare replaces a voter that stays down for 60 s.");
+    Some(Finding::new("store-degraded", members, seen, advice))
 }
 
 /// What this agent knows to be wrong with the cluster's store, without contacting any other.
 pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
-    const ALL_FAIL: &str = "All KV, session and lock requests are failing.";
     let state = control.store().state();
     let details = as_sentence(&state.problem()?);
     let (trouble, members, seen) = match state {
@@ -86,7 +147,11 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
             vec![control.node().config().name.clone()],
             "The store cannot write to its disk.".into(),
         ),
-        StoreState::Starting | StoreState::None | StoreState::Private | StoreState::At { .. } => return None,
+        StoreState::Starting
+        | StoreState::None
+        | StoreState::Private
+        | StoreState::At { .. }
+        | StoreState::Leaderless(_) => return None,
     };
     Some(Finding::new(trouble, members, seen, details))
 }

@@ -12,6 +12,7 @@ use tidings_core::registry::check::{Action, Probe};
 use tidings_core::registry::log::{self, Defect};
 use tidings_core::{Restored, Time, store};
 use tidings_net::tls;
+use tidings_replica::File;
 
 use super::findings::Findings;
 use crate::catalog::base_action;
@@ -20,6 +21,7 @@ use crate::consul;
 use crate::persist::DataError;
 use crate::persist::data_dir::QUERIES;
 use crate::persist::snapshot::is_foreign;
+use crate::persist::store_files::{self, Holds};
 use crate::store::disk;
 use crate::util::errors::{FileError, ListenError};
 
@@ -91,10 +93,22 @@ fn check_data(config: &AgentConfig, found: &mut Findings) {
     // Running the agent once as root leaves these files behind with the wrong owner.
     let (read, write) = (AccessFlags::R_OK, AccessFlags::W_OK);
     let mut files = vec![("lock", write), ("node-id", read), ("registrations.log", read), (QUERIES, read)];
-    let has_store = config.registry.store == Some(StoreConfig::Disk);
+    let has_store = config.registry.store.as_ref().is_some_and(StoreConfig::is_on_disk);
     if has_store {
-        files.extend([("store-id", read), (disk::LOG, read | write)]);
+        files.extend([("store-id", read), (disk::LOG, read | write), (File::Log.name(), read | write)]);
     }
+    let replica =
+        matches!(config.registry.store, Some(StoreConfig::Replicated(_))).then_some(&*config.core.name);
+    let is_single_store = has_store
+        && match store_files::check(dir, replica) {
+            Ok(holds) => holds == Holds::SingleStore,
+            // Reported below.
+            Err(DataError::File(_)) => false,
+            Err(error) => {
+                found.add(&error, None);
+                false
+            }
+        };
     for (name, mode) in files {
         match access(&dir.join(name), mode) {
             Ok(()) | Err(Errno::ENOENT) => {}
@@ -103,7 +117,7 @@ fn check_data(config: &AgentConfig, found: &mut Findings) {
     }
     let bytes = |name| fs::read(dir.join(name)).ok().filter(|bytes| !bytes.is_empty());
     let registrations = bytes("registrations.log").and_then(|bytes| log::replay(&bytes).fault());
-    let keys = has_store.then(|| store::log::read(&bytes(disk::LOG)?, Time::ZERO).fault).flatten();
+    let keys = is_single_store.then(|| store::log::read(&bytes(disk::LOG)?, Time::ZERO).fault).flatten();
     for (name, fault) in [("registrations.log", registrations), (disk::LOG, keys)] {
         // A running agent may be in the middle of a write.
         if let Some(fault) = fault.filter(|fault| fault.defect != Defect::Torn) {

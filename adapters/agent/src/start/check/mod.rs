@@ -131,7 +131,7 @@ fn resolved(settings: &mut Settings, found: &mut Findings) -> Option<AgentConfig
 
 fn check_definitions(config: &AgentConfig, found: &mut Findings) {
     // The node's record, and the store's announcement.
-    let own = 1 + usize::from(config.registry.store == Some(StoreConfig::Disk));
+    let own = 1 + usize::from(config.registry.store.as_ref().is_some_and(StoreConfig::is_on_disk));
     // A check may be about an instance that a client registered in an earlier run.
     let restores =
         config.registry.data_dir.as_ref().is_some_and(|dir| dir.join("registrations.log").exists());

@@ -32,8 +32,6 @@ const SUMS: &str = "SHA256SUMS";
 const SMALL_MAX: usize = 64 << 10;
 /// Each file with its size limit.
 const FILES: [(&str, usize); 3] = [(META, SMALL_MAX), (STATE, STATE_BYTES_MAX), (SUMS, SMALL_MAX)];
-/// Entries per commit of the log.
-const PIECE: usize = 64;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -119,7 +117,7 @@ impl From<io::Error> for ArchiveError {
 pub(crate) fn write(backup: &Backup, datacenter: &str, now: DateTime<Utc>) -> Result<Vec<u8>, StoreError> {
     let (index, mut state) = (backup.index, Vec::new());
     log::start(&mut state, &Commit { index, changes: Vec::new() });
-    for piece in backup.entries.chunks(PIECE) {
+    for piece in backup.entries.chunks(log::DUMP_CHANGES) {
         log::append(&mut state, &Commit { index, changes: piece.iter().cloned().map(Change::Put).collect() });
         if state.len() > STATE_BYTES_MAX {
             return Err(too_large());

@@ -5,6 +5,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod last;
+pub(super) mod limits;
 pub(crate) mod offline;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,17 +14,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tidings_core::Time;
 use tidings_core::store::{Behavior, Change, Commit, Entry, RESERVED, SessionId, Store};
 
+pub(crate) use self::limits::{FILE_BYTES_MAX, STATE_BYTES_MAX};
 use super::StoreBackend;
 use super::types::StoreError;
 use crate::log::Log;
 use crate::util::uuid;
 
-/// Bytes of a backup's contents before compression.
-pub(crate) const STATE_BYTES_MAX: usize = 512 << 20;
-/// Bytes of its file. Compression enlarges random values a little.
-pub(crate) const FILE_BYTES_MAX: usize = STATE_BYTES_MAX + (32 << 20);
 /// The last part of the key in which a lock with several holders lists them.
 const HOLDERS: &[u8] = b".lock";
 /// The key that gets a new value whenever prepared queries change. Agents reload them only then.
@@ -54,6 +53,11 @@ pub(crate) struct RestoreReport {
 }
 
 impl Backup {
+    /// Shares keys and values with the store.
+    pub(super) fn of(store: &Store) -> Backup {
+        Backup::new(store.index(), store.with_prefix(b"").cloned(), |id| Some(store.session(id)?.behavior))
+    }
+
     /// The backup of these entries. Each lock counts as released: its key is left out if the holder's `behavior` deletes it.
     pub(super) fn new(
         index: u64,
@@ -81,15 +85,22 @@ impl Backup {
         current.or(position.ok().map(|at| &self.entries[at])).cloned()
     }
 
-    /// The one commit that restores keys and prepared queries in a local store, unless there is nothing to do. `version`
-    /// becomes the version of the queries.
-    pub(super) fn commit(mut self, store: &Store, version: Bytes) -> (Option<Commit>, RestoreReport) {
+    /// Restores keys and prepared queries in one commit, unless there is nothing to do. `version` becomes the version of
+    /// the queries.
+    pub(super) fn restore_into(
+        mut self,
+        store: &mut Store,
+        now: Time,
+        version: Bytes,
+    ) -> (Option<Commit>, RestoreReport) {
         let index = store.index() + 1;
         let old_version = self.keep_queries_version(store.get(QUERIES_VERSION));
         let (mut changes, report) = self.changes(store.with_prefix(b""), index);
         changes
             .extend(old_version.map(|old| Change::Put(Entry { value: version, modify_index: index, ..old })));
-        ((!changes.is_empty()).then_some(Commit { index, changes }), report)
+        let commit = (!changes.is_empty()).then_some(Commit { index, changes });
+        commit.iter().for_each(|commit| store.apply(now, commit.clone()));
+        (commit, report)
     }
 
     /// The changes that turn a store's entries into those of the backup: writes first, then deletes. They have this
@@ -158,6 +169,7 @@ impl StoreBackend {
     pub(crate) async fn backup(&self) -> Result<Backup, StoreError> {
         match self {
             StoreBackend::Local(it) => Ok(it.backup()),
+            StoreBackend::Replicated(it) => it.backup().await,
             StoreBackend::Etcd(it) => it.backup().await,
         }
     }
@@ -171,6 +183,7 @@ impl StoreBackend {
         let version = uuid::random().map_err(|error| StoreError::NotTaken(error.to_string()))?.into();
         match self {
             StoreBackend::Local(it) => it.restore(backup, version).await,
+            StoreBackend::Replicated(it) => it.restore(backup, version).await,
             StoreBackend::Etcd(it) => it.restore(backup, version).await,
         }
     }

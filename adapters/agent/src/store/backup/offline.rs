@@ -5,7 +5,6 @@ use tidings_core::Time;
 use tidings_core::store::{Commit, Store, log};
 
 use super::{Backup, RestoreReport};
-use crate::store::disk::PIECE;
 use crate::store::types::{empty, first_index};
 
 /// The complete log of `store` after the restore, by the same rules as in a running store. `version` becomes the version of
@@ -15,14 +14,9 @@ pub(crate) fn restored_log(store: Store, backup: Backup, version: Bytes) -> (Vec
     // Fencing tokens must exceed those of the store, of the backup, and of a lost store that ran on after the backup.
     let index = store.index().max(backup.index).max(first_index());
     store.apply(Time::ZERO, Commit { index, changes: Vec::new() });
-    let (commit, report) = backup.commit(&store, version);
-    if let Some(commit) = commit {
-        store.apply(Time::ZERO, commit);
-    }
-    let (Commit { index, changes }, mut bytes) = (store.to_commit(Time::ZERO), Vec::new());
-    log::start(&mut bytes, &Commit { index, changes: Vec::new() });
-    for piece in changes.chunks(PIECE) {
-        log::append(&mut bytes, &Commit { index, changes: piece.to_vec() });
-    }
+    let (_, report) = backup.restore_into(&mut store, Time::ZERO, version);
+    let mut bytes = Vec::new();
+    log::start(&mut bytes, &Commit { index: store.index(), changes: Vec::new() });
+    log::append_dump(&mut bytes, store.to_commit(Time::ZERO));
     (bytes, report)
 }

@@ -24,14 +24,14 @@ pub(crate) fn watch_weight(request: &[u8]) -> u32 {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(in crate::store) enum Kind {
     /// Retried if its response is lost.
     Read,
     /// A blocking query: a lost response also restarts the timeout.
     WaitingRead,
     /// Never sent again once the store host may have received it.
     Write,
-    /// Renews a session. It is as urgent as a write, and as safe to repeat as a read.
+    /// Renews a session, or is a message between replicas. It is as urgent as a write, and as safe to repeat as a read.
     Renewal,
 }
 

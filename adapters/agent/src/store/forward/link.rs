@@ -1,22 +1,22 @@
 //! An agent's channel to the store host. One task opens it, sends the requests and hands out the responses.
 //!
-//! The channel opens with the first request, and closes when it has been idle for a while.
+//! Replicas use the same channels between each other. The channel opens with the first request, and closes when it has been idle for a while.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::Method;
 use tidings_core::CommandError;
 use tidings_core::requests::{REQUEST_TIME_MAX, RequestError, SILENCE_MAX};
 use tidings_tokio::{Error, Handle, MemberChannel};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::frames::{CHANNEL_PATH, Direction, Inbox, Message, Outbox, Priority};
+use super::frames::{Direction, Inbox, Message, Outbox, Priority};
 use super::limits::Kind;
 use super::message::{STORE_ID, write_request};
+use crate::store::tracker::{Location, StoreTracker};
 use crate::util::mutex::lock;
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -30,12 +30,18 @@ const QUIET_MAX: Duration = Duration::from_millis(50);
 const FAILURE_TIME: Duration = Duration::from_millis(100);
 /// How long a host that has refused a channel is not asked again. It may run version 0.2.0.
 const REFUSAL_TIME: Duration = Duration::from_secs(5);
+/// How long the channel to a former leader stays open.
+const LAST_RESPONSES_TIME: Duration = Duration::from_millis(100);
 
 type Outcome = Result<Bytes, RequestError>;
 
 /// The channel to whichever agent hosts the store.
-pub(super) struct Link {
+pub(in crate::store) struct Link {
     node: Handle,
+    /// The request that opens a channel.
+    opening: Request,
+    /// Closes a channel to a replica that no longer leads.
+    tracker: Option<StoreTracker>,
     current: Mutex<Option<Arc<Connection>>>,
     contact: Arc<Mutex<Contact>>,
 }
@@ -57,7 +63,7 @@ pub(super) struct Contact {
 }
 
 /// One attempt to open a channel, and the channel that results from it.
-pub(super) struct Connection {
+pub(in crate::store) struct Connection {
     host: String,
     store_id: String,
     state: watch::Receiver<State>,
@@ -79,8 +85,8 @@ enum Command {
 }
 
 impl Link {
-    pub(super) fn new(node: Handle) -> Link {
-        Link { node, current: Mutex::default(), contact: Arc::default() }
+    pub(in crate::store) fn new(node: Handle, opening: Request, tracker: Option<StoreTracker>) -> Link {
+        Link { node, opening, tracker, current: Mutex::default(), contact: Arc::default() }
     }
 
     pub(super) fn contact(&self) -> Contact {
@@ -91,7 +97,7 @@ impl Link {
     ///
     /// # Errors
     /// The host was not reached `within` this time.
-    pub(super) async fn connect(
+    pub(in crate::store) async fn connect(
         &self,
         host: &str,
         store_id: &str,
@@ -122,11 +128,11 @@ impl Link {
         }
         let ((states, state), (commands, received)) =
             (watch::channel(State::Opening), mpsc::unbounded_channel());
-        let request = Request::of_agent(Method::GET, CHANNEL_PATH.to_owned());
-        let opening = write_request(&request, &Params::default().with(STORE_ID, store_id));
+        let opening = write_request(&self.opening, &Params::default().with(STORE_ID, store_id));
         tokio::spawn(Task::new(host, Arc::clone(&self.contact)).run(
             self.node.clone(),
             opening,
+            self.tracker.clone(),
             states,
             received,
         ));
@@ -146,7 +152,7 @@ impl Connection {
     ///
     /// # Errors
     /// As for a request with a dedicated stream: only [`RequestError::AnswerLost`] means that it may have been executed.
-    pub(super) async fn call(&self, kind: Kind, body: Bytes) -> Outcome {
+    pub(in crate::store) async fn call(&self, kind: Kind, body: Bytes) -> Outcome {
         let id = {
             let mut last = lock(&self.last_id);
             *last = last.wrapping_add(1);
@@ -217,23 +223,30 @@ impl Task {
         mut self,
         node: Handle,
         opening: Bytes,
+        tracker: Option<StoreTracker>,
         state: watch::Sender<State>,
         mut commands: mpsc::UnboundedReceiver<Command>,
     ) {
-        let ended = match node.open_channel(&self.host, opening, SILENCE_MAX).await {
-            Ok(channel) => {
-                state.send_replace(State::Open);
-                self.on_heard();
-                self.serve(channel, &mut commands).await
-            }
-            Err(error) => Err(request_error(&self.host, error)),
+        let host = self.host.clone();
+        let work = async {
+            let channel = node.open_channel(&host, opening, SILENCE_MAX).await;
+            let channel = channel.map_err(|error| request_error(&host, error))?;
+            state.send_replace(State::Open);
+            self.on_heard();
+            self.serve(channel, &mut commands).await
+        };
+        let ended = tokio::select! {
+            ended = work => Ok(ended),
+            Some(error) = async { Some(replaced(tracker.as_ref()?, &host).await) } => Err(error),
         };
         let (error, is_lost, pause) = match ended {
-            Ok(()) => (not_sent(&self.host, "the channel was idle"), false, Duration::ZERO),
-            Err(error @ RequestError::Refused { .. }) => (error, false, REFUSAL_TIME),
-            Err(error) => (error, true, FAILURE_TIME),
+            Ok(Ok(())) => (not_sent(&self.host, "the channel was idle"), Some(false), Duration::ZERO),
+            Ok(Err(error @ RequestError::Refused { .. })) => (error, Some(false), REFUSAL_TIME),
+            Ok(Err(error)) => (error, Some(true), FAILURE_TIME),
+            // The channel to the new leader may be open already.
+            Err(error) => (error, None, Duration::ZERO),
         };
-        lock(&self.contact).is_lost = is_lost;
+        is_lost.inspect(|is_lost| lock(&self.contact).is_lost = *is_lost);
         commands.close();
         while let Ok(command) = commands.try_recv() {
             self.on_command(command);
@@ -327,6 +340,17 @@ impl Task {
             }
         }
     }
+}
+
+/// Returns once another replica than `host` leads, after `host` has had time to send its last responses. A leader that is
+/// frozen or cut off does not close its streams.
+pub(super) async fn replaced(tracker: &StoreTracker, host: &str) -> RequestError {
+    let is_replaced =
+        |it: &Option<Location>| it.as_ref().and_then(Location::leader).is_some_and(|it| it != host);
+    // Cannot fail: `tracker` holds the sender.
+    let _ = tracker.changes().wait_for(is_replaced).await;
+    sleep(LAST_RESPONSES_TIME).await;
+    lost(host, "another replica has become the leader")
 }
 
 /// Converts a node error into a request error.

@@ -5,15 +5,18 @@
 //! | `message` | the format of a request and its response |
 //! | `shared` | identical reads share one request |
 //! | `stale`, `last_known` | `?stale` reads while the store is unreachable |
+//! | `leader_search`, `replica_reads` | finding the leader of a replicated store, and `?stale` reads without one |
 //! | `send`, `limits` | retries, and the number of requests in flight |
 //! | `link`, `frames` | the one channel that carries the requests |
 //! | `upload` | bodies that exceed a request |
 
 pub(crate) mod frames;
 mod last_known;
+pub(crate) mod leader_search;
 pub(crate) mod limits;
-mod link;
+pub(super) mod link;
 mod message;
+pub(crate) mod replica_reads;
 mod send;
 mod shared;
 mod stale;
@@ -28,6 +31,7 @@ use tidings_core::config::Requests;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::last_known::LastKnown;
+use self::leader_search::LeaderSearch;
 use self::limits::{Kind, Permits};
 use self::link::Link;
 use self::message::is_reading;
@@ -36,6 +40,7 @@ pub(crate) use self::message::{
 };
 use self::send::Outgoing;
 use self::shared::{ReadHandle, SharedReads};
+pub(crate) use self::stale::is_stale_read;
 use super::announce::mode_of;
 use super::tracker::{Location, StoreState, StoreTracker};
 use super::types::{StoreError, WaitOptions};
@@ -48,7 +53,7 @@ use crate::web::request::Request;
 use crate::web::response::Response;
 
 /// Time for the store's host to accept a request. It may be restarting.
-const ACCEPT_TIMEOUT: Duration = Duration::from_millis(6500);
+pub(crate) const ACCEPT_TIMEOUT: Duration = Duration::from_millis(6500);
 /// Time between attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 /// The wait time of a shared blocking query: the maximum that a client may request.
@@ -89,6 +94,7 @@ struct Inner {
     tracker: StoreTracker,
     gate: Gate,
     link: Link,
+    search: LeaderSearch,
     permits: Permits,
     stream_permits: Permits,
     last_known: LastKnown,
@@ -106,8 +112,10 @@ impl Forwarder {
         log: Log,
         gate: Gate,
     ) -> Self {
+        let opening = Request::of_agent(Method::GET, frames::CHANNEL_PATH.to_owned());
         Forwarder(Arc::new(Inner {
-            link: Link::new(catalog.node().clone()),
+            link: Link::new(catalog.node().clone(), opening, Some(tracker.clone())),
+            search: LeaderSearch::default(),
             permits: Permits::overall(bounds),
             stream_permits: Permits::streams(bounds),
             last_known: LastKnown::default(),
@@ -122,13 +130,15 @@ impl Forwarder {
 
     /// Forwards a request if another agent hosts the store. `announces`: this agent hosts one.
     pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
-        let reply = match if announces { None } else { stale::cache_key(request) } {
-            // Boxed: it would enlarge the future of every request.
-            Some(key) => match Box::pin(self.read_or_recall(request, key)).await {
-                stale::Read::Fresh(reply) => reply,
-                stale::Read::Recalled(response) => return ForwardResult::Forwarded(response),
-            },
-            None => self.ask(announces, request, wait_options(request)).await,
+        let since = wait_options(request);
+        let read = if is_stale_read(request) && self.0.tracker.location().replication.is_some() {
+            Box::pin(self.read_stale(request, since)).await
+        } else {
+            self.read_through_cache(announces, request, since).await
+        };
+        let reply = match read {
+            stale::Read::Fresh(reply) => reply,
+            stale::Read::Recalled(response) => return ForwardResult::Forwarded(response),
         };
         match reply {
             Ok(bytes) => ForwardResult::Forwarded(read_answer(&bytes).unwrap_or_else(|error| {
@@ -171,7 +181,8 @@ impl Forwarder {
     /// Another agent hosts one, too, or the cluster has been using a different store.
     pub(crate) async fn check_only_holder(&self) -> Result<(), StoreError> {
         match self.holder(true, Instant::now()).await {
-            Err(ForwardError::Failed(error)) => Err(error),
+            // A replica itself knows best whether it leads.
+            Err(ForwardError::Failed(error)) if self.0.tracker.location().replication.is_none() => Err(error),
             _ => Ok(()),
         }
     }
@@ -181,13 +192,16 @@ impl Forwarder {
         let Inner { catalog, tracker, .. } = &*self.0;
         let mut changes = tracker.changes();
         let (holder, id) = loop {
-            let Location { state, id } = tracker.location();
+            let Location { state, id, .. } = tracker.location();
             if let (Some(host), Some(id)) = (state.host(), id) {
                 break (host.to_owned(), id);
             }
             match state {
                 StoreState::Starting => {}
                 StoreState::Away(_) if Instant::now() < until => {}
+                StoreState::Leaderless(_) if Instant::now() < until => {
+                    self.0.search.start(catalog.node(), tracker)
+                }
                 StoreState::Here { .. } => return Err(ForwardError::Here),
                 StoreState::Private if announces => return Err(ForwardError::Here),
                 state => return Err(state.error().map_or(ForwardError::NoStore, ForwardError::Failed)),
@@ -201,6 +215,18 @@ impl Forwarder {
             ))));
         }
         Ok((holder, id))
+    }
+
+    /// Pauses before a request that `holder` has not served is sent again. A new leader ends the pause.
+    pub(crate) async fn pause_after(&self, holder: &str) {
+        let Inner { catalog, tracker, search, .. } = &*self.0;
+        if tracker.location().leader() == Some(holder) {
+            search.start(catalog.node(), tracker);
+        }
+        let has_moved = |it: &Option<Location>| {
+            it.as_ref().is_some_and(|it| it.replication.is_some() && it.leader() != Some(holder))
+        };
+        let _ = timeout(PAUSE, tracker.changes().wait_for(has_moved)).await;
     }
 
     /// Sends a request with its credentials only if the other agent authorizes, since they keep clients from sharing reads.

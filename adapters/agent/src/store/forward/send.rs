@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use tidings_core::requests::RequestError;
 use tokio::sync::SemaphorePermit;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::frames::CHUNK;
 use super::limits::{Kind, Permits, watch_weight};
-use super::link::request_error;
+use super::link::{replaced, request_error};
 use super::shared::JoinWindow;
 use super::upload::SNAPSHOT;
 use super::{ACCEPT_TIMEOUT, ForwardError, Forwarder, KEYS, PAUSE, Reply};
@@ -44,6 +44,7 @@ impl Forwarder {
             if kind == Kind::WaitingRead { (joinable, None) } else { (None, joinable) };
         loop {
             let (holder, id) = self.holder(false, until).await?;
+            let begun = Instant::now();
             let error = match self.send_once(&holder, &id, &request, until, until_sent.take()).await? {
                 Ok(bytes) => return Ok(bytes),
                 Err(error) => error,
@@ -53,13 +54,19 @@ impl Forwarder {
                 RequestError::AnswerLost { .. } => kind != Kind::Write,
                 _ => false,
             };
-            if kind == Kind::WaitingRead && matches!(error, RequestError::AnswerLost { .. }) {
+            let has_waited = match error {
+                RequestError::AnswerLost { .. } => true,
+                // The replica was the leader when the query arrived.
+                RequestError::Refused { .. } => begun.elapsed() > PAUSE,
+                _ => false,
+            };
+            if kind == Kind::WaitingRead && has_waited {
                 until = Instant::now() + ACCEPT_TIMEOUT;
             }
             if !is_repeatable || Instant::now() + PAUSE >= until {
                 return Err(ForwardError::Failed(reason(error, kind)));
             }
-            sleep(PAUSE).await;
+            self.pause_after(&holder).await;
         }
     }
 
@@ -89,7 +96,10 @@ impl Forwarder {
         // Boxed: it would enlarge the future of every watch.
         let answer =
             Box::pin(async { node.ask_member(holder, request.body.clone(), left()).await?.whole().await });
-        Ok(answer.await.map_err(|error| request_error(holder, error)))
+        tokio::select! {
+            answer = answer => Ok(answer.map_err(|error| request_error(holder, error))),
+            error = replaced(&self.0.tracker, holder), if request.kind == Kind::WaitingRead => Ok(Err(error)),
+        }
     }
 
     /// A blocking query takes `weight` permits or fails at once. Other requests wait for one permit.

@@ -7,23 +7,31 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::last_known::Known;
+use super::limits::Kind;
 use super::message::{read_answer, write_request_as};
-use super::{ForwardError, Forwarder, KEYS, PAUSE, Reply, STORE_ID, wait_options};
-use crate::access::{Caller, Credentials, Level, Resource};
+use super::replica_reads::{self, FAILOVER_TIME, lasting_outage};
+use super::upload::SNAPSHOT;
+use super::{ForwardError, Forwarder, KEYS, PAUSE, Reply, STORE_ID};
+use crate::access::{Caller, Credentials, Level, Mode, Resource};
+use crate::store::announce::mode_of;
 use crate::store::tracker::StoreState;
 use crate::store::types::{StoreError, WaitOptions};
 use crate::web::params::Params;
 use crate::web::request::Request;
-use crate::web::response::{Body, INDEX, KNOWN_LEADER, LAST_CONTACT, Response};
+use crate::web::response::{Body, INDEX, Response};
 
 /// How long a stale read waits for a store that seems to be unreachable, in case it has just returned.
 const GRACE: Duration = Duration::from_millis(50);
 /// Parameters that do not change what a read returns.
 const NEUTRAL: &[&str] =
     &["index", "wait", "stale", "max_stale", "consistent", "cached", "pretty", "dc", STORE_ID];
+
+pub(crate) fn is_stale_read(request: &Request) -> bool {
+    request.method == Method::GET && request.path != SNAPSHOT && request.params.consistency() == Ok("stale")
+}
 
 pub(super) enum Read {
     /// The store host's response, or why there is none.
@@ -33,7 +41,7 @@ pub(super) enum Read {
 
 /// The key under which the response to a request is kept; `None` unless it is a stale or blocking read of keys. The key
 /// includes the client's token, so a response is only recalled for a token that the store host has authorized.
-pub(super) fn cache_key(request: &Request) -> Option<Bytes> {
+fn cache_key(request: &Request) -> Option<Bytes> {
     let params = &request.params;
     if request.method != Method::GET
         || !request.path.starts_with(KEYS)
@@ -50,10 +58,70 @@ pub(super) fn cache_key(request: &Request) -> Option<Bytes> {
 }
 
 impl Forwarder {
+    /// Returns the first response of the leader, the cache and another replica.
+    pub(super) async fn read_stale(&self, request: &Request, since: Option<WaitOptions>) -> Read {
+        let WaitOptions { index, end } = since.unwrap_or(WaitOptions { index: 0, end: Instant::now() });
+        let from_leader = async {
+            loop {
+                match self.read_through_cache(false, request, since).await {
+                    Read::Fresh(reply) if self.is_unreachable(&reply) && Instant::now() < end => {
+                        sleep(PAUSE).await
+                    }
+                    read => return read,
+                }
+            }
+        };
+        let from_replica = async {
+            let _ = timeout_at(end, lasting_outage(&self.0.tracker)).await;
+            // The cache responds first.
+            let is_cached =
+                cache_key(request).and_then(|key| self.known(&key)).is_some_and(|it| it.index >= index);
+            sleep_until(if is_cached { end.max(Instant::now()) } else { Instant::now() } + 2 * GRACE).await;
+            loop {
+                let is_lost = self.is_away() || self.0.link.contact().is_lost;
+                match if is_lost { self.ask_replicas(request, index).await } else { None } {
+                    Some((response, found)) if found > index || Instant::now() >= end => return response,
+                    // Without a leader, nothing changes.
+                    Some(_) => sleep_until(end).await,
+                    None => sleep(if Instant::now() < end { FAILOVER_TIME } else { PAUSE }).await,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            read = from_leader => read,
+            response = from_replica => Read::Recalled(response),
+        }
+    }
+
+    async fn ask_replicas(&self, request: &Request, index: u64) -> Option<(Response, u64)> {
+        let _permit = self.0.stream_permits.of(Kind::Read).acquire().await.ok()?;
+        let credentials_for = |replica: &str| match mode_of(&self.0.catalog, replica) {
+            mode if self.0.gate.mode() == Mode::Enforced && mode != Mode::Enforced => None,
+            Mode::Off => Some(Credentials::default()),
+            _ => self.check_privacy(replica, request).ok().map(|()| request.credentials),
+        };
+        replica_reads::ask(self.0.catalog.node(), self.0.tracker.location(), request, index, credentials_for)
+            .await
+    }
+
+    /// Forwards a request. `since` replaces the parameters of a blocking query.
+    pub(super) async fn read_through_cache(
+        &self,
+        announces: bool,
+        request: &Request,
+        since: Option<WaitOptions>,
+    ) -> Read {
+        match if announces { None } else { cache_key(request) } {
+            // Boxed: it would enlarge the future of every request.
+            Some(key) => Box::pin(self.read_or_recall(request, key, since)).await,
+            None => Read::Fresh(self.ask(announces, request, since).await),
+        }
+    }
+
     /// Forwards a read that has a [`cache_key`]. A stale read falls back to the last known response.
-    pub(super) async fn read_or_recall(&self, request: &Request, key: Bytes) -> Read {
-        let WaitOptions { index, end } =
-            wait_options(request).unwrap_or(WaitOptions { index: 0, end: Instant::now() });
+    async fn read_or_recall(&self, request: &Request, key: Bytes, since: Option<WaitOptions>) -> Read {
+        let WaitOptions { index, end } = since.unwrap_or(WaitOptions { index: 0, end: Instant::now() });
         if !request.params.has("stale") {
             return Read::Fresh(self.read_and_keep(request, &key, index, end).await);
         }
@@ -118,8 +186,7 @@ impl Forwarder {
         let reply = self.ask(false, request, since).await;
         let Ok(bytes) = &reply else { return (reply, None) };
         let Ok(response) = read_answer(bytes) else { return (reply, None) };
-        let header = response.headers.iter().find(|(name, _)| name == INDEX);
-        let index = header.and_then(|(_, index)| index.to_str().ok()?.parse().ok());
+        let index = response.number(INDEX);
         match (response.status, index, store_id.or_else(|| self.0.tracker.location().id)) {
             (StatusCode::OK | StatusCode::NOT_FOUND, Some(index), Some(store_id)) => {
                 self.0.last_known.put(
@@ -136,18 +203,18 @@ impl Forwarder {
         (reply, None)
     }
 
-    fn is_unreachable(&self, reply: &Reply) -> bool {
+    pub(super) fn is_unreachable(&self, reply: &Reply) -> bool {
         matches!(reply, Err(ForwardError::Failed(error)) if *error == StoreError::NoLeader || self.is_away())
     }
 
-    fn is_away(&self) -> bool {
-        matches!(self.0.tracker.state(), StoreState::Away(_))
+    pub(super) fn is_away(&self) -> bool {
+        matches!(self.0.tracker.state(), StoreState::Away(_) | StoreState::Leaderless(_))
     }
 
     /// The last known response, unless the store was removed or there is doubt about which store is the right one.
-    fn known(&self, key: &Bytes) -> Option<Known> {
+    pub(super) fn known(&self, key: &Bytes) -> Option<Known> {
         let location = self.0.tracker.location();
-        location.state.host()?;
+        location.state.host().map(drop).or(location.replication.map(drop))?;
         let store_id = location.id.or_else(|| self.0.tracker.used_id())?;
         self.0.last_known.get(&store_id, key, self.0.link.contact().span)
     }
@@ -156,15 +223,14 @@ impl Forwarder {
     fn recall(&self, request: &Request, key: &Bytes, index: u64) -> Option<Response> {
         let known = self.known(key).filter(|known| known.index >= index)?;
         let age = known.confirmed.elapsed();
-        let mut response = read_answer(&known.response).ok()?;
+        let response = read_answer(&known.response).ok()?;
         let caller = self.0.gate.identify(request.credentials);
         if request.params.max_stale().is_some_and(|max| age > max) || !may_read(&caller, request, &response) {
             return None;
         }
         let what = format_args!("GET {}", request.path);
         caller.record(what, format_args!(" (stale)"), false, &response.status.as_u16());
-        response.headers.retain(|(name, _)| name != KNOWN_LEADER && name != LAST_CONTACT);
-        Some(response.with(KNOWN_LEADER, "false").with(LAST_CONTACT, age.as_millis().max(1)))
+        Some(response.stale(age))
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use super::message::{read_answer, write_request_as};
 use super::{ForwardError, Forwarder, Kind, Outgoing, Reply};
 use crate::access::Credentials;
-use crate::store::backup::FILE_BYTES_MAX;
+use crate::store::backup::limits::FILE_BYTES_MAX;
 use crate::store::types::StoreError;
 use crate::util::mutex::lock;
 use crate::util::uuid;
@@ -45,7 +45,10 @@ impl Forwarder {
         let size = request.body.len();
         let params = params.clone().without(&["upload", "offset", "size"]);
         let params = params.with("upload", id).with("size", size);
-        let (mut part, mut offset) = (request.clone(), 0);
+        // A clone would copy the whole body.
+        let mut part = Request::of_agent(request.method.clone(), request.path.clone());
+        part.as_text = request.as_text;
+        let mut offset = 0;
         loop {
             let end = size.min(offset + PART_BYTES);
             part.body = request.body[offset..end].to_vec();
@@ -78,8 +81,20 @@ impl UploadSlot {
     ///
     /// # Errors
     /// The response to any other part: 202, or a refusal.
-    pub(crate) fn body(&self, request: &Request) -> Result<Vec<u8>, Response> {
-        let Some(id) = request.params.get("upload") else { return Ok(request.body.clone()) };
+    pub(crate) async fn body(&self, request: &Request) -> Result<Vec<u8>, Response> {
+        if let Some(id) = request.params.get("upload") {
+            return self.add_part(id, request);
+        }
+        // One large copy would delay the heartbeats of a replica for long enough to cause an election.
+        let mut body = Vec::with_capacity(request.body.len());
+        for part in request.body.chunks(PART_BYTES) {
+            body.extend_from_slice(part);
+            tokio::task::yield_now().await;
+        }
+        Ok(body)
+    }
+
+    fn add_part(&self, id: &str, request: &Request) -> Result<Vec<u8>, Response> {
         let number =
             |name| request.params.get(name)?.parse::<usize>().ok().filter(|it| *it <= FILE_BYTES_MAX);
         let range = number("offset").zip(number("size"));

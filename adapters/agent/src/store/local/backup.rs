@@ -9,11 +9,8 @@ use crate::store::backup::{Backup, RestoreReport, offload};
 use crate::store::types::StoreError;
 
 impl Local {
-    /// Shares keys and values with the store.
     pub(in crate::store) fn backup(&self) -> Backup {
-        let state = self.shared.lock();
-        let store = state.visible();
-        Backup::new(store.index(), store.with_prefix(b"").cloned(), |id| Some(store.session(id)?.behavior))
+        Backup::of(self.shared.lock().visible())
     }
 
     /// Restores in one commit, so that readers, and the log after a crash, have all of it or none.
@@ -25,10 +22,7 @@ impl Local {
         let shared = Arc::clone(&self.shared);
         let (report, wait) = offload(move || {
             let mut state = shared.lock();
-            let (commit, report) = backup.commit(&state.working, version);
-            if let Some(commit) = &commit {
-                state.working.apply(shared.now(), commit.clone());
-            }
+            let (commit, report) = backup.restore_into(&mut state.working, shared.now(), version);
             (report, shared.settle(&mut state, commit))
         })
         .await?;

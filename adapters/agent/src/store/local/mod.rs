@@ -4,10 +4,7 @@
 //! readers see the `durable` copy. A failed write rolls the working copy back. Without a disk there is one copy.
 
 mod backup;
-mod holders;
-mod metrics;
 mod pending;
-mod watchers;
 mod writer;
 
 use std::fs::File;
@@ -18,22 +15,17 @@ use std::time::Duration;
 
 use nix::fcntl::Flock;
 use tidings_core::Time;
-use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::holders::HolderIndex;
-use self::metrics::DiskStats;
 use self::pending::{CommitWait, NextWrite};
-use self::watchers::Watchers;
 use super::disk::{Disk, LogError, OpenedLog};
-use super::nodes::Nodes;
+use super::indexes::{DiskStats, Indexes, index_of};
 use super::or_empty;
-use super::types::{
-    PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index, page_size,
-};
+use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index};
+use crate::counters::family::Family;
 use crate::log::Log;
 
 /// Pause between attempts to expire sessions while writes fail.
@@ -63,9 +55,7 @@ struct State {
     /// Indexes that were skipped at start-up or by `raise`.
     skipped: RangeInclusive<u64>,
     pending: NextWrite,
-    watchers: Watchers,
-    nodes: Nodes,
-    holders: HolderIndex,
+    indexes: Indexes,
     disk: DiskStats,
 }
 
@@ -94,11 +84,9 @@ impl Local {
     }
 
     fn start(origin: Instant, working: Store, durable: Option<Store>) -> Local {
-        let (nodes, pending, watchers) = (Nodes::of(&working), NextWrite::default(), Watchers::default());
-        let holders = HolderIndex::of(&working);
-        let disk = DiskStats::default();
+        let (indexes, pending, disk) = (Indexes::of(&working), NextWrite::default(), DiskStats::default());
         // No blocking query uses index 0.
-        let state = State { working, durable, skipped: 0..=0, pending, watchers, nodes, holders, disk };
+        let state = State { working, durable, skipped: 0..=0, pending, indexes, disk };
         let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
         let shared = Arc::new(shared);
         let timer = tokio::spawn(expire_sessions(Arc::clone(&shared)));
@@ -113,20 +101,20 @@ impl Local {
         if let Some(since) = since {
             self.wait(&target, since).await;
         }
-        Ok(self.shared.lock().read(&target))
+        let state = self.shared.lock();
+        Ok(state.indexes.read(state.visible(), &target))
     }
 
     /// Waits until a target has changed, or the deadline has passed.
-    pub(crate) async fn wait(&self, target: &ReadTarget, since: WaitOptions) {
+    pub(super) async fn wait(&self, target: &ReadTarget, since: WaitOptions) {
         loop {
             let (guard, changed) = {
                 let mut state = self.shared.lock();
                 let is_over = since.end <= Instant::now() || state.is_foreign_index(since.index);
-                if is_over || state.index(target) > since.index {
+                if is_over || index_of(state.visible(), target) > since.index {
                     return;
                 }
-                state.watchers.count += 1;
-                let notifier = state.watchers.watch(target);
+                let notifier = state.indexes.watch(target);
                 // The future receives notifications from now on, not only once it is polled.
                 (WatchGuard { shared: &self.shared, target }, notifier.notified_owned())
             };
@@ -201,14 +189,18 @@ impl Local {
         self.shared.lock().pending.failure().map(str::to_owned)
     }
 
-    /// The nodes that have sessions.
-    pub(super) fn nodes(&self) -> Vec<String> {
-        self.shared.lock().nodes.all().cloned().collect()
+    pub(super) fn with_indexes<T>(&self, read: impl FnOnce(&Indexes) -> T) -> T {
+        read(&self.shared.lock().indexes)
     }
 
-    /// A node's invalid sessions, each with the reason.
-    pub(super) fn invalid_sessions(&self, catalog: &Catalog, node: &str) -> Vec<(SessionId, String)> {
-        self.shared.lock().nodes.invalid_sessions(catalog, node)
+    pub(super) fn record_agent(&self, session: SessionId, agent: &str) {
+        let State { working, durable, indexes, .. } = &mut *self.shared.lock();
+        indexes.record_agent(durable.as_ref().unwrap_or(working), session, agent);
+    }
+
+    pub(super) fn metrics(&self) -> Vec<Family> {
+        let state = self.shared.lock();
+        state.indexes.metrics(state.visible(), &state.disk)
     }
 
     /// Flushes pending commits, refuses further ones, and releases the directory.
@@ -239,9 +231,7 @@ struct WatchGuard<'a> {
 
 impl Drop for WatchGuard<'_> {
     fn drop(&mut self) {
-        let watchers = &mut self.shared.lock().watchers;
-        watchers.count -= 1;
-        watchers.leave(self.target);
+        self.shared.lock().indexes.unwatch(self.target);
     }
 }
 
@@ -257,7 +247,7 @@ impl Shared {
     /// Queues a commit for the disk. A request without changes also waits until the state that it read is durable.
     fn settle(&self, state: &mut State, commit: Option<Commit>) -> CommitWait {
         let Some(durable) = &state.durable else {
-            commit.iter().for_each(|commit| state.on_visible(commit));
+            commit.iter().for_each(|commit| state.indexes.follow(&commit.changes));
             return CommitWait::default();
         };
         if commit.is_none() && durable.index() == state.working.index() {
@@ -301,53 +291,8 @@ impl State {
         self.durable.as_ref().unwrap_or(&self.working)
     }
 
-    /// Wakes watchers and updates the session index for a commit that becomes visible.
-    fn on_visible(&mut self, commit: &Commit) {
-        self.watchers.wake(commit);
-        self.nodes.follow(commit);
-        self.holders.follow(commit);
-    }
-
     /// Whether a client's index comes from another store, or from a state that was lost in a restore.
     fn is_foreign_index(&self, index: u64) -> bool {
         index > self.visible().index() || self.skipped.contains(&index)
-    }
-
-    fn index(&self, target: &ReadTarget) -> u64 {
-        match target {
-            ReadTarget::Key(key) => self.visible().index_of(key),
-            ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. } => {
-                self.visible().prefix_index(prefix)
-            }
-            // The empty key never exists, so this is the index of the last change to any key.
-            ReadTarget::Locks => self.visible().index_of(b""),
-            ReadTarget::Session(_) | ReadTarget::Sessions => self.visible().sessions_index(),
-        }
-    }
-
-    fn read(&self, target: &ReadTarget) -> ReadResult {
-        let (store, mut entries, mut sessions) = (self.visible(), Vec::new(), Vec::new());
-        match target {
-            ReadTarget::Key(key) => entries.extend(store.get(key).cloned()),
-            ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) => {
-                entries.extend(store.with_prefix(prefix).cloned())
-            }
-            ReadTarget::Page { prefix, from } => {
-                let (mut rest, mut size) =
-                    (store.with_prefix(prefix).skip_while(|entry| entry.key < *from), 0);
-                while size < PAGE_BYTES
-                    && let Some(entry) = rest.next()
-                {
-                    size += page_size(entry);
-                    entries.push(entry.clone());
-                }
-            }
-            ReadTarget::Locks => {
-                entries.extend(self.holders.keys().filter_map(|key| store.get(key)).cloned())
-            }
-            ReadTarget::Session(id) => sessions.extend(store.session(*id).cloned()),
-            ReadTarget::Sessions => sessions.extend(store.sessions().cloned()),
-        }
-        ReadResult { index: self.index(target), entries, sessions }
     }
 }

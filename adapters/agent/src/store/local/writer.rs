@@ -114,7 +114,7 @@ fn publish(shared: &Shared, mut batch: Batch, log: &Log) {
     }
     let state = &mut *state;
     for commit in commits {
-        state.on_visible(&commit);
+        state.indexes.follow(&commit.changes);
         if let Some(durable) = &mut state.durable {
             durable.apply(now, commit);
         }

@@ -74,8 +74,10 @@ impl Memory {
         let running: Vec<&Announcement> = cluster.stores.iter().filter(|it| it.stopped.is_none()).collect();
         let store = match running[..] {
             [store] => Some(store),
-            [] => cluster.stores.iter().find(|it| self.used.as_ref().is_none_or(|used| used.id == it.id)),
-            _ => return Decision::Several(running.iter().map(|it| it.host.clone()).collect()),
+            [] => {
+                cluster.stores.iter().find(|it| self.used.as_ref().is_none_or(|used| it.continues(&used.id)))
+            }
+            _ => return Decision::Several(running.iter().flat_map(|it| it.hosts()).cloned().collect()),
         };
         let Some(store) = store else {
             let used = self.used.as_ref().or_else(|| most_common(cluster.votes(&removed).map(|it| it.1)));
@@ -84,7 +86,7 @@ impl Memory {
         // An agent that was restarted without its own store has given that store up.
         let own = self.used.as_ref().filter(|used| used.host != cluster.me || store.host == cluster.me);
         let previous = match own {
-            Some(used) if used.id != store.id => Some(used),
+            Some(used) if !store.continues(&used.id) => Some(used),
             Some(_) if store.host != cluster.me => None,
             // A host's memory of its own store proves nothing: it may have started alone, on an empty disk.
             _ => cluster.outvoted_by(store, &removed),
@@ -93,7 +95,9 @@ impl Memory {
             Some(previous_host) if store.is_live() => Decision::Replaced { by: store, previous_host },
             Some(previous_host) => Decision::Missing(previous_host),
             None => {
-                if store.is_live() {
+                // A replicated store stays in use while its replicas are removed one by one.
+                let is_used = self.used.as_ref().is_some_and(|used| used.id == store.id);
+                if store.is_live() || is_used && !store.replicas.is_empty() {
                     let after_removal = removed.get(&store.id).map_or(1, |last| last.saturating_add(1));
                     let term = self.last_term(cluster, &store.id).max(after_removal);
                     self.used = Some(UsedStore { id: store.id.clone(), host: store.host.clone(), term });
@@ -106,17 +110,19 @@ impl Memory {
     /// Whether this agent hosts a store, but the cluster uses another one that is announced too.
     pub(super) fn hosts_extra_store(&self, cluster: &Cluster) -> bool {
         let Some(own) = cluster.stores.iter().find(|it| it.host == cluster.me) else { return false };
-        let other = self.used.as_ref().filter(|used| used.id != own.id);
+        let other = self.used.as_ref().filter(|used| !own.continues(&used.id));
         let used = other.or_else(|| cluster.outvoted_by(own, &self.removals(cluster)));
         used.is_some_and(|used| cluster.stores.iter().any(|it| it.id == used.id))
     }
 
-    /// Removes every store that this agent or a peer remembers on `host`, unless a live agent serves it. Returns whether
+    /// Removes every store that this agent or a peer remembers on `host`, unless a live agent serves it, or it has other
+    /// replicas. Returns whether
     /// there was one.
     pub(super) fn remove_stores_on(&mut self, host: &str, cluster: &Cluster) -> bool {
         let removed = self.removals(cluster);
         let remembered = cluster.votes(&removed).map(|it| it.1).chain(&self.used);
-        let is_served = |id: &str| cluster.stores.iter().any(|it| it.id == id && it.is_live());
+        let lives_on = |store: &Announcement| store.is_live() || store.replicas.iter().any(|it| it != host);
+        let is_served = |id: &str| cluster.stores.iter().any(|it| it.continues(id) && lives_on(it));
         let mut ids: Vec<String> =
             remembered.filter(|it| it.host == host && !is_served(&it.id)).map(|it| it.id.clone()).collect();
         ids.sort();
@@ -127,9 +133,11 @@ impl Memory {
         !ids.is_empty()
     }
 
-    /// Removes the store that this agent has used.
+    /// Removes the store that this agent has used, unless a replica of it remains.
     pub(super) fn remove_used(&mut self, cluster: &Cluster) {
-        if let Some(id) = self.used.as_ref().map(|used| used.id.clone()) {
+        let remains =
+            |id: &String| cluster.stores.iter().any(|it| it.continues(id) && !it.replicas.is_empty());
+        if let Some(id) = self.used.as_ref().map(|used| used.id.clone()).filter(|id| !remains(id)) {
             let term = self.last_term(cluster, &id);
             self.forget(id, term);
         }
@@ -174,7 +182,7 @@ impl Cluster {
     /// from another cluster cannot shut down a store that others use.
     fn outvoted_by(&self, store: &Announcement, removed: &BTreeMap<String, u64>) -> Option<&UsedStore> {
         let votes = self.votes(removed).filter(|(name, _)| *name != store.host).map(|it| it.1);
-        let (same, others): (Vec<_>, Vec<_>) = votes.partition(|used| used.id == store.id);
+        let (same, others): (Vec<_>, Vec<_>) = votes.partition(|used| store.continues(&used.id));
         if others.len() > same.len() { most_common(others.into_iter()) } else { None }
     }
 }
@@ -201,7 +209,8 @@ mod tests {
     use super::*;
 
     fn live(id: &str, host: &str) -> Announcement {
-        Announcement { id: id.into(), host: host.into(), status: Status::Alive, stopped: None, stays: true }
+        let (id, host, predecessors, replicas) = (id.into(), host.into(), Vec::new(), Vec::new());
+        Announcement { id, host, status: Status::Alive, stopped: None, stays: true, predecessors, replicas }
     }
 
     fn stopped(id: &str, host: &str) -> Announcement {
@@ -258,6 +267,30 @@ mod tests {
         for (name, memory, stores, peers, expected) in cases {
             assert_eq!(decide(&mut memory.clone(), stores, peers), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn a_converted_store_is_accepted_and_outlives_the_removal_of_a_replica() {
+        let replicated = |status, hosts: &[&str]| Announcement {
+            status,
+            predecessors: vec!["1".into()],
+            replicas: hosts.iter().map(|host| (*host).to_owned()).collect(),
+            ..live("2", hosts[0])
+        };
+        let (mut memory, old) = (using("1", "h"), using("1", "h"));
+        let running = replicated(Status::Alive, &["a", "h"]);
+        assert_eq!(decide(&mut Memory::default(), std::slice::from_ref(&running), &[("p", &old)]), "use a");
+        assert_eq!(decide(&mut memory, std::slice::from_ref(&running), &[]), "use a");
+        assert_eq!(decide(&mut memory.clone(), &[running, live("1", "n")], &[]), "a and h and n");
+        assert_eq!(
+            decide(&mut memory.clone(), &[live("1", "h")], &[]),
+            "h replaced a",
+            "there is no way back"
+        );
+        assert!(!memory.remove_stores_on("a", &cluster(&[replicated(Status::Failed, &["a", "h"])], &[])));
+        let last = [replicated(Status::Failed, &["h"])];
+        assert_eq!(decide(&mut memory, &last, &[]), "use h");
+        assert!(memory.remove_stores_on("h", &cluster(&last, &[])));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! cannot reach it fail with a retryable error, and no other store is accepted in its place.
 
 mod memory;
+mod replicas;
 mod saved;
 mod state;
 
@@ -13,16 +14,19 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
+use tidings_core::registry::REPLICA_PROPERTY;
 use tidings_core::{Event, MemberEventKind, Status};
+use tidings_replica::{Advert, BoxFuture, Peer};
 use tidings_tokio::{Events, Notice};
 use tokio::sync::{Notify, watch};
 
 use self::memory::{Cluster, Decision, Memory};
+use self::replicas::CLAIM_TIME;
+pub(crate) use self::replicas::{Claim, Replication};
 pub(crate) use self::saved::FILE;
 use self::saved::{PROPERTY, Saved};
 pub(crate) use self::state::{Away, AwayCause, Replaced, StoreState};
-use super::StoreBackend;
-use super::announce::{self, SERVICE};
+use super::announce::{self, HostedStore, SERVICE};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::Log;
 use crate::util::mutex::lock;
@@ -35,6 +39,16 @@ const PAUSE_FACTOR: u32 = 20;
 
 /// Interval at which an agent that has not found the store checks whether its catalog is complete.
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What the tracker needs from this agent's own backend.
+pub(crate) trait OwnBackend: Send + Sync {
+    /// Why the last write to disk failed, if it did.
+    fn write_error(&self) -> Option<String>;
+    /// That of a replica or spare. It has no voters until the replica has read its files.
+    fn advert(&self) -> Option<Advert>;
+    /// Stops a replica, and does nothing to any other backend.
+    fn stop_replica(&self) -> BoxFuture<'_, ()>;
+}
 
 /// Clones share the state.
 #[derive(Clone, Default)]
@@ -54,9 +68,10 @@ struct Inner {
 struct Context {
     catalog: LiveCatalog,
     /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
-    backend: Option<Weak<StoreBackend>>,
-    /// The ID of the store that this agent hosts for the cluster.
-    own_id: Option<String>,
+    backend: Option<Weak<dyn OwnBackend>>,
+    /// The single store that this agent hosts for the cluster.
+    single: Option<HostedStore>,
+    is_private: bool,
     log: Log,
 }
 
@@ -69,6 +84,9 @@ struct Tracking {
     is_leave_explicit: bool,
     /// This agent is leaving, and must not adopt its own store again.
     is_leaving: bool,
+    /// The other agents with `-store=N`.
+    peers: Vec<Peer>,
+    claim: Option<Claim>,
 }
 
 /// The state of the store, and what forwarding a request needs besides.
@@ -77,6 +95,19 @@ pub(crate) struct Location {
     pub(crate) state: StoreState,
     /// The ID of the store in use, if it is announced. Its host may be reachable even though it is marked as failed.
     pub(crate) id: Option<String>,
+    /// Set if the store in use is replicated, or spares are waiting to create one.
+    pub(crate) replication: Option<Arc<Replication>>,
+}
+
+impl Location {
+    const fn of(state: StoreState) -> Location {
+        Location { state, id: None, replication: None }
+    }
+
+    /// The leader of a replicated store, which may be this agent.
+    pub(crate) fn leader(&self) -> Option<&str> {
+        Some(&self.replication.as_ref()?.leader.as_ref()?.node)
+    }
 }
 
 impl StoreTracker {
@@ -84,15 +115,17 @@ impl StoreTracker {
     pub(crate) fn start(
         &self,
         catalog: LiveCatalog,
-        backend: Option<&Arc<StoreBackend>>,
-        own_id: Option<String>,
+        backend: Option<Arc<dyn OwnBackend>>,
+        single: Option<HostedStore>,
         file: Option<PathBuf>,
         log: Log,
     ) -> impl Future<Output = ()> + use<> {
         let (events, node) = (catalog.node().subscribe(), catalog.node().clone());
-        let backend = backend.map(Arc::downgrade);
-        let context = self.0.context.get_or_init(|| Context { catalog, backend, own_id, log: log.clone() });
-        let file = file.filter(|_| !context.is_private());
+        let is_private = single.is_none() && backend.as_ref().is_some_and(|it| it.advert().is_none());
+        let backend = backend.as_ref().map(Arc::downgrade);
+        let context =
+            self.0.context.get_or_init(|| Context { catalog, backend, single, is_private, log: log.clone() });
+        let file = file.filter(|_| !context.is_private);
         let saved = file.as_deref().map(|file| Saved::load(file, &log)).unwrap_or_default();
         lock(&self.0.tracking).saved = saved.clone();
         self.0.saved.send_replace(saved.clone());
@@ -110,7 +143,7 @@ impl StoreTracker {
 
     pub(crate) fn location(&self) -> Location {
         let location = self.0.location.borrow().clone();
-        let mut location = location.unwrap_or(Location { state: StoreState::Starting, id: None });
+        let mut location = location.unwrap_or(Location::of(StoreState::Starting));
         if let StoreState::Here { write_error } = &mut location.state {
             *write_error = self.backend().and_then(|it| it.write_error());
         }
@@ -128,14 +161,47 @@ impl StoreTracker {
         self.0.location.subscribe()
     }
 
-    /// This agent's own backend, of any kind.
-    pub(crate) fn backend(&self) -> Option<Arc<StoreBackend>> {
+    fn backend(&self) -> Option<Arc<dyn OwnBackend>> {
         self.0.context.get()?.backend.as_ref()?.upgrade()
     }
 
-    /// The ID of the store that this agent hosts for the cluster.
-    pub(crate) fn own_id(&self) -> Option<&str> {
-        self.0.context.get()?.own_id.as_deref()
+    /// The store that this agent holds for the cluster.
+    pub(crate) fn hosted(&self) -> Option<HostedStore> {
+        self.0.context.get()?.hosted()
+    }
+
+    /// Whether this agent holds a store that is neither the one with this ID nor its successor.
+    pub(crate) fn hosts_other_store(&self, id: &str) -> bool {
+        self.hosted().is_some_and(|own| own.id != id && !own.predecessors.iter().any(|it| it == id))
+    }
+
+    /// Takes a leader's response, unless one with a later term is known.
+    pub(crate) fn on_claim(&self, claim: Claim) {
+        let known = &mut lock(&self.0.tracking).claim;
+        if known.as_ref().is_none_or(|known| known.store_id != claim.store_id || known.term <= claim.term) {
+            *known = Some(claim);
+            self.0.outdated.notify_one();
+        }
+    }
+
+    pub(super) fn on_own_advert(&self) {
+        self.0.outdated.notify_one();
+    }
+
+    /// What this agent's replica needs to know about the others.
+    pub(super) fn replica_cluster(&self) -> tidings_replica::Cluster {
+        let Some(context) = self.0.context.get() else { return tidings_replica::Cluster::default() };
+        let (state, peers) = (self.state(), lock(&self.0.tracking).peers.clone());
+        let known_store_host = match &state {
+            StoreState::Here { .. } => Some(context.catalog.node().config().name.clone()),
+            StoreState::Replaced(replaced) => Some(replaced.host.clone()),
+            StoreState::Leaderless(hosts) | StoreState::Several(hosts) => hosts.first().cloned(),
+            state => state.host().map(str::to_owned),
+        };
+        // A host of version 0.2.0 leaves when it reboots, and agents that have started since do not remember its store.
+        let known_store_host = known_store_host.or_else(|| announce::any_host(context.catalog.node()));
+        let is_complete = state != StoreState::Starting && context.catalog.is_complete();
+        tidings_replica::Cluster { peers, known_store_host, is_complete }
     }
 
     /// The ID of the store that this agent has been using, even if no member announces it anymore.
@@ -146,8 +212,10 @@ impl StoreTracker {
     /// Whether this agent hosts a store that the cluster may depend on, as opposed to a second one started by mistake.
     pub(crate) fn hosts_needed_store(&self) -> bool {
         self.0.context.get().is_some_and(|context| {
-            context.own_id.is_some()
-                && !lock(&self.0.tracking).saved.memory.hosts_extra_store(&context.cluster())
+            context.hosted().is_some_and(|store| {
+                store.is_replicated
+                    || !lock(&self.0.tracking).saved.memory.hosts_extra_store(&context.cluster())
+            })
         })
     }
 
@@ -166,12 +234,21 @@ impl StoreTracker {
         is_removed
     }
 
-    /// Forgets this agent's own store, which leaves the cluster with it.
-    pub(crate) fn leave(&self) {
+    /// Forgets this agent's own store, which leaves the cluster with it. A replica stops, and its store stays.
+    pub(crate) async fn leave(&self) {
         let Some(context) = self.0.context.get() else { return };
+        if let Some(backend) = self.backend() {
+            backend.stop_replica().await;
+        }
         let mut tracking = lock(&self.0.tracking);
         tracking.is_leaving = true;
-        if tracking.saved.memory.used.as_ref().is_some_and(|used| Some(&used.id) == context.own_id.as_ref()) {
+        if tracking
+            .saved
+            .memory
+            .used
+            .as_ref()
+            .is_some_and(|used| Some(&used.id) == context.single.as_ref().map(|it| &it.id))
+        {
             tracking.saved.memory.used = None;
             self.0.saved.send_replace(tracking.saved.clone());
         }
@@ -179,8 +256,8 @@ impl StoreTracker {
 
     async fn follow(&self, mut events: Events) {
         let Some(context) = self.0.context.get() else { return };
-        if context.is_private() {
-            self.0.location.send_replace(Some(Location { state: StoreState::Private, id: None }));
+        if context.is_private {
+            self.0.location.send_replace(Some(Location::of(StoreState::Private)));
             return;
         }
         let mut announcements = context.catalog.watch(Watch::Service(SERVICE.into()));
@@ -188,12 +265,13 @@ impl StoreTracker {
             context.catalog.synced().await;
             loop {
                 let begun = Instant::now();
-                self.update(context);
+                let has_claim = self.update(context);
                 tokio::time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
                 tokio::select! {
                     () = self.0.outdated.notified() => {}
                     Ok(()) = announcements.changed() => {}
                     () = tokio::time::sleep(STARTING_POLL_INTERVAL), if self.state() == StoreState::Starting => {}
+                    () = tokio::time::sleep(CLAIM_TIME), if has_claim => {}
                 }
             }
         };
@@ -220,7 +298,7 @@ impl StoreTracker {
     /// Returns whether the event may change the state.
     fn on_event(&self, context: &Context, event: &Event) -> bool {
         let Event::Members(event) = event else {
-            return matches!(event, Event::Property { key, .. } if **key == *PROPERTY);
+            return matches!(event, Event::Property { key, .. } if [PROPERTY, REPLICA_PROPERTY].contains(&&**key));
         };
         let mut tracking = lock(&self.0.tracking);
         if event.members.iter().any(|member| tracking.host() == Some(member.name())) {
@@ -236,10 +314,11 @@ impl StoreTracker {
         true
     }
 
-    fn update(&self, context: &Context) {
+    /// Returns whether the result rests on a claim, which will expire.
+    fn update(&self, context: &Context) -> bool {
         let mut tracking = lock(&self.0.tracking);
         if tracking.is_leaving {
-            return;
+            return false;
         }
         let location = tracking.locate(context);
         self.0.saved.send_if_modified(|saved| std::mem::replace(saved, tracking.saved.clone()) != *saved);
@@ -257,6 +336,7 @@ impl StoreTracker {
             }
             before != *known
         });
+        tracking.claim.is_some()
     }
 }
 
@@ -282,10 +362,18 @@ impl Tracking {
             self.is_leave_explicit = cluster.stores.iter().find(is_used).is_some_and(|it| it.stays);
         }
         let id = if let Decision::Use(store) = decision { Some(store.id.clone()) } else { None };
+        let replication = self.replication(context, &decision);
         let state = match decision {
             Decision::NoStore | Decision::Missing(_) if !context.catalog.is_complete() => {
                 StoreState::Starting
             }
+            _ if replication.is_some() => match replication.as_ref().and_then(|it| it.leader.as_ref()) {
+                Some(leader) if leader.node == cluster.me => StoreState::Here { write_error: None },
+                Some(leader) => StoreState::At { host: leader.node.clone() },
+                None => {
+                    StoreState::Leaderless(replication.iter().flat_map(|it| it.replicas.clone()).collect())
+                }
+            },
             Decision::NoStore => StoreState::None,
             Decision::Several(hosts) => StoreState::Several(hosts),
             Decision::Replaced { by, previous_host } => {
@@ -311,7 +399,22 @@ impl Tracking {
         if matches!(state, StoreState::None | StoreState::Here { .. } | StoreState::At { .. }) {
             self.saved.away_since = None;
         }
-        Location { state, id }
+        Location { state, id, replication: replication.map(Arc::new) }
+    }
+
+    fn replication(&mut self, context: &Context, decision: &Decision<'_>) -> Option<Replication> {
+        let node = context.catalog.node();
+        self.peers = replicas::peers(node);
+        self.claim.take_if(|claim| claim.at.elapsed() >= CLAIM_TIME);
+        let own =
+            context.advert().map(|advert| Peer { node: node.config().name.clone(), is_alive: true, advert });
+        let agents: Vec<Peer> = self.peers.iter().cloned().chain(own).collect();
+        let store = match decision {
+            Decision::Use(store) if !store.replicas.is_empty() => Some((&*store.id, &store.replicas[..])),
+            Decision::NoStore if agents.iter().any(|agent| agent.is_alive) => None,
+            _ => return None,
+        };
+        Some(Replication::new(&agents, store, self.claim.as_ref()))
     }
 
     fn away(&mut self, host: String, cause: AwayCause, stopped: Option<DateTime<Utc>>) -> StoreState {
@@ -323,8 +426,12 @@ impl Tracking {
 }
 
 impl Context {
-    fn is_private(&self) -> bool {
-        self.backend.is_some() && self.own_id.is_none()
+    fn advert(&self) -> Option<Advert> {
+        self.backend.as_ref()?.upgrade()?.advert()
+    }
+
+    fn hosted(&self) -> Option<HostedStore> {
+        self.single.clone().or_else(|| HostedStore::of_replica(&self.advert()?))
     }
 
     /// Runs in time proportional to the number of members.
@@ -341,6 +448,6 @@ impl Context {
             Some((member.identity().name.clone(), memory.clone()?))
         });
         let peers = peers.collect();
-        Cluster { stores: announce::all(&self.catalog, self.own_id.as_deref()), peers, me }
+        Cluster { stores: announce::all(&self.catalog, self.hosted().as_ref()), peers, me }
     }
 }

@@ -15,13 +15,15 @@ pub(crate) enum StoreState {
     None,
     /// This agent has a store in memory or in etcd, and does not use the cluster's.
     Private,
-    /// This agent hosts the store.
+    /// This agent hosts the store, or leads it.
     Here {
         /// Why the last write to the disk failed, if it did.
         write_error: Option<String>,
     },
-    /// Another agent hosts the store, and is alive.
+    /// Another agent hosts or leads the store, and is alive.
     At { host: String },
+    /// These replicas have no leader. If there are none, the spares have not created the store yet.
+    Leaderless(Vec<String>),
     /// The store is unavailable, but nobody has removed it.
     Away(Away),
     /// All these agents host a store.
@@ -72,6 +74,7 @@ impl StoreState {
         match self {
             StoreState::Away(away) => Some(StoreError::NotTaken(away.to_string())),
             StoreState::Replaced(replaced) => Some(StoreError::NotTaken(replaced.to_string())),
+            StoreState::Leaderless(replicas) => Some(StoreError::NotTaken(no_leader(replicas))),
             StoreState::Several(hosts) => {
                 let names: Vec<String> = hosts.iter().map(|name| Quoted(name).to_string()).collect();
                 Some(StoreError::MultipleStores(names.join(" and ")))
@@ -88,9 +91,19 @@ impl StoreState {
             )),
             StoreState::Away(away) => Some(away.to_string()),
             StoreState::Replaced(replaced) => Some(replaced.to_string()),
+            StoreState::Leaderless(replicas) => Some(no_leader(replicas)),
             _ => self.error().map(|error| error.to_string()),
         }
     }
+}
+
+fn no_leader(replicas: &[String]) -> String {
+    let names: Vec<String> = replicas.iter().map(|name| Quoted(name).to_string()).collect();
+    let what = match names.is_empty() {
+        true => "the replicated store has not been created yet".to_owned(),
+        false => format!("the replicas of the store ({}) have not elected a leader", names.join(", ")),
+    };
+    format!("{what}. Run `tidings store status` for details")
 }
 
 impl fmt::Display for Away {

@@ -78,6 +78,7 @@ function nodeOf(name, json) {
     isTidings: json.Tidings,
     version: json.Version,
     hostsStore: json.HostsStore,
+    holdsReplica: json.HoldsReplica,
     services,
     checks,
     ownChecks,

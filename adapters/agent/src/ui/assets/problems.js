@@ -1,6 +1,6 @@
 // What is wrong: the problems that the agent reports, such as a missing store, and those of members and checks.
 
-import { ApiError, get, pause } from "./api.js";
+import { ApiError, elsewhere, get, pause } from "./api.js";
 import { cluster, rank, worst, worstFirst } from "./cluster.js";
 import { redraw } from "./dom.js";
 import { connection } from "./feed.js";
@@ -20,6 +20,22 @@ let hasPolled = false;
 /** Until the agent has responded once, an empty list of problems proves nothing. */
 export const isChecking = () => !hasPolled;
 
+/** The replicas' report; `null` if the store is not replicated, or the report is not available to this page. */
+let replication = null;
+export const storeReplication = () => replication;
+
+async function readReplication() {
+  if (elsewhere || connection.error || ![...cluster.nodes.values()].some((node) => node.holdsReplica)) {
+    return null;
+  }
+  try {
+    return (await get("/v1/control/store-status", { timeout: POLL_TIMEOUT })).replication;
+  } catch {
+    // The token lacks operator:read, or the control API is off. The list of problems still reports an outage.
+    return null;
+  }
+}
+
 export async function followAgentProblems() {
   for (;;) {
     try {
@@ -28,6 +44,7 @@ export async function followAgentProblems() {
       // The feed reports an outage, and the page keeps its last state. A 0.2.0 gateway rejects this route.
       findings = error instanceof ApiError && error.status < 500 ? [] : findings;
     }
+    replication = await readReplication();
     hasPolled = true;
     redraw();
     await pause(POLL_INTERVAL);
@@ -35,7 +52,8 @@ export async function followAgentProblems() {
 }
 
 function ofFinding(finding) {
-  return { key: `finding ${finding.trouble}`, state: finding.trouble === "access" ? "warning" : "critical", finding };
+  const isWarning = ["access", "store-degraded"].includes(finding.trouble);
+  return { key: `finding ${finding.trouble}`, state: isWarning ? "warning" : "critical", finding };
 }
 
 /** The recent refutations of an unsteady member; `null` for any other. */

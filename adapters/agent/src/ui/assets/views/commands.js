@@ -48,7 +48,7 @@ function joinStep() {
 
 export const storeStep = () =>
   step(
-    "To add a store, start exactly one agent in the cluster with -store:",
+    "To add a store, start one agent in the cluster with -store, or three with -store=3:",
     "tidings agent -store -data-dir=data -http-addr=127.0.0.1:8500 -ui",
   );
 

@@ -123,7 +123,7 @@ function facts(node) {
       h("code.word", node.address),
       h("span.word", version(node)),
       trip && h("span.word", trip),
-      node.hostsStore && "hosts the store",
+      node.hostsStore && (node.holdsReplica ? "holds a replica of the store" : "hosts the store"),
     ),
     " ",
     tagsOf(node, 64),

@@ -7,6 +7,7 @@ import { count, duration, milliseconds, number, share, shareOf } from "../format
 import { completeSince, now, record } from "../history.js";
 import { journal } from "../journal.js";
 import { networkCard, roundTrip } from "../network.js";
+import { storeReplication } from "../problems.js";
 import { href } from "../routes.js";
 import { memberTimeline } from "../timeline.js";
 import { card, emptyUnlessHidden, hiddenText, link, word } from "../widgets.js";
@@ -95,6 +96,14 @@ function eventsTile() {
   );
 }
 
+function replicasTile(hosts) {
+  const report = storeReplication();
+  const names = report?.replicas.filter((it) => it.is_voter).map((it) => it.node) ?? hosts.map((node) => node.name);
+  const name = (it, at) => [at ? ", " : "", word(it), it === report?.leader ? " (leader)" : ""];
+  const state = report?.leader ? `can lose ${report.failure_tolerance}` : "unavailable: no leader";
+  return tile("kv", "store", count(names.length, "replica"), [report && `${state}; `, ...names.map(name)]);
+}
+
 function storeTile() {
   const hosts = [...cluster.nodes.values()].filter((node) => node.hostsStore);
   const own = { memory: ["in memory", "local to this agent"], etcd: ["in etcd", "keys, sessions and locks"] }[
@@ -102,6 +111,9 @@ function storeTile() {
   ];
   if (!own && !hosts.length && cluster.hidden.node) {
     return hiddenTile("kv", "store", cluster.hidden.node, "nodes");
+  }
+  if (!own && hosts.length && hosts.every((node) => node.holdsReplica)) {
+    return replicasTile(hosts);
   }
   if (own || hosts.length !== 1) {
     return tile(

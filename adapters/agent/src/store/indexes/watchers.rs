@@ -5,7 +5,7 @@ use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidings_core::store::{Change, Commit, SessionId};
+use tidings_core::store::{Change, SessionId};
 use tokio::sync::Notify;
 
 use crate::store::types::ReadTarget;
@@ -17,8 +17,6 @@ pub(super) struct Watchers {
     prefixes: BTreeMap<Bytes, Arc<Notify>>,
     session: HashMap<SessionId, Arc<Notify>>,
     sessions: Arc<Notify>,
-    /// Blocking queries that are waiting.
-    pub(super) count: usize,
 }
 
 impl Watchers {
@@ -54,9 +52,9 @@ impl Watchers {
         }
     }
 
-    /// Wakes the watchers that a commit affects.
-    pub(super) fn wake(&self, commit: &Commit) {
-        for change in &commit.changes {
+    /// Wakes the watchers that these changes affect.
+    pub(super) fn wake(&self, changes: &[Change]) {
+        for change in changes {
             match change {
                 Change::Put(entry) => self.wake_key(&entry.key),
                 Change::Delete { key, .. } => self.wake_key(key),

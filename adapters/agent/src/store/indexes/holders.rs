@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use chrono::Utc;
-use tidings_core::store::{Change, Commit, Entry, SessionId, Store};
+use tidings_core::store::{Change, Entry, SessionId, Store};
 
-use super::Local;
 use crate::store::holders::{Holder, Holders, Since};
 
 /// Has at most one entry for each locked key and each session of the store.
+#[derive(Default)]
 pub(super) struct HolderIndex {
     locks: BTreeMap<Bytes, (SessionId, Since)>,
     agents: HashMap<SessionId, String>,
@@ -30,8 +30,8 @@ impl HolderIndex {
         self.locks.keys()
     }
 
-    pub(super) fn follow(&mut self, commit: &Commit) {
-        for change in &commit.changes {
+    pub(super) fn follow(&mut self, changes: &[Change]) {
+        for change in changes {
             match change {
                 // A holder that rewrites its key has not acquired it again.
                 Change::Put(Entry { key, session: Some(id), .. })
@@ -49,20 +49,13 @@ impl HolderIndex {
             }
         }
     }
-}
 
-impl Local {
-    pub(in crate::store) fn holders(&self) -> Holders {
-        let HolderIndex { locks, agents } = &self.shared.lock().holders;
-        let holder = |id, since| Holder { agent: agents.get(id).cloned(), since };
-        locks.iter().map(|(key, (id, since))| ((*id, key.clone()), holder(id, *since))).collect()
+    pub(super) fn all(&self) -> Holders {
+        let holder = |id, since| Holder { agent: self.agents.get(id).cloned(), since };
+        self.locks.iter().map(|(key, (id, since))| ((*id, key.clone()), holder(id, *since))).collect()
     }
 
-    pub(in crate::store) fn record_agent(&self, session: SessionId, agent: &str) {
-        let mut state = self.shared.lock();
-        // Nothing would remove the entry of a session that has ended meanwhile.
-        if state.visible().session(session).is_some() {
-            agent.clone_into(state.holders.agents.entry(session).or_default());
-        }
+    pub(super) fn record_agent(&mut self, session: SessionId, agent: &str) {
+        agent.clone_into(self.agents.entry(session).or_default());
     }
 }

@@ -1,0 +1,117 @@
+//! `store status`: shows whether the store is available, and the state of its replicas.
+
+use clap::Parser;
+use tidings_replica::Role;
+
+use crate::cli::connection::rpc::{self, RpcFlags};
+use crate::cli::format::Format;
+use crate::cli::table;
+use crate::cli::terminal::{Failure, Terminal, no_words};
+use crate::operations::store_status::{Availability, StoreKind, StoreStatus};
+use crate::store::replicated::status::{ReplicaReport, ReplicaRow};
+use crate::util::quote::EscapedText;
+
+/// Characters of the store's ID that are shown.
+const SHORT_ID: usize = 8;
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Shows whether the store is available. For a replicated store, it also shows the role and the last\n  \
+             log entry of each replica, and what the store is waiting for. It works through any agent, even if the\n  \
+             store has no leader. The exit status is 0 if the store is available and all its voters are up to\n  \
+             date, 2 if it is available but degraded, and 1 if it is unavailable.",
+    override_usage = "tidings store status [options]"
+)]
+pub(crate) struct Flags {
+    /// Output format: text or json
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    format: String,
+    #[command(flatten)]
+    rpc: RpcFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    no_words(&flags.words)?;
+    let format = Format::parse(&flags.format)?;
+    let client = flags.rpc.connect(terminal).await?;
+    let status: StoreStatus = rpc::operate(&client, "store-status", &serde_json::json!({}))
+        .await
+        .map_err(|error| Failure::because("Error reading the status of the store", error))?;
+    format.print(terminal, &status, || text(&status))?;
+    Ok(match status.state {
+        Availability::Available => 0,
+        Availability::Degraded => 2,
+        Availability::Unavailable => 1,
+    })
+}
+
+fn text(status: &StoreStatus) -> String {
+    let id = status.id.as_ref().map(|id| id.chars().take(SHORT_ID).collect::<String>());
+    let store = id.map_or_else(|| "The store".to_owned(), |id| format!("Store {}", EscapedText(&id)));
+    if let Some(report) = &status.replication {
+        return replicated(&store, status, report);
+    }
+    match (&status.problem, status.kind) {
+        (Some(problem), _) => {
+            format!(
+                "{store} is unavailable\n{}\n{}",
+                EscapedText(&problem.seen),
+                EscapedText(&problem.advice)
+            )
+        }
+        (None, StoreKind::Single) => {
+            let host = EscapedText(status.host.as_deref().unwrap_or_default());
+            format!("{store} is available on {host}, and is not replicated")
+        }
+        (None, StoreKind::Etcd) => "The store is available in etcd".to_owned(),
+        (None, StoreKind::Memory) => "The store is available in the memory of this agent".to_owned(),
+        (None, _) => {
+            "This agent knows of no store; start one agent with -store, or three with -store=3".to_owned()
+        }
+    }
+}
+
+fn replicated(store: &str, status: &StoreStatus, report: &ReplicaReport) -> String {
+    let (tolerance, voters) = (report.failure_tolerance, report.voters);
+    let headline = match status.state {
+        Availability::Available => {
+            format!("{store} is available and can lose {tolerance} of its {voters} voters")
+        }
+        Availability::Degraded if voters == 1 => {
+            format!("{store} is available but degraded: it has only 1 voter")
+        }
+        Availability::Degraded => {
+            format!("{store} is available but degraded: it can lose {tolerance} of its {voters} voters")
+        }
+        Availability::Unavailable if status.id.is_none() => format!("{store} has not been created yet"),
+        Availability::Unavailable => format!("{store} is unavailable: it has no leader"),
+    };
+    let rows: Vec<Vec<String>> = report.replicas.iter().map(|it| row(it, report.leader.is_some())).collect();
+    let table = table::render(&rows);
+    let waiting = report.waiting.iter().map(|reason| format!("Note: {}", EscapedText(reason)));
+    let lines =
+        [headline].into_iter().chain(table.lines().map(|line| line.trim_end().to_owned())).chain(waiting);
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn row(replica: &ReplicaRow, has_leader: bool) -> Vec<String> {
+    let role = match replica.role {
+        None => "unreachable",
+        Some(Role::Starting) => "starting",
+        Some(Role::Spare) => "spare",
+        Some(Role::Learner) => "learner",
+        Some(Role::Follower) => "follower",
+        Some(Role::Candidate) => "candidate",
+        Some(Role::Leader) => "leader",
+    };
+    let is_behind = has_leader && replica.position.is_some() && !replica.is_current;
+    vec![
+        replica.node.clone(),
+        role.to_owned(),
+        replica.term.map(|term| format!("term {term}")).unwrap_or_default(),
+        replica.position.map(|position| format!("position {position}")).unwrap_or_default(),
+        if is_behind { "not up to date" } else { "" }.to_owned(),
+    ]
+}

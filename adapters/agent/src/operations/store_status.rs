@@ -1,0 +1,69 @@
+//! The operation `store-status`: whether the store is available, and the state of its replicas.
+
+use serde::{Deserialize, Serialize};
+
+use super::examine::finding::Finding;
+use super::examine::store::{Examined, examine};
+use super::operator::{OperationError, Operator};
+use super::serf::Nothing;
+use crate::store::StoreBackend;
+use crate::store::replicated::status::ReplicaReport;
+use crate::store::tracker::{Location, StoreState};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum StoreKind {
+    #[default]
+    None,
+    Memory,
+    Etcd,
+    Single,
+    Replicated,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Availability {
+    Available,
+    /// It serves requests, but not all N voters are up to date.
+    Degraded,
+    #[default]
+    Unavailable,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StoreStatus {
+    /// It is `none` too if the cluster has several stores, or has lost its store.
+    pub(crate) kind: StoreKind,
+    pub(crate) state: Availability,
+    pub(crate) id: Option<String>,
+    /// The host of a single store.
+    pub(crate) host: Option<String>,
+    pub(crate) replication: Option<ReplicaReport>,
+    /// What `doctor` reports about the store.
+    pub(crate) problem: Option<Finding>,
+}
+
+pub(super) async fn run(operator: Operator, _: Nothing) -> Result<StoreStatus, OperationError> {
+    let control = &operator.control;
+    let Examined { location: Location { state, id, .. }, report, finding } = examine(control).await;
+    let kind = match (&state, control.backend().as_deref()) {
+        _ if report.is_some() => StoreKind::Replicated,
+        (StoreState::Private, Some(StoreBackend::Etcd(_))) => StoreKind::Etcd,
+        (StoreState::Private, _) => StoreKind::Memory,
+        _ if id.is_some() => StoreKind::Single,
+        _ => StoreKind::None,
+    };
+    let host = match state {
+        StoreState::Here { .. } => Some(control.node().config().name.clone()),
+        state => state.host().map(str::to_owned),
+    };
+    let state = match &report {
+        _ if kind != StoreKind::None && finding.is_none() => Availability::Available,
+        Some(report) if report.leader.is_some() => Availability::Degraded,
+        _ => Availability::Unavailable,
+    };
+    let host = host.filter(|_| kind == StoreKind::Single);
+    Ok(StoreStatus { kind, state, id, host, replication: report, problem: finding })
+}

@@ -1,0 +1,61 @@
+//! What kind of store a data directory holds, and under which IDs it has been known.
+
+use std::fs;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use tidings_replica::{File, check_files, is_replica_file};
+
+use super::error::DataError;
+use crate::util::errors::FileError;
+
+/// The file with the ID of a recovered store, followed by the IDs of its predecessors, one on each line.
+pub(super) const PREDECESSORS: &str = "store-predecessors";
+/// The start of a file that tells its format and its owner.
+const HEAD_BYTES: u64 = 8 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Holds {
+    Nothing,
+    SingleStore,
+    Replica,
+}
+
+/// Checks that a directory can be used by the replica of the node `replica`, or else for a single store.
+///
+/// # Errors
+/// It cannot, or its files are unreadable.
+pub(crate) fn check(dir: &Path, replica: Option<&str>) -> Result<Holds, DataError> {
+    let (store, log) = (head(dir, File::Store)?, head(dir, File::Log)?);
+    let holds = match store.is_empty() {
+        true => Holds::Nothing,
+        false if is_replica_file(&store) => Holds::Replica,
+        false => Holds::SingleStore,
+    };
+    match replica {
+        None if holds == Holds::Replica => Err(DataError::Replica(dir.to_owned())),
+        None => Ok(holds),
+        Some(node) => match check_files(node, &store, &log) {
+            Ok(()) => Ok(holds),
+            Err(reason) => {
+                Err(DataError::UnusableReplica { path: dir.to_owned(), reason: reason.to_string() })
+            }
+        },
+    }
+}
+
+/// Empty if the file does not exist.
+fn head(dir: &Path, file: File) -> Result<Vec<u8>, FileError> {
+    let (path, mut head) = (dir.join(file.name()), Vec::new());
+    match fs::File::open(&path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(FileError::new("open", path, error)),
+        _ => Ok(head),
+    }
+}
+
+/// The predecessors of the single store with this ID, newest first. A file about another store is left over from it.
+pub(super) fn predecessors(dir: &Path, id: &str) -> Vec<String> {
+    let text = fs::read_to_string(dir.join(PREDECESSORS)).unwrap_or_default();
+    let mut ids = text.lines().filter(|line| line.len() == id.len());
+    if ids.next() == Some(id) { ids.take(8).map(str::to_owned).collect() } else { Vec::new() }
+}

@@ -1,0 +1,27 @@
+//! The settings of a replica.
+
+use std::time::Duration;
+
+use super::seal::Seal;
+
+/// The settings of an agent with `-store=3` or `-store=5`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaConfig {
+    pub(crate) voters: u8,
+    /// This agent may take part in creating a new store.
+    pub(super) bootstrap: bool,
+    pub(super) heartbeat: Duration,
+    pub(super) seal: Seal,
+}
+
+impl ReplicaConfig {
+    /// `key` is the decoded `store_key`.
+    pub(crate) fn new(voters: u8, key: Option<&[u8]>, bootstrap: bool, is_wan: bool) -> ReplicaConfig {
+        let heartbeat = Duration::from_millis(if is_wan { 500 } else { 100 });
+        ReplicaConfig { voters, bootstrap, heartbeat, seal: Seal::new(key) }
+    }
+
+    pub(crate) const fn has_key(&self) -> bool {
+        self.seal.has_key()
+    }
+}

@@ -1,0 +1,189 @@
+//! The files of a replica in the data directory.
+
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use nix::fcntl::Flock;
+use tidings_replica::File;
+use tidings_tokio::files::{sync_directory, temporary};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+
+use crate::util::append_file::AppendFile;
+use crate::util::errors::FileError;
+use crate::util::unix_time;
+
+/// The subdirectory with the files of earlier replicas, each in a directory that is named after the Unix time in
+/// milliseconds.
+pub(crate) const SET_ASIDE: &str = "set-aside";
+/// Older directories in [`SET_ASIDE`] are deleted.
+const SET_ASIDE_MAX: usize = 3;
+/// A large file is synced in steps of this size. One long sync would also stall the syncs of the log.
+const SYNC_BYTES: usize = 8 << 20;
+
+/// Each file has a fair lock, which a blocking task holds until it is done. Operations therefore keep their order, even if
+/// their futures are dropped.
+pub(crate) struct ReplicaFiles {
+    dir: Arc<Directory>,
+    store: Arc<Mutex<Option<AppendFile>>>,
+    /// Holds the log while it is open for appending.
+    log: Arc<Mutex<Option<AppendFile>>>,
+}
+
+struct Directory {
+    path: PathBuf,
+    has_set_aside: AtomicBool,
+    /// No other agent uses the directory until the last write has finished.
+    _lock: Arc<Flock<fs::File>>,
+}
+
+impl ReplicaFiles {
+    pub(crate) fn new(path: &Path, lock: Arc<Flock<fs::File>>) -> ReplicaFiles {
+        let has_set_aside = AtomicBool::new(!set_aside_dirs(path).is_empty());
+        let dir = Arc::new(Directory { path: path.to_owned(), has_set_aside, _lock: lock });
+        ReplicaFiles { dir, store: Arc::default(), log: Arc::default() }
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        file: File,
+        work: impl FnOnce(&Path, &mut Option<AppendFile>) -> Result<T, FileError> + Send + 'static,
+    ) -> io::Result<T> {
+        let mut open = Arc::clone(if file == File::Log { &self.log } else { &self.store }).lock_owned().await;
+        let dir = Arc::clone(&self.dir);
+        spawn_blocking(move || work(&dir.path.join(file.name()), &mut open)).await?.map_err(io::Error::other)
+    }
+
+    pub(super) async fn read(&self, file: File) -> io::Result<Option<Bytes>> {
+        self.with(file, |path, _| Ok(read(path)?.map(Bytes::from))).await
+    }
+
+    pub(super) async fn append(&self, bytes: Bytes) -> io::Result<()> {
+        self.with(File::Log, move |path, open| {
+            let mut file = open.take().map_or_else(|| AppendFile::open(path), Ok)?;
+            file.append(&bytes, true).map_err(|error| FileError::new("write", path, error.source))?;
+            // Otherwise the write would be acknowledged, and lost in a restart.
+            if !file.is_at(path) {
+                return Err(FileError::new("write", path, io::Error::other("the file was removed")));
+            }
+            *open = Some(file);
+            Ok(())
+        })
+        .await
+    }
+
+    pub(super) async fn replace(&self, file: File, parts: Vec<Bytes>) -> io::Result<()> {
+        self.with(file, move |path, open| {
+            *open = None;
+            replace(path, &parts).map_err(|error| {
+                // On a full disk, the partial file would take the space that the log needs.
+                let _ = fs::remove_file(temporary(path));
+                FileError::new("write", path, error)
+            })
+        })
+        .await
+    }
+
+    pub(super) async fn clear(&self, keep: bool) -> io::Result<()> {
+        let (mut log, dir) = (Arc::clone(&self.log).lock_owned().await, Arc::clone(&self.dir));
+        self.with(File::Store, move |_, _| {
+            *log = None;
+            if keep {
+                set_aside(&dir.path)?;
+                dir.has_set_aside.store(true, Ordering::Relaxed);
+                for old in set_aside_dirs(&dir.path).iter().rev().skip(SET_ASIDE_MAX) {
+                    fs::remove_dir_all(old).map_err(|error| FileError::new("remove", old, error))?;
+                }
+            }
+            [File::Store, File::Log].iter().try_for_each(|file| remove(&dir.path.join(file.name())))
+        })
+        .await
+    }
+
+    pub(super) fn has_set_aside(&self) -> bool {
+        self.dir.has_set_aside.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the operations that have started.
+    pub(super) async fn idle(&self) {
+        drop(self.log.lock().await);
+        drop(self.store.lock().await);
+    }
+}
+
+/// The contents of a file, if it exists.
+pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| FileError::new("open", path, error)),
+    }
+}
+
+/// Removes a file durably, if it exists.
+pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => {
+            removed.and_then(|()| sync_directory(path)).map_err(|error| FileError::new("remove", path, error))
+        }
+    }
+}
+
+/// Unlike the agent's other files, these are never written in place, and a failed sync of the directory is an error.
+fn replace(path: &Path, parts: &[Bytes]) -> io::Result<()> {
+    let temporary = temporary(path);
+    // A leftover might have other permissions, or be a link.
+    let _ = fs::remove_file(&temporary);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    for step in parts.iter().flat_map(|part| part.chunks(SYNC_BYTES)) {
+        file.write_all(step)?;
+        if step.len() == SYNC_BYTES {
+            file.sync_data()?;
+        }
+    }
+    file.sync_all()?;
+    fs::rename(&temporary, path)?;
+    sync_directory(path)
+}
+
+/// Saves both files in a new directory below [`SET_ASIDE`], and returns that directory. The originals stay, and must be
+/// replaced or removed instead of being changed.
+pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, FileError> {
+    let parent = dir.join(SET_ASIDE);
+    // Later than all others, even if the clock has gone back.
+    let after =
+        set_aside_dirs(dir).last().and_then(|last| time_of(last)).map_or(0, |last| last.saturating_add(1));
+    let target = parent.join(unix_time::millis().max(after).to_string());
+    let save = || -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&target)?;
+        for name in [File::Store.name(), File::Log.name()].into_iter().filter(|name| dir.join(name).exists())
+        {
+            let (from, to) = (dir.join(name), target.join(name));
+            // A link needs no space, but some file systems lack them.
+            fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?;
+            fs::File::open(&to)?.sync_all()?;
+            sync_directory(&to)?;
+        }
+        sync_directory(&target).and_then(|()| sync_directory(&parent))
+    };
+    save().map_err(|error| FileError::new("write", &target, error))?;
+    Ok(target)
+}
+
+/// Oldest first.
+pub(crate) fn set_aside_dirs(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir.join(SET_ASIDE)).into_iter().flatten().flatten();
+    let mut dirs: Vec<PathBuf> =
+        entries.map(|entry| entry.path()).filter(|path| time_of(path).is_some()).collect();
+    dirs.sort_by_key(|path| time_of(path));
+    dirs
+}
+
+fn time_of(path: &Path) -> Option<u64> {
+    path.file_name()?.to_str()?.parse().ok()
+}

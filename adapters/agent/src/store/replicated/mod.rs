@@ -1,0 +1,266 @@
+//! The backend that is replicated across three or five agents (`adapters/agent/docs/replicated-store.md`).
+//!
+//! `tidings_replica` makes all decisions about replication. This module supplies its disk, network and gossip.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `config` | the settings |
+//! | `host` | connects the replica to this agent |
+//! | `files` | its files in the data directory |
+//! | `transport`, `seal` | messages between replicas, and their encryption with `store_key` |
+//! | `backup` | backup and restore |
+//! | `status` | asks all replicas about their state |
+
+mod backup;
+mod config;
+pub(crate) mod files;
+mod host;
+mod seal;
+pub(crate) mod status;
+pub(crate) mod transport;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tidings_core::Time;
+use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
+use tidings_replica::{Advert, Error, Replica, Settings, Status};
+use tokio::sync::{OwnedRwLockReadGuard, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout, timeout_at};
+
+pub use self::config::ReplicaConfig;
+use self::files::ReplicaFiles;
+use self::host::AgentHost;
+use super::indexes::{DiskStats, Indexes, index_of};
+use super::or_empty;
+use super::tracker::StoreTracker;
+use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
+use crate::access::Gate;
+use crate::catalog::LiveCatalog;
+use crate::counters::family::{Family, Reading};
+use crate::log::Log;
+use crate::util::mutex::lock;
+
+/// Time for a replica to stop. It is longer only if its disk hangs.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a handover, the time for the last responses and refusals to reach the other agents.
+const LINGER: Duration = Duration::from_millis(150);
+
+type Contents = OwnedRwLockReadGuard<tidings_replica::Contents>;
+
+pub(crate) struct Replicated {
+    replica: Replica,
+    host: Arc<AgentHost>,
+    /// `None` before the start and after the stop.
+    running: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl From<Error> for StoreError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::NotLeader => StoreError::NotLeader,
+            Error::Unknown => StoreError::Unknown(error.to_string()),
+        }
+    }
+}
+
+impl Replicated {
+    /// `predecessors`: the IDs of the single store in the data directory, if there is one.
+    pub(crate) fn new(
+        node: &str,
+        config: &ReplicaConfig,
+        files: ReplicaFiles,
+        predecessors: Vec<String>,
+        log: Log,
+    ) -> Replicated {
+        let settings = Settings {
+            bootstrap: config.bootstrap,
+            key_fingerprint: config.seal.fingerprint(),
+            predecessors,
+            heartbeat: config.heartbeat,
+            ..Settings::new(node, config.voters)
+        };
+        let host = Arc::new(AgentHost::new(files, config.seal.clone(), log));
+        Replicated { replica: Replica::new(host.clone(), settings), host, running: Mutex::default() }
+    }
+
+    /// Starts the replica. The returned future publishes its state, until it is dropped.
+    pub(crate) fn start(
+        &self,
+        catalog: LiveCatalog,
+        tracker: StoreTracker,
+        gate: Gate,
+    ) -> impl Future<Output = ()> + use<> {
+        let (publishing, replica) = (self.host.attach(catalog, tracker, gate), self.replica.clone());
+        *lock(&self.running) = Some(tokio::spawn(async move { replica.run().await }));
+        publishing
+    }
+
+    /// Stops the replica. A leader first hands over its leadership, so the node must still be running.
+    pub(crate) async fn stop(&self) {
+        let Some(mut running) = lock(&self.running).take() else { return };
+        let was_leading = self.is_leading();
+        self.replica.stop();
+        if timeout(STOP_TIMEOUT, &mut running).await.is_err() {
+            running.abort();
+        }
+        if was_leading {
+            sleep(LINGER).await;
+        }
+    }
+
+    pub(super) async fn close(&self) {
+        self.stop().await;
+        let _ = timeout(STOP_TIMEOUT, self.host.files.idle()).await;
+    }
+
+    /// What this agent tells the others about its replica. It is the default until the files have been read.
+    pub(crate) fn advert(&self) -> watch::Ref<'_, Advert> {
+        self.host.advert.borrow()
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        self.replica.status()
+    }
+
+    pub(crate) fn is_leading(&self) -> bool {
+        self.advert().leads.is_some()
+    }
+
+    /// Waits until this replica serves requests, and returns its term.
+    pub(crate) async fn leadership(&self) -> u64 {
+        let mut adverts = self.host.advert.subscribe();
+        // Cannot fail: `self` holds the sender.
+        adverts.wait_for(|it| it.leads.is_some()).await.ok().and_then(|it| it.leads).unwrap_or(0)
+    }
+
+    /// Waits until this replica does not serve requests, or serves them in a later term.
+    pub(super) async fn deposed(&self) {
+        let term = self.advert().leads;
+        let _ = self.host.advert.subscribe().wait_for(|it| it.leads.is_none() || it.leads != term).await;
+    }
+
+    /// How old this replica's copy may be. `None` if it must not answer stale reads.
+    pub(crate) fn staleness(&self) -> Option<Duration> {
+        self.replica.staleness()
+    }
+
+    /// With `stale`, reads this replica's copy without asking a quorum.
+    pub(super) async fn read(
+        &self,
+        target: ReadTarget,
+        since: Option<WaitOptions>,
+        stale: bool,
+    ) -> Result<ReadResult, StoreError> {
+        if let Some(since) = since {
+            self.wait(&target, since).await;
+            // The wait has ended early, and must continue at the next leader.
+            if !self.is_leading() {
+                return Err(StoreError::NotLeader);
+            }
+        }
+        let read = |contents: Contents| lock(&self.host.indexes).read(contents.store(), &target);
+        if stale {
+            let contents = self.replica.contents().await.filter(|_| self.staleness().is_some());
+            return contents.map(read).ok_or(StoreError::NotLeader);
+        }
+        Ok(self.replica.read(|contents| std::future::ready(read(contents))).await?)
+    }
+
+    /// Waits until a target has changed, the deadline has passed, or this replica no longer leads.
+    pub(super) async fn wait(&self, target: &ReadTarget, since: WaitOptions) {
+        let changed = async {
+            while let Some(contents) = self.replica.contents().await {
+                // The client's index is from another store, or from a state that was lost in a recovery.
+                let is_foreign = since.index > contents.store().index() || contents.has_skipped(since.index);
+                if is_foreign || index_of(contents.store(), target) > since.index {
+                    return;
+                }
+                let _guard = WatchGuard { indexes: &self.host.indexes, target };
+                // The future receives notifications from now on, not only once it is polled.
+                let changed = lock(&self.host.indexes).watch(target).notified_owned();
+                drop(contents);
+                changed.await;
+            }
+        };
+        tokio::select! {
+            _ = timeout_at(since.end, changed) => {}
+            () = self.deposed() => {}
+        }
+    }
+
+    pub(super) async fn transact(
+        &self,
+        operations: Vec<Operation>,
+        or_empty: &[usize],
+    ) -> Result<Outcome, StoreError> {
+        Ok(self.replica.write(|store, now| or_empty::transact(store, now, &operations, or_empty)).await?)
+    }
+
+    /// Raises the store's index to at least `index`, and returns it.
+    pub(super) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
+        let raise = |store: &mut Store, now: Time| {
+            let commit = (index > store.index()).then(|| Commit { index, changes: Vec::new() });
+            commit.iter().for_each(|commit| store.apply(now, commit.clone()));
+            (store.index(), commit)
+        };
+        Ok(self.replica.write(raise).await?)
+    }
+
+    pub(super) async fn begin(&self, session: Session) -> Result<(), StoreError> {
+        let create = |store: &mut Store, now: Time| match store.create_session(now, session) {
+            Ok(commit) => (Ok(()), Some(commit)),
+            Err(failure) => (Err(StoreError::Refused(failure)), None),
+        };
+        self.replica.write(create).await?
+    }
+
+    pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
+        Ok(self.replica.renew(id).await?)
+    }
+
+    pub(super) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
+        Ok(self.replica.write(|store, now| ((), store.destroy_session(now, id))).await?)
+    }
+
+    pub(super) fn with_indexes<T>(&self, read: impl FnOnce(&Indexes) -> T) -> T {
+        read(&lock(&self.host.indexes))
+    }
+
+    pub(super) fn record_agent(&self, session: SessionId, agent: &str) {
+        // Otherwise the next renewal records it.
+        if let Some(contents) = self.replica.try_contents() {
+            lock(&self.host.indexes).record_agent(contents.store(), session, agent);
+        }
+    }
+
+    pub(super) fn metrics(&self) -> Vec<Family> {
+        let disk = DiskStats { log_bytes: self.status().disk_bytes, writes: *lock(&self.host.disk_writes) };
+        let sizes = self.replica.try_contents().map(|it| lock(&self.host.indexes).metrics(it.store(), &disk));
+        let rejected = Reading::counter(self.host.transport.rejected());
+        sizes
+            .into_iter()
+            .flatten()
+            .chain([Family::single("store.replica.rejected_messages", rejected)])
+            .collect()
+    }
+}
+
+impl Drop for Replicated {
+    fn drop(&mut self) {
+        lock(&self.running).take().iter().for_each(JoinHandle::abort);
+    }
+}
+
+/// Unregisters a blocking query when it finishes or is canceled.
+struct WatchGuard<'a> {
+    indexes: &'a Mutex<Indexes>,
+    target: &'a ReadTarget,
+}
+
+impl Drop for WatchGuard<'_> {
+    fn drop(&mut self) {
+        lock(self.indexes).unwatch(self.target);
+    }
+}

@@ -1,0 +1,137 @@
+//! Reads what replicas and spares publish, and picks the leader.
+
+use std::time::{Duration, Instant};
+
+use tidings_core::Status;
+use tidings_core::registry::REPLICA_PROPERTY;
+use tidings_replica::{Advert, Peer, Quorum};
+use tidings_tokio::Handle;
+
+/// Bytes of an advert; a larger one is ignored.
+const ADVERT_BYTES_MAX: usize = 8 << 10;
+/// How long a leader's own response counts. Gossip has caught up by then.
+pub(super) const CLAIM_TIME: Duration = Duration::from_secs(3);
+
+/// The replicated store, as far as gossip tells.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Replication {
+    /// The agents that announce the store, sorted by name. They include replaced replicas that are still down.
+    pub(crate) replicas: Vec<String>,
+    /// The live agents that have `-store=N` but no data, sorted by name.
+    pub(crate) spares: Vec<String>,
+    /// The N of `-store=N`: the lowest among the live replicas, or else among all agents.
+    pub(crate) voters: u8,
+    pub(crate) leader: Option<Leader>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Leader {
+    pub(crate) node: String,
+    pub(crate) term: u64,
+    /// `None` until its advert has arrived.
+    pub(crate) quorum: Option<Quorum>,
+}
+
+/// A replica's response that it leads a store. It arrives sooner than its advert.
+#[derive(Clone, Debug)]
+pub(crate) struct Claim {
+    pub(crate) store_id: String,
+    pub(crate) node: String,
+    pub(crate) term: u64,
+    pub(crate) at: Instant,
+}
+
+/// The other members that have `-store=N`, sorted by name. Runs in time proportional to the number of members.
+pub(super) fn peers(node: &Handle) -> Vec<Peer> {
+    let (view, registry) = (node.view(), node.registry());
+    let others = view.iter().filter(|member| member.name() != view.local_name());
+    let mut peers: Vec<Peer> = others
+        .filter_map(|member| {
+            let text = registry
+                .property(member.name(), REPLICA_PROPERTY)
+                .filter(|it| it.len() <= ADVERT_BYTES_MAX)?;
+            let advert = serde_json::from_str(text).ok()?;
+            Some(Peer { node: member.name().to_owned(), is_alive: member.status() == Status::Alive, advert })
+        })
+        .collect();
+    peers.sort_by(|a, b| a.node.cmp(&b.node));
+    peers
+}
+
+impl Replication {
+    /// The replicas: this agent, then those that are alive, then the rest.
+    pub(crate) fn live_first(&self, node: &Handle) -> Vec<String> {
+        let (view, mut replicas) = (node.view(), self.replicas.clone());
+        let is_alive = |name: &str| view.get(name).is_some_and(|it| it.status() == Status::Alive);
+        replicas.sort_by_cached_key(|name| (name != view.local_name(), !is_alive(name)));
+        replicas
+    }
+
+    /// `agents` includes this one. `store`: the ID and the replicas of the store in use, if there is one.
+    pub(super) fn new(
+        agents: &[Peer],
+        store: Option<(&str, &[String])>,
+        claim: Option<&Claim>,
+    ) -> Replication {
+        let (id, replicas) = store.unwrap_or_default();
+        let holds_store = |advert: &Advert| advert.store.as_ref().is_some_and(|store| store.id == id);
+        let alive = || agents.iter().filter(|agent| agent.is_alive);
+        let advertised =
+            alive().filter(|it| holds_store(&it.advert)).filter_map(|it| Some((it.advert.leads?, &it.node)));
+        let claimed = claim.filter(|claim| claim.store_id == id).map(|claim| (claim.term, &claim.node));
+        let leader = advertised.chain(claimed).max();
+        let advert =
+            leader.and_then(|(_, node)| agents.iter().find(|it| it.node == *node)).map(|it| &it.advert);
+        let mut spares: Vec<String> =
+            alive().filter(|it| it.advert.store.is_none()).map(|it| it.node.clone()).collect();
+        spares.sort();
+        Replication {
+            replicas: replicas.to_vec(),
+            spares,
+            voters: alive()
+                .filter(|it| holds_store(&it.advert))
+                .map(|it| it.advert.voters)
+                .min()
+                .or(agents.iter().map(|it| it.advert.voters).filter(|n| *n > 0).min())
+                .unwrap_or(0),
+            leader: leader.map(|(term, node)| Leader {
+                node: node.clone(),
+                term,
+                quorum: advert.filter(|it| it.leads == Some(term)).and_then(|it| it.quorum.clone()),
+            }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings_replica::StoreName;
+
+    use super::*;
+
+    #[test]
+    fn the_leader_is_the_live_replica_with_the_highest_term() {
+        let agent = |node: &str, is_alive, id: &str, leads| {
+            let store = Some(StoreName { id: id.into(), predecessors: Vec::new() });
+            Peer {
+                node: node.into(),
+                is_alive,
+                advert: Advert { store, leads, voters: 3, ..Advert::default() },
+            }
+        };
+        let claim =
+            |id: &str, term| Some(Claim { store_id: id.into(), node: "c".into(), term, at: Instant::now() });
+        for (agents, claim, expected) in [
+            ([agent("a", true, "1", None), agent("b", true, "1", None)], None, None),
+            ([agent("a", true, "1", Some(5)), agent("b", true, "1", Some(4))], None, Some("a")),
+            ([agent("a", false, "1", Some(5)), agent("b", true, "1", None)], None, None),
+            ([agent("a", true, "2", Some(5)), agent("b", true, "1", Some(4))], None, Some("b")),
+            ([agent("a", true, "1", Some(5)), agent("c", false, "1", None)], claim("1", 6), Some("c")),
+            ([agent("a", true, "1", Some(5)), agent("c", true, "1", None)], claim("1", 4), Some("a")),
+            ([agent("a", true, "1", Some(5)), agent("c", true, "1", None)], claim("2", 6), Some("a")),
+        ] {
+            let leader = Replication::new(&agents, Some(("1", &[])), claim.as_ref()).leader;
+            assert_eq!(leader.as_ref().map(|it| &*it.node), expected, "{agents:?} {claim:?}");
+        }
+    }
+}
