@@ -3,6 +3,9 @@
 Usage: failover.py HOST:PORT HOST:PORT - the HTTP interfaces of two agents of one cluster, one for each member. The
 members are at the addresses in the variable `ADDRESSES`, which nobody else uses. Needs `patroni[consul]`, `psycopg` and
 PostgreSQL, which does not run as root: then it runs as the user `postgres`.
+
+With `--stay` before the addresses, no member is killed. The caller instead kills other agents, and writes a line to standard
+input after each one. The leader must remain the primary.
 """
 
 import glob
@@ -21,6 +24,10 @@ import psycopg
 import yaml
 
 PATIENCE = 120
+# The shortest times that Patroni accepts.
+FASTEST = {"ttl": 20, "loop_wait": 1, "retry_timeout": 3}
+# Patroni's default timeouts, with more frequent requests.
+DEFAULT = {"ttl": 30, "loop_wait": 1, "retry_timeout": 10}
 ROOT = os.geteuid() == 0
 # Python and its packages may be where only root looks.
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "--inh-caps=+dac_read_search",
@@ -42,7 +49,7 @@ def until(what, read):
 
 
 class Member:
-    def __init__(self, name, agent, ip, port, folder, programs):
+    def __init__(self, name, agent, ip, port, folder, programs, timings):
         self.name, self.agent, self.ip, self.port = name, agent, ip, port
         access = {"superuser": {"username": "postgres", "password": "s"},
                   "replication": {"username": "replica", "password": "r"}}
@@ -52,8 +59,7 @@ class Member:
             "consul": {"host": agent, "register_service": True},
             "restapi": {"listen": f"{ip}:8008", "connect_address": f"{ip}:8008"},
             "bootstrap": {
-                # The shortest times that Patroni takes.
-                "dcs": {"ttl": 20, "loop_wait": 1, "retry_timeout": 3},
+                "dcs": timings,
                 "initdb": [{"encoding": "UTF8"}, {"locale": "C"}, "no-sync"],
                 "pg_hba": ["host all all 127.0.0.1/32 md5", "host replication replica 127.0.0.1/32 md5"],
             },
@@ -75,13 +81,15 @@ class Member:
             cwd=folder, start_new_session=True, env={**os.environ, "HOME": folder},
         )
 
-    def role(self):
-        """What its REST interface says that it is."""
+    def status(self) -> dict:
         try:
             with urllib.request.urlopen(f"http://{self.ip}:8008/patroni", timeout=5) as answer:
-                return json.load(answer)["role"]
+                return json.load(answer)
         except urllib.error.HTTPError as error:
-            return json.load(error).get("role")
+            return json.load(error)
+
+    def role(self):
+        return self.status().get("role")
 
     def query(self, text):
         where = f"host={self.ip} port={self.port} user=postgres password=s dbname=postgres connect_timeout=5"
@@ -106,7 +114,28 @@ def instances(agent, tag):
         return [entry["Service"]["Port"] for entry in json.load(answer)]
 
 
-def main(agents):
+def fail_over(leader: Member, other: Member, agent: str) -> None:
+    leader.kill()
+    until("another leader", lambda: other.role() in ("primary", "master"))
+    until("a server that can be written", lambda: other.query("INSERT INTO kept VALUES (43)"))
+    assert other.query("SELECT n FROM kept ORDER BY n") == [(42,), (43,)]
+    until("its service", lambda: other.port in instances(agent, "primary"))
+
+
+def stay(leader: Member) -> None:
+    started = leader.query("SELECT pg_postmaster_start_time()")
+    print("ready", flush=True)
+    for _ in sys.stdin:
+        killed = time.time()
+        until("the leader reaches the store again", lambda: leader.status()["dcs_last_seen"] > killed + 3)
+        leader.query("INSERT INTO kept VALUES (43)")
+        print("still primary", flush=True)
+    # A demotion restarts the server, and a promotion starts a new timeline.
+    assert leader.query("SELECT pg_postmaster_start_time()") == started
+    assert leader.status()["timeline"] == 1
+
+
+def main(agents, stays):
     programs = sorted(glob.glob("/usr/lib/postgresql/*/bin"))[-1]
     folder = tempfile.mkdtemp(dir="/tmp")
     if ROOT:
@@ -115,18 +144,17 @@ def main(agents):
     try:
         # Their sockets in the folder are told apart by the ports.
         for name, agent, ip, port in zip(["one", "two"], agents, os.environ["ADDRESSES"].split(), [5432, 5433]):
-            members.append(Member(name, agent, ip, port, folder, programs))
+            members.append(Member(name, agent, ip, port, folder, programs, DEFAULT if stays else FASTEST))
         leader = until("a leader", lambda: next((it for it in members if it.role() in ("primary", "master")), None))
         other = next(it for it in members if it is not leader)
         until("a table", lambda: leader.query("CREATE TABLE IF NOT EXISTS kept (n int)"))
         leader.query("INSERT INTO kept VALUES (42)")
         until("a replica with the row", lambda: other.query("SELECT n FROM kept") == [(42,)])
         until("services", lambda: instances(agents[0], "replica") == [other.port])
-        leader.kill()
-        until("another leader", lambda: other.role() in ("primary", "master"))
-        until("a server that can be written", lambda: other.query("INSERT INTO kept VALUES (43)"))
-        assert other.query("SELECT n FROM kept ORDER BY n") == [(42,), (43,)]
-        until("its service", lambda: other.port in instances(agents[0], "primary"))
+        if stays:
+            stay(leader)
+        else:
+            fail_over(leader, other, agents[0])
         print("done")
     except BaseException:
         for member in members:
@@ -140,4 +168,4 @@ def main(agents):
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    main(sys.argv[-2:], "--stay" in sys.argv)

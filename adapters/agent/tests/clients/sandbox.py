@@ -27,7 +27,7 @@ OFFLINE = {
     "SNOWFLAKE_DISABLE_PLATFORM_DETECTION": "true",
     "DBUS_SESSION_BUS_ADDRESS": "disabled:",
 }
-# The HTTP addresses of the agents. The first agent hosts the store.
+# The HTTP addresses of the agents. The first agent hosts the store, unless there are replicas.
 AGENTS = ["127.0.0.1:8500", "127.0.0.1:8501", "127.0.0.1:8502"]
 
 
@@ -70,6 +70,7 @@ class Cluster:
         self.tidings, self.folder, self.has_acls = tidings, folder, access is not None
         (folder / "tidings.hcl").write_text(access or "")
         self.key = subprocess.check_output([tidings, "keygen"], text=True).strip()
+        self.replicas: dict[str, subprocess.Popen[bytes]] = {}
         self.operator = self.create_token("operator", "global-management")
 
     def create_token(self, name: str, policy: str) -> str:
@@ -89,11 +90,22 @@ class Cluster:
     def start_agent(self, n: int) -> None:
         flags = [f"-node=n{n}", f"-bind=127.0.0.1:{7946 + n}", f"-rpc-addr=127.0.0.1:{7373 + n}", f"-encrypt={self.key}",
                  f"-http-addr={AGENTS[n]}", f"-dns-addr=127.0.0.1:{8600 + n}", f"-data-dir=n{n}", "-log-level=debug",
-                 "-config-file=tidings.hcl", "-retry-join=127.0.0.1:7946" if n else "-store"]
+                 "-config-file=tidings.hcl", "-retry-join=127.0.0.1:7946" if n or self.replicas else "-store"]
         process = self.spawn(f"n{n}", [self.tidings, "agent", *flags])
         if n == 0:
             self.store_host = process
         until(f"agent n{n} reaches the store", lambda: self.call("GET", "kv/none", agent=AGENTS[n])[0] == 404)
+
+    def start_replica(self, n: int) -> None:
+        """Starts an additional agent with a replica of the store. Start the first three before `start`."""
+        flags = [f"-node=r{n}", f"-bind=127.0.0.1:{7956 + n}", f"-rpc-addr=127.0.0.1:{7383 + n}", f"-encrypt={self.key}",
+                 f"-data-dir=r{n}", "-store=3", "-retry-join=127.0.0.1:7946", "-retry-interval=1s"]
+        self.replicas[f"r{n}"] = self.spawn(f"r{n}", [self.tidings, "agent", *flags])
+
+    def healthy_leader(self) -> str | None:
+        """The leader of the replicated store, if all voters are up to date."""
+        status = self.call("GET", "control/store-status")[1]
+        return status["replication"]["leader"] if status["state"] == "available" else None
 
     def spawn(self, name: str, command: list[str], variables: dict[str, str] | None = None) -> subprocess.Popen[bytes]:
         environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), **OFFLINE, **(variables or {})}

@@ -1,9 +1,12 @@
 """Two unchanged Vault servers keep their data in Tidings. The active one is killed, and the standby takes over.
 
-Usage: vault.py TIDINGS VAULT open|acl
+Usage: vault.py TIDINGS VAULT open|acl|replicated
+
+With a replicated store, each replica is first killed in turn, and the active server must stay active.
 """
 
 import sys
+import time
 
 from sandbox import AGENTS, Cluster, call, cluster, documented, until
 
@@ -38,10 +41,29 @@ class Vault:
         until(f"{self.name} has status {status}", lambda: call("GET", f"{self.addr}/v1/sys/health")[0] == status)
 
 
+def kill_each_replica(agents: Cluster, active: Vault, root: dict[str, str]) -> None:
+    remaining = list(agents.replicas)
+    while remaining:
+        leader = until("the store is healthy", agents.healthy_leader)
+        name = leader if leader in remaining else remaining[0]
+        remaining.remove(name)
+        agents.replicas[name].kill()
+        # Longer than Vault's session can last without a renewal.
+        end = time.monotonic() + 22
+        while time.monotonic() < end:
+            time.sleep(0.5)
+            assert call("GET", f"{active.addr}/v1/sys/health")[0] == 200
+            assert call("PUT", f"{active.addr}/v1/kv/{name}", {"n": 1}, root)[0] == 204
+        agents.start_replica(int(name[1:]))
+    assert agents.log(active.name).count("acquired lock, enabling active operation") == 1
+
+
 def main(tidings: str, program: str, mode: str) -> None:
     access = documented("vault-and-nomad.md", 'access {\n  policy "vault"') if mode == "acl" else None
     with cluster(tidings, access) as agents:
         token = agents.create_token("vault", "vault")
+        for number in range(3 if mode == "replicated" else 0):
+            agents.start_replica(number)
         agents.start()
 
         def ports(tag: str) -> list[int]:
@@ -57,6 +79,7 @@ def main(tidings: str, program: str, mode: str) -> None:
         assert call("PUT", f"{first.addr}/v1/kv/before", {"n": 1}, root)[0] == 204
         until("both servers are registered", lambda: (ports("active"), ports("standby")) == ([first.port], [second.port]))
 
+        kill_each_replica(agents, first, root)
         first.process.kill()
         second.wait_for_health(200)
         until("the standby serves", lambda: call("PUT", f"{second.addr}/v1/kv/after", {"n": 2}, root)[0] == 204)

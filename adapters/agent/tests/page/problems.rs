@@ -26,3 +26,27 @@ fn a_problem_of_the_store_is_listed_before_those_of_services() {
     browser.wait_for_all(".verdict .subject", &["api on alpha"]);
     assert_eq!(browser.errors(), [Value::Null; 0]);
 }
+
+#[test]
+fn the_overview_shows_the_replicas_and_how_many_the_store_can_lose() {
+    let Some(browser) = Browser::open() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let (viewer, addr) = agent(dir.path(), "viewer", &[]);
+    let join = format!("-join={}", viewer.shown::<SocketAddr>("Bind addr"));
+    let mut replicas = Vec::from(
+        ["a", "b", "c"]
+            .map(|name| agent(dir.path(), name, &["-store=3", &format!("-data-dir={name}"), &join])),
+    );
+    browser.load(&format!("http://{addr}/"));
+    for text in ["3 replicas can lose 1; a", " (leader)"] {
+        browser.wait_for(".tile", text);
+    }
+
+    replicas.pop();
+    browser.wait_for(".tile", "3 replicas can lose 0; a");
+    browser.wait_for(".verdict li", "The store is available, but only 2 of its 3 voters are up to date.");
+    replicas.pop();
+    browser.wait_for(".tile", "unavailable: no leader");
+    browser.wait_for(".verdict li", "The replicated store has no leader.");
+    assert_eq!(browser.errors(), [Value::Null; 0]);
+}

@@ -9,9 +9,11 @@
 //!
 //! Without one its test is skipped with a message; where `CI` is set it fails.
 
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
+use crate::replicated::Cluster;
 use crate::support::{Process, own_ip, skipped, start_alpha};
 
 /// The value of a variable, if there is one. Reports the skip if not.
@@ -58,10 +60,10 @@ fn path_of(script: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(script)
 }
 
-/// Runs a script that starts its own agents, without and with ACLs, in namespaces that have only a loopback interface.
-fn offline(variable: &str, script: &str) {
+/// Runs a script that starts its own agents, once in each mode, in namespaces that have only a loopback interface.
+fn offline(variable: &str, script: &str, modes: &[&str]) {
     let Some(program) = given(variable) else { return };
-    for mode in ["open", "acl"] {
+    for mode in modes {
         let mut command = Command::new("unshare");
         command.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "python3", "-B"]);
         succeeds(command.arg(path_of(script)).arg(env!("CARGO_BIN_EXE_tidings")).arg(&program).arg(mode));
@@ -92,6 +94,27 @@ fn patroni_elects_a_leader_and_fails_over() {
 }
 
 #[test]
+fn patroni_stays_primary_while_each_replica_is_killed() {
+    let Some(python) = given("TIDINGS_PATRONI") else { return };
+    let mut cluster = Cluster::of_three();
+    let (agent, mut command) = (cluster.client.http.to_string(), Command::new(python));
+    command.arg("-B").arg(path_of("failover.py")).args(["--stay", &agent, &agent]);
+    command.env("ADDRESSES", format!("{} {}", own_ip(), own_ip()));
+    // If the test fails, the script stops its servers when its standard input closes.
+    let mut script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(script.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!(lines.next().as_deref(), Some("ready"));
+    let mut remaining = vec!["a", "b", "c"];
+    while let Some(name) = cluster.kill_next(&mut remaining) {
+        writeln!(script.stdin.as_mut().unwrap(), "{name}").unwrap();
+        assert_eq!(lines.next().as_deref(), Some("still primary"));
+        cluster.agent(name).come_back();
+    }
+    assert!(script.wait().unwrap().success());
+    assert_eq!(lines.next().as_deref(), Some("done"));
+}
+
+#[test]
 #[ignore = "building the program takes minutes: `.ci/long clients` does"]
 fn crates_for_consul_run_unchanged() {
     if let Some(program) = given("TIDINGS_RUST_CLIENTS") {
@@ -102,11 +125,11 @@ fn crates_for_consul_run_unchanged() {
 #[test]
 #[ignore = "takes a minute, and needs Vault: `.ci/long clients` runs it"]
 fn real_vault_fails_over() {
-    offline("TIDINGS_VAULT", "vault.py");
+    offline("TIDINGS_VAULT", "vault.py", &["open", "acl", "replicated"]);
 }
 
 #[test]
 #[ignore = "takes a minute, and needs Nomad: `.ci/long clients` runs it"]
 fn real_nomad_deploys_a_job() {
-    offline("TIDINGS_NOMAD", "nomad.py");
+    offline("TIDINGS_NOMAD", "nomad.py", &["open", "acl"]);
 }

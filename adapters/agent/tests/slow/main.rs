@@ -11,6 +11,7 @@ mod etcd;
 mod kills;
 mod leading;
 mod moved;
+mod replicated;
 mod restarts;
 #[path = "../support/mod.rs"]
 mod support;

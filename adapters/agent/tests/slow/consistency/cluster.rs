@@ -11,11 +11,11 @@ use nix::unistd::Pid;
 
 use super::commands::Commands;
 use super::sandbox::{self, Cut};
-use super::schedule::{AGENTS, ETCD, Fault, Trouble};
+use super::schedule::{AGENTS, Backend, ETCD, Fault, Trouble};
 use super::worker::now;
 use crate::cluster::agents::Agent;
 use crate::etcd::server::Etcd;
-use crate::support::{Host, Server};
+use crate::support::{Host, Server, until};
 
 /// Seconds for which machines seem to have been running at first, and after each of their reboots.
 const UPTIMES: [u32; 2] = [2_000_000, 10];
@@ -40,7 +40,8 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts all servers.
-    pub(crate) fn start(dir: &Path, is_in_etcd: bool) -> Cluster {
+    pub(crate) fn start(dir: &Path, backend: Backend) -> Cluster {
+        let is_in_etcd = backend == Backend::Etcd;
         let names = if is_in_etcd { [AGENTS, ETCD].concat() } else { AGENTS.to_vec() };
         let mut hosts = sandbox::hosts(&names);
         let etcd = hosts.split_off(AGENTS.len());
@@ -58,6 +59,7 @@ impl Cluster {
             flags.extend(seeds.iter().enumerate().filter(|(at, _)| *at != number).map(|(_, seed)| &**seed));
             match number {
                 _ if is_in_etcd => flags.push(&in_etcd),
+                _ if backend == Backend::Replicated => flags.push("-store=3"),
                 0 => flags.push("-store"),
                 _ => {}
             }
@@ -66,7 +68,12 @@ impl Cluster {
             agent.come_back();
             agent
         });
-        let (agents, down, current) = (agents.collect(), Vec::new(), Vec::new());
+        let (agents, down, current): (Vec<Agent>, _, _) = (agents.collect(), Vec::new(), Vec::new());
+        if backend == Backend::Replicated {
+            let is_created =
+                |agent: &Agent| agent.server.output().contains("The store's voters are now a, b, c");
+            until("the replicas have created the store", || agents.iter().any(is_created));
+        }
         Cluster {
             dir: dir.to_owned(),
             agents,

@@ -1,12 +1,12 @@
-//! Keys, locks and elections under faults, in the manner of Jepsen: three agents, with a store on the disk of one of them
-//! or in an etcd of three members, are killed, paused, cut off and run out of disk, and etcd revokes live leases, while
+//! Keys, locks and elections under faults, in the manner of Jepsen: three agents, with a store on the disk of one of
+//! them, replicated across them, or in an etcd of three members, are killed, paused, cut off and run out of disk, and etcd revokes live leases, while
 //! clients write and commands contend for locks. Then what was noted is checked.
 //!
 //! | variable | value |
 //! |---|---|
 //! | `TIDINGS_FAULT_SEEDS` | `7`, or `0..20`: they decide faults and requests |
 //! | `TIDINGS_FAULT_SECS` | how long there are faults |
-//! | `TIDINGS_FAULT_STORE` | `disk` or `etcd`; both by default |
+//! | `TIDINGS_FAULT_STORE` | `disk`, `replicated` or `etcd`; all by default |
 //! | `TIDINGS_FAULTS` | these faults, as a run prints them, and no others |
 //!
 //! Not checked: transactions over keys of two [histories](clients), and what a command does that was stopped together with
@@ -38,7 +38,7 @@ use self::cluster::Cluster;
 use self::commands::{Commands, Job};
 use self::linear::{Request, Returned};
 use self::requests::LOCK_DELAY_SECS;
-use self::schedule::Fault;
+use self::schedule::{Backend, Fault};
 use self::worker::{Work, now};
 use crate::etcd::server::is_installed;
 use crate::support::skipped;
@@ -58,13 +58,18 @@ const STALL: Duration = Duration::from_millis(700);
 
 #[test]
 fn keys_and_locks_on_an_agents_disk_survive_faults() {
-    run("disk", "consistency::keys_and_locks_on_an_agents_disk_survive_faults");
+    run(Backend::Disk, "consistency::keys_and_locks_on_an_agents_disk_survive_faults");
+}
+
+#[test]
+fn keys_and_locks_in_a_replicated_store_survive_faults() {
+    run(Backend::Replicated, "consistency::keys_and_locks_in_a_replicated_store_survive_faults");
 }
 
 #[test]
 fn keys_and_locks_in_etcd_survive_faults() {
     if is_installed() {
-        run("etcd", "consistency::keys_and_locks_in_etcd_survive_faults");
+        run(Backend::Etcd, "consistency::keys_and_locks_in_etcd_survive_faults");
     }
 }
 
@@ -75,7 +80,8 @@ fn seeds() -> Range<u64> {
 }
 
 /// Runs all seeds, each within a sandbox if there can be one.
-fn run(store: &'static str, test: &str) {
+fn run(backend: Backend, test: &str) {
+    let store = backend.name();
     if env::var("TIDINGS_FAULT_STORE").is_ok_and(|only| only != store) {
         return;
     }
@@ -101,7 +107,7 @@ fn run(store: &'static str, test: &str) {
         if !sandbox::is_inside() {
             skipped("namespaces", "partitions, full disks and clock changes are left out");
         }
-        let wrong = Story::run(store, seed);
+        let wrong = Story::run(backend, seed);
         // A history of a hundred calls may be among them, which is in the file, too.
         let shown = wrong.iter().map(|wrong| wrong.chars().take(3000).collect::<String>());
         assert!(wrong.is_empty(), "seed {seed}, {store}: {}", shown.collect::<Vec<_>>().join("\n"));
@@ -134,16 +140,15 @@ struct Story {
 
 impl Story {
     /// What was wrong.
-    fn run(store: &str, seed: u64) -> Vec<String> {
+    fn run(backend: Backend, seed: u64) -> Vec<String> {
+        let store = backend.name();
         let secs = env::var("TIDINGS_FAULT_SECS").map_or(SECS, |secs| secs.parse().unwrap());
         let (dir, stalls) = (tempfile::tempdir().unwrap(), watch());
-        let cluster = Cluster::start(dir.path(), store == "etcd");
+        let cluster = Cluster::start(dir.path(), backend);
         let jobs = Job::all(cluster.etcd().as_deref());
         let names: Vec<&str> = jobs.iter().map(|job| job.name).collect();
-        let faults = env::var("TIDINGS_FAULTS").map_or_else(
-            |_| schedule::draw(seed, secs, store == "etcd", &names),
-            |text| schedule::parse(&text),
-        );
+        let faults = env::var("TIDINGS_FAULTS")
+            .map_or_else(|_| schedule::draw(seed, secs, backend, &names), |text| schedule::parse(&text));
         println!(
             "TIDINGS_FAULT_STORE={store} TIDINGS_FAULT_SEEDS={seed} TIDINGS_FAULT_SECS={secs} TIDINGS_FAULTS='{}'",
             schedule::written(&faults)

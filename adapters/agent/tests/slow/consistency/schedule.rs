@@ -32,6 +32,23 @@ pub(crate) const AGENTS: [&str; 3] = ["a", "b", "c"];
 pub(crate) const ETCD: [&str; 3] = ["x", "y", "z"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Backend {
+    Disk,
+    Replicated,
+    Etcd,
+}
+
+impl Backend {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Backend::Disk => "disk",
+            Backend::Replicated => "replicated",
+            Backend::Etcd => "etcd",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trouble {
     /// A server is killed, and started again when this ends.
     Kill,
@@ -119,8 +136,8 @@ pub(crate) fn written(faults: &[Fault]) -> String {
 
 /// One fault in two seconds, of which several last at the same time. In etcd, each job also has its leases revoked once
 /// in 25 s.
-pub(crate) fn draw(seed: u64, secs: u64, is_in_etcd: bool, jobs: &[&str]) -> Vec<Fault> {
-    let mut draw = Draw::new(seed, 5000);
+pub(crate) fn draw(seed: u64, secs: u64, backend: Backend, jobs: &[&str]) -> Vec<Fault> {
+    let (mut draw, is_in_etcd) = (Draw::new(seed, 5000), backend == Backend::Etcd);
     let servers: Vec<&str> = if is_in_etcd { [AGENTS, ETCD].concat() } else { AGENTS.to_vec() };
     let troubles: Vec<Trouble> = TROUBLES.iter().map(|it| it.1).filter(|it| *it != Trouble::Revoke).collect();
     let mut faults: Vec<Fault> = (0..secs / 2)
@@ -132,7 +149,7 @@ pub(crate) fn draw(seed: u64, secs: u64, is_in_etcd: bool, jobs: &[&str]) -> Vec
                 Trouble::Fill => AGENTS[0],
                 _ if trouble.is_with_job() => draw.pick(jobs),
                 // The first one has the store.
-                _ if !is_in_etcd && draw.one_in(3) => AGENTS[0],
+                _ if backend == Backend::Disk && draw.one_in(3) => AGENTS[0],
                 _ => draw.pick(&servers),
             };
             // Locks pass on after 20 s, and so does one whose holder stands still.
@@ -157,8 +174,8 @@ pub(crate) fn draw(seed: u64, secs: u64, is_in_etcd: bool, jobs: &[&str]) -> Vec
 
 #[test]
 fn a_schedule_can_be_run_again() {
-    let faults = draw(7, 60, false, &["lock"]);
+    let faults = draw(7, 60, Backend::Disk, &["lock"]);
     assert_eq!((faults.len(), parse(&written(&faults))), (30, faults.clone()));
-    assert_eq!(draw(7, 60, false, &["lock"]), faults);
-    assert_ne!(draw(8, 60, false, &["lock"]), faults);
+    assert_eq!(draw(7, 60, Backend::Disk, &["lock"]), faults);
+    assert_ne!(draw(8, 60, Backend::Disk, &["lock"]), faults);
 }

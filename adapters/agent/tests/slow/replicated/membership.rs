@@ -1,0 +1,156 @@
+//! A store grows from one agent to three and five, and replaces its voters.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::Value;
+use tidings_test_support::wait::{poll_within, until_async};
+
+use super::Cluster;
+use crate::cluster::agents::Agent;
+use crate::support::web::{get, send};
+use crate::support::{Host, skipped};
+
+const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/0.2.0");
+
+#[tokio::test]
+async fn a_released_directory_grows_to_three_voters_while_a_lock_is_held() {
+    let (dir, released) = (tempfile::tempdir().unwrap(), Path::new(RELEASED));
+    fs::create_dir(dir.path().join("alpha")).unwrap();
+    for file in fs::read_dir(released.join("host")).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), dir.path().join("alpha").join(file.file_name())).unwrap();
+    }
+    fs::write(dir.path().join("key.hcl"), r#"store_key = "MDEyMzQ1Njc4OWFiY2RlZg==""#).unwrap();
+    fs::write(dir.path().join("other.hcl"), r#"store_key = "ZmVkY2JhOTg3NjU0MzIxMA==""#).unwrap();
+    let access = format!("-config-file={RELEASED}/access.hcl");
+    let mut cluster = Cluster::new(dir, &[&access], "the-secret-of-the-operator");
+    cluster.start("alpha", &["-store"]);
+    cluster.status_is(0, "is available on alpha, and is not replicated");
+    let holder = cluster.hold("lock");
+    let before = cluster.call(&cluster.client, "GET", "/v1/kv/?recurse", "").await.json();
+    assert_eq!(before.as_array().unwrap().len(), 2, "the released key, and the lock: {before}");
+
+    let replica = ["-store=3", "-config-file=key.hcl"];
+    cluster.restart("alpha", &replica);
+    cluster.status_is(2, "waiting for spares: start 2 more with -store=3");
+    cluster.start("impostor", &["-store=3", "-config-file=other.hcl"]);
+    cluster.status_is(2, "the spare impostor cannot join, because it has a different store_key");
+    cluster.start("beta", &replica);
+    cluster.start("gamma", &replica);
+    cluster.status_is(0, "can lose 1 of its 3 voters");
+    assert!(!cluster.path().join("impostor/store.log").exists());
+    for name in ["alpha", "beta", "gamma"] {
+        let file = fs::read(cluster.path().join(name).join("store.log")).unwrap();
+        assert!(file.windows(8).any(|part| part == b"app/name"), "{name} has the released key");
+    }
+
+    cluster.agent("alpha").kill();
+    let queries: Value =
+        serde_json::from_slice(&fs::read(released.join("answers/queries.json")).unwrap()).unwrap();
+    for (_, agent) in cluster.replicas.iter().filter(|(name, _)| name != "alpha") {
+        assert_eq!(cluster.call(agent, "GET", "/v1/kv/?recurse", "").await.json(), before);
+        let has_queries = async || cluster.call(agent, "GET", "/v1/query", "").await.json() == queries;
+        until_async("the prepared queries are served", has_queries).await;
+        // Whichever agent a client calls, the leader applies the rules.
+        let both =
+            r#"[{"KV": {"Verb": "set", "Key": "x"}}, {"Node": {"Verb": "get", "Node": {"Node": "beta"}}}]"#;
+        assert_eq!(send(agent.http, "PUT", "/v1/txn", &[], both).await.status, 409);
+        let is_denied = async || send(agent.http, "PUT", "/v1/kv/x", &[], "1").await.status == 403;
+        until_async("an anonymous write is denied", is_denied).await;
+        assert_eq!(send(agent.http, "GET", "/v1/control/store-status", &[], "").await.status, 403);
+    }
+    assert_eq!(cluster.get("x").await, "");
+    holder.assert_uninterrupted();
+}
+
+#[tokio::test]
+async fn lost_and_damaged_voters_are_replaced_and_the_store_grows_to_five() {
+    let mut cluster = Cluster::of_three();
+    cluster.put("x", "kept").await;
+    cluster.agent("b").kill();
+    let snapshot = cluster.path().join("b/store.log");
+    let mut bytes = fs::read(&snapshot).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&snapshot, &bytes).unwrap();
+    cluster.agent("b").come_back();
+    cluster
+        .agent("b")
+        .process()
+        .wait_for("The replica's files were set aside, because store.log is damaged", 1);
+    let saved = fs::read_dir(cluster.path().join("b/set-aside")).unwrap().next().unwrap().unwrap().path();
+    assert_eq!(fs::read(saved.join("store.log")).unwrap(), bytes);
+    cluster.healthy();
+
+    cluster.start("d", &["-store=3"]);
+    cluster.status_is(0, "spare");
+    cluster.agent("a").kill();
+    let is_replaced = || match cluster.run("store status") {
+        (0, status) if !status.contains("spare") => Ok(()),
+        (_, status) => Err(status),
+    };
+    poll_within(Duration::from_secs(180), is_replaced);
+    cluster.restart("a", &["-store=5"]);
+    cluster.agent("a").process().wait_for("This replica was removed from the store, and is now a spare", 1);
+
+    cluster.start("e", &["-store=5"]);
+    for name in ["b", "c", "d"] {
+        cluster.healthy();
+        cluster.restart(name, &["-store=5"]);
+        cluster.put(name, "restarted").await;
+    }
+    cluster.status_is(0, "can lose 2 of its 5 voters");
+    ["b", "c"].iter().for_each(|name| cluster.agent(name).kill());
+    assert_eq!(cluster.get("x").await, "kept");
+}
+
+#[tokio::test]
+async fn the_store_survives_a_restart_of_all_agents_at_new_addresses() {
+    let mut cluster = Cluster::of_three();
+    cluster.put("x", "kept").await;
+    let index = cluster.call(&cluster.client, "GET", "/v1/kv/x", "").await.headers["x-consul-index"].clone();
+    cluster.replicas.iter_mut().for_each(|(_, agent)| agent.kill());
+    cluster.client.kill();
+    let mut cluster = Cluster::new(cluster.dir, &[], "");
+    ["c", "b", "a"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
+    cluster.status_is(0, "can lose 1 of its 3 voters");
+    let read = cluster.call(&cluster.client, "GET", "/v1/kv/x?raw", "").await;
+    assert_eq!((read.text(), &read.headers["x-consul-index"]), ("kept".to_owned(), &index));
+}
+
+#[tokio::test]
+#[ignore = "needs the agent of the last release: `.ci/long mixed` builds it"]
+async fn the_last_release_hands_over_its_store_and_never_serves_a_second_one() {
+    let Ok(released) = std::env::var("TIDINGS_RELEASED") else {
+        return skipped("released-agent", "TIDINGS_RELEASED does not name the agent of the last release");
+    };
+    let mut cluster = Cluster::new(tempfile::tempdir().unwrap(), &[], "");
+    let (dir, join) = (cluster.path().to_owned(), format!("-join={}", cluster.client.gossip));
+    let start_released = |name: &str, flags: &[&str]| {
+        let mut agent = Agent::of_program(&released, Host::own(), &dir, name, &[flags, &[&join]].concat());
+        agent.come_back();
+        agent
+    };
+    let mut host = start_released("a", &["-store"]);
+    cluster.put("x", "kept").await;
+    let holder = cluster.hold("lock");
+    host.stop("TERM");
+    ["a", "b", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
+    cluster.healthy();
+    cluster.agent("a").kill();
+    assert_eq!(cluster.get("x").await, "kept");
+    holder.assert_uninterrupted();
+
+    let snapshot = fs::read(dir.join("a/store.log")).unwrap();
+    let flags = ["agent", "-node=a", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-data-dir=a", "-store"];
+    assert_eq!(
+        Command::new(&released).args(flags).current_dir(&dir).output().unwrap().status.code(),
+        Some(1)
+    );
+    assert_eq!(fs::read(dir.join("a/store.log")).unwrap(), snapshot);
+    for (name, flags) in [("old-client", &[][..]), ("old-host", &["-store"])] {
+        let agent = start_released(name, flags);
+        until_async("it refuses requests", async || get(agent.http, "/v1/kv/x").await.status == 500).await;
+    }
+}
