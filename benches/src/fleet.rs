@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 use tidings_client::Client;
 use tokio::task::JoinSet;
 
@@ -141,6 +141,22 @@ impl Process {
             .map_err(|error| format!("cannot start {}: {error}", command.get_program().display()))
     }
 
+    /// Sends it a signal.
+    ///
+    /// # Errors
+    /// It has exited.
+    pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
+        kill_process(Pid::from_child(&self.0), signal)
+            .map_err(|error| format!("cannot signal {}: {error}", self.0.id()))
+    }
+
+    /// Kills it, and waits until it has exited.
+    pub fn kill(&mut self) {
+        // It may have ended by itself.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+
     /// Its CPU time and memory.
     ///
     /// # Errors
@@ -153,9 +169,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        self.kill();
     }
 }
 

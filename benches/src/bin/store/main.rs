@@ -1,22 +1,24 @@
-//! `store [SECONDS] [--consul PATH] [--etcd PATH]`: KV throughput on the store host and through another agent, next to a
-//! follower of three Consul servers and a follower of three etcd members.
+//! `store [SECONDS [FAILOVERS]] [--consul PATH] [--etcd PATH]`: compares the single and the replicated store with three
+//! Consul servers and three etcd members. It measures idle cost, throughput, and the pause in writes when the leader is lost.
 //!
 //! Each client has a persistent connection and its own key, whose value of 100 bytes changes with every write. All
-//! clusters run at the same time and write to the same disk. The measurements take turns, SECONDS (default 2) each, and
-//! the table shows the median of three rounds.
+//! clusters run at the same time and write to the same disk. The throughput measurements take turns, SECONDS (default 2)
+//! each, and the table shows the median of three rounds. Each kind of failover happens FAILOVERS times (default 5).
+//!
+//! `store --soak MINUTES` instead checks that load, snapshots and the largest restore cause no election.
 
+mod client;
 mod clusters;
+mod failover;
+mod soak;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use clusters::{Endpoint, Target};
+use clusters::{Cluster, Target};
+use rustix::process::Signal;
 use tidings_benches::fleet::{self, Directory, Failure, Options, Spread};
-use tidings_benches::web::Connection;
-use tidings_net::etcd::messages::{PutRequest, RangeRequest, RangeResponse};
-use tidings_net::etcd::{Client, EtcdConfig, EtcdSettings, RetryPolicy};
-use tokio::task::JoinSet;
 
 const ROUNDS: usize = 3;
 /// The name of a row, its number of clients, and whether they write. Writes come first, so that reads find their keys.
@@ -26,29 +28,79 @@ const ROWS: [(&str, usize, bool); 4] = [
     ("Consistent reads, 1 client", 1, false),
     ("Consistent reads, 64 clients", 64, false),
 ];
+const SIGNALS: [(&str, Signal); 3] =
+    [("SIGKILL", Signal::KILL), ("SIGSTOP", Signal::STOP), ("SIGTERM", Signal::TERM)];
+const IDLE_TIME: Duration = Duration::from_secs(30);
 
 fn main() -> ExitCode {
     let mut words: Vec<String> = std::env::args().skip(1).collect();
-    let mut path = |flag: &str| {
+    let mut value = |flag: &str| {
         let at = words.windows(2).position(|pair| pair[0] == flag)?;
-        words.drain(at..at + 2).next_back().map(PathBuf::from)
+        words.drain(at..at + 2).next_back()
     };
-    let (consul, etcd) = (path("--consul"), path("--etcd"));
-    fleet::measure_with(words, Duration::from_secs(900), &[2], |options| compare(options, consul, etcd))
+    let (consul, etcd, soak) =
+        (value("--consul").map(PathBuf::from), value("--etcd").map(PathBuf::from), value("--soak"));
+    fleet::measure_with(words, Duration::from_secs(6 * 3600), &[2, 5], async |options| {
+        let dir = Directory::new("store")?;
+        let Some(minutes) = soak else { return compare(&options, dir.path(), consul, etcd).await };
+        let minutes: u8 = minutes.parse().map_err(|_| "--soak needs a number of minutes, up to 255")?;
+        soak::run(&options, dir.path(), Duration::from_secs(60) * minutes.into()).await
+    })
 }
 
-async fn compare(options: Options, consul: Option<PathBuf>, etcd: Option<PathBuf>) -> Result<(), Failure> {
-    let span = Duration::from_secs(options.numbers[0].clamp(1, 10) as u64);
-    let dir = Directory::new("store")?;
-    let (_agents, mut targets) = clusters::tidings(&options, dir.path()).await?;
-    let mut servers = Vec::new();
-    if let Some(program) = consul {
-        targets.push(clusters::consul(&program, dir.path(), &mut servers).await?);
+async fn compare(
+    options: &Options,
+    dir: &Path,
+    consul: Option<PathBuf>,
+    etcd: Option<PathBuf>,
+) -> Result<(), Failure> {
+    let (_agents, mut targets) = clusters::single(options, dir).await?;
+    let mut clusters = vec![clusters::tidings(options, dir)?];
+    clusters.extend(consul.map(|program| clusters::consul(&program, dir)).transpose()?);
+    clusters.extend(etcd.map(|program| clusters::etcd(&program, dir)).transpose()?);
+    for cluster in &clusters {
+        targets.push(cluster.target().await?);
     }
-    if let Some(program) = etcd {
-        targets.push(clusters::etcd(&program, dir.path(), &mut servers).await?);
+    idle(&clusters).await?;
+    throughput(&targets, Duration::from_secs(options.numbers[0].clamp(1, 10) as u64)).await?;
+    for (name, signal) in SIGNALS.into_iter().filter(|_| options.numbers[1] > 0) {
+        println!("Pause in writes after {name} to the leader");
+        for cluster in &mut clusters {
+            let mut pauses = Vec::new();
+            for _ in 0..options.numbers[1].min(20) {
+                pauses.push(failover::pause(cluster, signal).await?);
+            }
+            println!("  {}: {}", cluster.version, Spread::of(pauses));
+        }
     }
-    for (column, Target { name, .. }) in ('A'..).zip(&targets) {
+    Ok(())
+}
+
+/// Prints the average of each cluster's servers, before they have any data.
+async fn idle(clusters: &[Cluster]) -> Result<(), Failure> {
+    let total = |cluster: &Cluster| {
+        let mut all = cluster.servers.iter().map(|server| server.process.usage());
+        all.try_fold((Duration::ZERO, 0), |(cpu, resident), usage| {
+            usage.map(|it| (cpu + it.cpu, resident + it.resident))
+        })
+    };
+    let before: Vec<_> = clusters.iter().map(total).collect::<Result<_, _>>()?;
+    tokio::time::sleep(IDLE_TIME).await;
+    println!("An idle server");
+    for (cluster, (cpu_before, _)) in clusters.iter().zip(before) {
+        let (cpu, resident) = total(cluster)?;
+        let percent = (cpu - cpu_before).div_duration_f64(IDLE_TIME) * 100.0 / 3.0;
+        println!(
+            "  {}: {:.1} MiB resident, {percent:.2}% of a core",
+            cluster.version,
+            resident as f64 / f64::from(3 << 20)
+        );
+    }
+    Ok(())
+}
+
+async fn throughput(targets: &[Target], span: Duration) -> Result<(), Failure> {
+    for (column, Target { name, .. }) in ('A'..).zip(targets) {
         println!("{column}: {name}");
     }
     let heading: String = ('A'..).take(targets.len()).map(|column| format!("{column:>9}")).collect();
@@ -57,7 +109,7 @@ async fn compare(options: Options, consul: Option<PathBuf>, etcd: Option<PathBuf
         let mut rates = vec![Vec::new(); targets.len()];
         for _ in 0..ROUNDS {
             for (target, rates) in targets.iter().zip(&mut rates) {
-                let rate = rate(target.endpoint, clients, writes, span).await;
+                let rate = client::rate(target.endpoint, clients, writes, span).await;
                 rates.push(rate.map_err(|error| format!("{}: {error}", target.name))?);
             }
         }
@@ -66,84 +118,4 @@ async fn compare(options: Options, consul: Option<PathBuf>, etcd: Option<PathBuf
         println!("{what:<30}{cells}");
     }
     Ok(())
-}
-
-async fn rate(endpoint: Endpoint, clients: usize, writes: bool, span: Duration) -> Result<u64, Failure> {
-    let mut connected = Vec::new();
-    for number in 0..clients {
-        let mut client = KvClient::connect(endpoint, number).await?;
-        // Outside the measured time, because etcd's client connects at its first request.
-        client.write(0).await?;
-        connected.push(client);
-    }
-    let (start, mut running) = (Instant::now(), JoinSet::new());
-    for mut client in connected {
-        running.spawn(async move {
-            let mut count = 0;
-            while start.elapsed() < span {
-                count += 1;
-                if writes { client.write(count).await? } else { client.read().await? }
-            }
-            Ok::<u64, Failure>(count)
-        });
-    }
-    let count: u64 = running.join_all().await.into_iter().sum::<Result<_, _>>()?;
-    Ok((count as f64 / start.elapsed().as_secs_f64()) as u64)
-}
-
-/// A client and its key.
-enum KvClient {
-    Http(Connection, String),
-    Etcd(Client, String),
-}
-
-impl KvClient {
-    async fn connect(endpoint: Endpoint, number: usize) -> Result<KvClient, Failure> {
-        Ok(match endpoint {
-            Endpoint::Http(addr) => {
-                let connection = Connection::open(addr, number).await.map_err(|error| error.to_string())?;
-                KvClient::Http(connection, format!("/v1/kv/bench/{number}"))
-            }
-            Endpoint::Etcd(addr) => {
-                let config = EtcdConfig::new(&format!("etcd://{addr}"), &EtcdSettings::default())?;
-                KvClient::Etcd(Client::new(config, |_| {}), format!("bench/{number}"))
-            }
-        })
-    }
-
-    async fn write(&mut self, count: u64) -> Result<(), Failure> {
-        let value = format!("{count:0100}");
-        match self {
-            KvClient::Http(connection, path) => call(connection, "PUT", path, &value).await,
-            KvClient::Etcd(client, key) => {
-                let put = PutRequest { key: key.clone().into(), value: value.into(), lease: 0 };
-                client
-                    .unary("/etcdserverpb.KV/Put", &put, RetryPolicy::Once)
-                    .await
-                    .map_err(|error| error.to_string())
-            }
-        }
-    }
-
-    async fn read(&mut self) -> Result<(), Failure> {
-        match self {
-            KvClient::Http(connection, path) => {
-                call(connection, "GET", &format!("{path}?consistent"), "").await
-            }
-            KvClient::Etcd(client, key) => {
-                let range = RangeRequest { key: key.clone().into(), ..RangeRequest::default() };
-                let found =
-                    client.unary::<RangeResponse>("/etcdserverpb.KV/Range", &range, RetryPolicy::Once).await;
-                let found = found.map_err(|error| error.to_string())?;
-                if found.kvs.is_empty() { Err(format!("{key} was not found")) } else { Ok(()) }
-            }
-        }
-    }
-}
-
-async fn call(connection: &mut Connection, method: &str, path: &str, body: &str) -> Result<(), Failure> {
-    match connection.call(method, path, body).await.map_err(|error| error.to_string())?.status {
-        200 => Ok(()),
-        status => Err(format!("{method} {path} failed with status {status}")),
-    }
 }
