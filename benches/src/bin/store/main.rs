@@ -19,6 +19,7 @@ use std::time::Duration;
 use clusters::{Cluster, Target};
 use rustix::process::Signal;
 use tidings_benches::fleet::{self, Directory, Failure, Options, Spread};
+use tidings_benches::usage::Usage;
 
 const ROUNDS: usize = 3;
 /// The name of a row, its number of clients, and whether they write. Writes come first, so that reads find their keys.
@@ -80,20 +81,24 @@ async fn compare(
 async fn idle(clusters: &[Cluster]) -> Result<(), Failure> {
     let total = |cluster: &Cluster| {
         let mut all = cluster.servers.iter().map(|server| server.process.usage());
-        all.try_fold((Duration::ZERO, 0), |(cpu, resident), usage| {
-            usage.map(|it| (cpu + it.cpu, resident + it.resident))
+        all.try_fold(Usage::default(), |sum, usage| {
+            usage.map(|it| Usage {
+                cpu: sum.cpu + it.cpu,
+                resident: sum.resident + it.resident,
+                anonymous: sum.anonymous + it.anonymous,
+            })
         })
     };
     let before: Vec<_> = clusters.iter().map(total).collect::<Result<_, _>>()?;
     tokio::time::sleep(IDLE_TIME).await;
     println!("An idle server");
-    for (cluster, (cpu_before, _)) in clusters.iter().zip(before) {
-        let (cpu, resident) = total(cluster)?;
-        let percent = (cpu - cpu_before).div_duration_f64(IDLE_TIME) * 100.0 / 3.0;
+    for (cluster, before) in clusters.iter().zip(before) {
+        let Usage { cpu, resident, anonymous } = total(cluster)?;
+        let percent = (cpu - before.cpu).div_duration_f64(IDLE_TIME) * 100.0 / 3.0;
+        let [resident, private] = [resident, anonymous].map(|bytes| bytes as f64 / f64::from(3 << 20));
         println!(
-            "  {}: {:.1} MiB resident, {percent:.2}% of a core",
-            cluster.version,
-            resident as f64 / f64::from(3 << 20)
+            "  {}: {resident:.1} MiB resident, {private:.1} MiB private, {percent:.2}% of a core",
+            cluster.version
         );
     }
     Ok(())
