@@ -246,7 +246,8 @@ impl Handle {
         self.send_request(RequestCommand::Ask { member: member.into(), body: body.into(), within }).await
     }
 
-    /// As [`ask_member`](Self::ask_member), but the member may be this node, which must then respond `within` that time.
+    /// As [`ask_member`](Self::ask_member), but the member may be this node, which must then respond `within` that
+    /// time.
     #[doc(hidden)]
     pub async fn ask_any_member(
         &self,

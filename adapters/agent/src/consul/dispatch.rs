@@ -200,8 +200,8 @@ async fn route(api: &ConsulApi, request: Request, origin: Origin) -> Response {
     authorize_and_serve(api, endpoint, &mut request).await
 }
 
-/// Serves a client of a replica or spare. Leadership can move at any moment, so a request that this agent could not execute
-/// is routed again.
+/// Serves a client of a replica or spare. Leadership can move at any moment, so a request that this agent could not
+/// execute is routed again.
 async fn serve_at_replica(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
     let is_for_leader = endpoint.stored && !txn::uses_catalog(&request);
     let (wait_end, mut until) = (wait_options(&request).map(|it| it.end), Instant::now() + ACCEPT_TIMEOUT);

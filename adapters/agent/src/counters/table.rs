@@ -71,19 +71,25 @@ const SECTIONS: &[(&str, &[Row])] = &[
             "Agents that host the KV store on disk. An on-disk store works only if this value is exactly 1. The value \
              is 0 when the store is in etcd. A replicated store counts as one host"),
         ("store.hosts.failed", Gauge, "agents",
-            "Agents that host the KV store and are marked as failed. The value is 1 while a replicated store has no leader"),
+            "Agents that host the KV store and are marked as failed. The value is 1 while a replicated store has no \
+             leader"),
         ("store.host.info", Gauge, "none",
-            "Always 1. The label `node` names a store host, or the leader of a replicated store. Reported only if the cluster has a store host"),
+            "Always 1. The label `node` names a store host, or the leader of a replicated store. Reported only if \
+             the cluster has a store host"),
         ("store.keys", Gauge, "keys",
-            "Keys in the store, including internal records such as prepared queries. Reported only by the store host and by replicas"),
+            "Keys in the store, including internal records such as prepared queries. Reported only by the store \
+             host and by replicas"),
         ("store.sessions", Gauge, "sessions", "Sessions in the store. Reported only by the store host and by replicas"),
         ("store.blocking_queries", Gauge, "queries",
-            "Blocking queries that are waiting in the store, from all agents. Reported only by the store host and by replicas"),
+            "Blocking queries that are waiting in the store, from all agents. Reported only by the store host and \
+             by replicas"),
         ("store.data.bytes", Gauge, "bytes",
             "Total size of the keys and values in the store. Reported only by the store host and by replicas"),
-        ("store.log.bytes", Gauge, "bytes", "Size of the store's log on disk. Reported only by the store host and by replicas"),
+        ("store.log.bytes", Gauge, "bytes",
+            "Size of the store's log on disk. Reported only by the store host and by replicas"),
         ("store.disk_write.seconds", Histogram, "seconds",
-            "Time to write a batch of changes to the store's log and flush it to disk. Reported only by the store host and by replicas"),
+            "Time to write a batch of changes to the store's log and flush it to disk. Reported only by the store \
+             host and by replicas"),
         ("store.request.seconds", Histogram, "seconds",
             "Time that this agent's clients waited for a KV, session or transaction request, including the round trip to \
              the store. The label `op` is `read` or `write`. Blocking queries are not included"),
@@ -94,12 +100,14 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("store.leader.term", Gauge, "none",
             "The leader's term, which grows with each election, or 0 if there is no leader. Reported only if the store is \
              replicated"),
-        ("store.voters.wanted", Gauge, "replicas", "Voters that the store should have. Reported only if the store is replicated"),
+        ("store.voters.wanted", Gauge, "replicas",
+            "Voters that the store should have. Reported only if the store is replicated"),
         ("store.voters.current", Gauge, "replicas",
             "Voters that respond to the leader and are up to date, or 0 if there is no leader. Reported only if the store is \
              replicated"),
         ("store.failure_tolerance", Gauge, "replicas",
-            "Voters that can still fail before the store becomes unavailable. Reported only if the store is replicated"),
+            "Voters that can still fail before the store becomes unavailable. Reported only if the store is \
+             replicated"),
         ("store.spares", Gauge, "agents",
             "Live agents that can replace a voter. Reported only if the store is replicated"),
         ("store.replica.current", Gauge, "none",

@@ -1,7 +1,7 @@
 //! `tidings store recover`: turns one replica into a single store (`adapters/agent/docs/replicated-store.md#recovery`).
 //!
-//! Renaming the new `store.log` into place is the step that takes effect. After a crash before it, the directory holds the
-//! same replica as before, and the command can run again.
+//! Renaming the new `store.log` into place is the step that takes effect. After a crash before it, the directory holds
+//! the same replica as before, and the command can run again.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};

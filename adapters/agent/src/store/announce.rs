@@ -1,8 +1,8 @@
 //! The agent that hosts the store announces it as an instance in the catalog.
 //!
 //! The instance is reserved (`registry.reserved`), and counts only as an agent's record about itself. A failed agent still
-//! announces its store; one that has left does not. All replicas of a store announce the same ID. `tracker` decides which
-//! announced store is used.
+//! announces its store; one that has left does not. All replicas of a store announce the same ID. `tracker` decides
+//! which announced store is used.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! The backends of the key-value store: this host, replicas, or etcd. All apply the rules of `tidings_core::store`. A new
-//! backend is a variant of `StoreBackend`. The stores for registrations and elections are in
+//! The backends of the key-value store: this host, replicas, or etcd. All apply the rules of `tidings_core::store`. A
+//! new backend is a variant of `StoreBackend`. The stores for registrations and elections are in
 //! `tidings_client::discovery::store`.
 //!
 //! | file | purpose |

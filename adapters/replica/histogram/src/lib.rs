@@ -1,8 +1,8 @@
 //! Histograms that record nothing. The workspace patches them in for the `base2histogram` crate.
 //!
-//! `openraft` always collects statistics about itself, although Tidings does not enable the feature that reads them. The
-//! real crate computes 26 MiB of lookup tables for its first histogram, which is twice the rest of an idle replica. This
-//! crate has only the items that `openraft` needs to compile.
+//! `openraft` always collects statistics about itself, although Tidings does not enable the feature that reads them.
+//! The real crate computes 26 MiB of lookup tables for its first histogram, which is twice the rest of an idle replica.
+//! This crate has only the items that `openraft` needs to compile.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -9,7 +9,8 @@ use tokio::time::{sleep, timeout};
 use crate::client::KvClient;
 use crate::clusters::Cluster;
 
-/// The client gives up on a write after this time and reconnects, since etcd and Consul would hold it for several seconds.
+/// The client gives up on a write after this time and reconnects, since etcd and Consul would hold it for several
+/// seconds.
 const PATIENCE: Duration = Duration::from_millis(200);
 /// The signal is sent after this time. Writes continue for as long after it, and until one has succeeded.
 const MARGIN: Duration = Duration::from_secs(1);

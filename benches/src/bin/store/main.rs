@@ -1,9 +1,10 @@
 //! `store [SECONDS [FAILOVERS]] [--consul PATH] [--etcd PATH]`: compares the single and the replicated store with three
-//! Consul servers and three etcd members. It measures idle cost, throughput, and the pause in writes when the leader is lost.
+//! Consul servers and three etcd members. It measures idle cost, throughput, and the pause in writes when the leader is
+//! lost.
 //!
 //! Each client has a persistent connection and its own key, whose value of 100 bytes changes with every write. All
-//! clusters run at the same time and write to the same disk. The throughput measurements take turns, SECONDS (default 2)
-//! each, and the table shows the median of three rounds. Each kind of failover happens FAILOVERS times (default 5).
+//! clusters run at the same time and write to the same disk. The throughput measurements take turns, SECONDS (default
+//! 2) each, and the table shows the median of three rounds. Each kind of failover happens FAILOVERS times (default 5).
 //!
 //! `store --soak MINUTES` instead checks that load, snapshots and the largest restore cause no election.
 

@@ -85,8 +85,8 @@ impl Backup {
         current.or(position.ok().map(|at| &self.entries[at])).cloned()
     }
 
-    /// Restores keys and prepared queries in one commit, unless there is nothing to do. `version` becomes the version of
-    /// the queries.
+    /// Restores keys and prepared queries in one commit, unless there is nothing to do. `version` becomes the version
+    /// of the queries.
     pub(super) fn restore_into(
         mut self,
         store: &mut Store,

@@ -1,6 +1,7 @@
 //! An agent's channel to the store host. One task opens it, sends the requests and hands out the responses.
 //!
-//! Replicas use the same channels between each other. The channel opens with the first request, and closes when it has been idle for a while.
+//! Replicas use the same channels between each other. The channel opens with the first request, and closes when it has
+//! been idle for a while.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -342,8 +343,8 @@ impl Task {
     }
 }
 
-/// Returns once another replica than `host` leads, after `host` has had time to send its last responses. A leader that is
-/// frozen or cut off does not close its streams.
+/// Returns once another replica than `host` leads, after `host` has had time to send its last responses. A leader that
+/// is frozen or cut off does not close its streams.
 pub(super) async fn replaced(tracker: &StoreTracker, host: &str) -> RequestError {
     let is_replaced =
         |it: &Option<Location>| it.as_ref().and_then(Location::leader).is_some_and(|it| it != host);

@@ -26,8 +26,8 @@ const SET_ASIDE_MAX: usize = 3;
 /// A large file is synced in steps of this size. One long sync would also stall the syncs of the log.
 const SYNC_BYTES: usize = 8 << 20;
 
-/// Each file has a fair lock, which a blocking task holds until it is done. Operations therefore keep their order, even if
-/// their futures are dropped.
+/// Each file has a fair lock, which a blocking task holds until it is done. Operations therefore keep their order, even
+/// if their futures are dropped.
 pub(crate) struct ReplicaFiles {
     dir: Arc<Directory>,
     store: Arc<Mutex<Option<AppendFile>>>,

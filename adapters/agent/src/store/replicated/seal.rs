@@ -1,8 +1,8 @@
 //! Encrypts and authenticates messages between replicas with `store_key`.
 //!
-//! A sealed message is its AES-256-GCM ciphertext, the tag, and a random salt of 16 bytes. Its key is the HMAC-SHA256 of
-//! its purpose and its salt, so each key is used once and the nonce can be constant. The purpose of a response includes
-//! the salt of its request, so a recorded response never answers another request.
+//! A sealed message is its AES-256-GCM ciphertext, the tag, and a random salt of 16 bytes. Its key is the HMAC-SHA256
+//! of its purpose and its salt, so each key is used once and the nonce can be constant. The purpose of a response
+//! includes the salt of its request, so a recorded response never answers another request.
 
 use std::{fmt, io};
 

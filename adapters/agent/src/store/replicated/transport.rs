@@ -1,7 +1,8 @@
 //! Carries messages between replicas over the gossip port.
 //!
-//! A replica has two channels to each of the others, one for heartbeats and votes and one for log entries. They have the
-//! [frames](crate::store::forward::frames) of the channels that carry clients' requests. A snapshot has a dedicated stream.
+//! A replica has two channels to each of the others, one for heartbeats and votes and one for log entries. They have
+//! the [frames](crate::store::forward::frames) of the channels that carry clients' requests. A snapshot has a dedicated
+//! stream.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -115,9 +115,8 @@ impl Memory {
         used.is_some_and(|used| cluster.stores.iter().any(|it| it.id == used.id))
     }
 
-    /// Removes every store that this agent or a peer remembers on `host`, unless a live agent serves it, or it has other
-    /// replicas. Returns whether
-    /// there was one.
+    /// Removes every store that this agent or a peer remembers on `host`, unless a live agent serves it, or it has
+    /// other replicas. Returns whether there was one.
     pub(super) fn remove_stores_on(&mut self, host: &str, cluster: &Cluster) -> bool {
         let removed = self.removals(cluster);
         let remembered = cluster.votes(&removed).map(|it| it.1).chain(&self.used);

@@ -1,6 +1,6 @@
 //! Keys, locks and elections under faults, in the manner of Jepsen: three agents, with a store on the disk of one of
-//! them, replicated across them, or in an etcd of three members, are killed, paused, cut off and run out of disk, and etcd revokes live leases, while
-//! clients write and commands contend for locks. Then what was noted is checked.
+//! them, replicated across them, or in an etcd of three members, are killed, paused, cut off and run out of disk, and
+//! etcd revokes live leases, while clients write and commands contend for locks. Then what was noted is checked.
 //!
 //! | variable | value |
 //! |---|---|

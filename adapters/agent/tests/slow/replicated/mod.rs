@@ -107,8 +107,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until the store is healthy, and kills one of the `remaining` replicas. It prefers the leader, so that there are
-    /// as many failovers as possible.
+    /// Waits until the store is healthy, and kills one of the `remaining` replicas. It prefers the leader, so that
+    /// there are as many failovers as possible.
     pub(crate) fn kill_next(&mut self, remaining: &mut Vec<&'static str>) -> Option<&'static str> {
         let leader = self.healthy();
         let next = remaining.iter().position(|it| *it == leader).or(remaining.len().checked_sub(1))?;
