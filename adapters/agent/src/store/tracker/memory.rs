@@ -70,6 +70,12 @@ impl Memory {
         {
             self.forget(id, *last);
         }
+        // A replicated store stays in use while its replicas are removed one by one. Removing the last one removes it.
+        if let Some(used) = &mut self.used
+            && let Some(store) = cluster.stores.iter().find(|it| it.id == used.id && !it.replicas.is_empty())
+        {
+            used.host.clone_from(&store.host);
+        }
         // A stopped host serves nothing, so it does not compete with the agent to which its store was moved.
         let running: Vec<&Announcement> = cluster.stores.iter().filter(|it| it.stopped.is_none()).collect();
         let store = match running[..] {
@@ -95,9 +101,7 @@ impl Memory {
             Some(previous_host) if store.is_live() => Decision::Replaced { by: store, previous_host },
             Some(previous_host) => Decision::Missing(previous_host),
             None => {
-                // A replicated store stays in use while its replicas are removed one by one.
-                let is_used = self.used.as_ref().is_some_and(|used| used.id == store.id);
-                if store.is_live() || is_used && !store.replicas.is_empty() {
+                if store.is_live() {
                     let after_removal = removed.get(&store.id).map_or(1, |last| last.saturating_add(1));
                     let term = self.last_term(cluster, &store.id).max(after_removal);
                     self.used = Some(UsedStore { id: store.id.clone(), host: store.host.clone(), term });
@@ -290,6 +294,19 @@ mod tests {
         let last = [replicated(Status::Failed, &["h"])];
         assert_eq!(decide(&mut memory, &last, &[]), "use h");
         assert!(memory.remove_stores_on("h", &cluster(&last, &[])));
+    }
+
+    #[test]
+    fn removing_each_lost_replica_makes_way_for_a_restored_store() {
+        let mut memory = using("1", "a");
+        for hosts in [&["a", "b", "c"][..], &["b", "c"], &["c"]] {
+            let replicas = hosts.iter().map(|host| (*host).to_owned()).collect();
+            let stores =
+                [Announcement { status: Status::Failed, replicas, ..live("1", hosts[0]) }, live("2", "n")];
+            assert_eq!(decide(&mut memory, &stores, &[]), format!("{} and n", hosts.join(" and ")));
+            assert_eq!(memory.remove_stores_on(hosts[0], &cluster(&stores, &[])), hosts.len() == 1);
+        }
+        assert_eq!(decide(&mut memory, &[live("2", "n")], &[]), "use n");
     }
 
     #[test]

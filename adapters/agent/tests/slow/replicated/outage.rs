@@ -91,3 +91,23 @@ async fn without_a_quorum_only_stale_reads_work_until_a_survivor_is_recovered() 
     cluster.status_is(0, "can lose 1 of its 3 voters");
     assert_eq!(cluster.get("x").await, "kept");
 }
+
+#[tokio::test]
+async fn a_backup_takes_the_place_of_a_store_that_has_lost_all_replicas() {
+    let mut cluster = Cluster::of_three();
+    cluster.put("x", "kept").await;
+    until_async("the backup is saved", async || cluster.run("backup saved").0 == 0).await;
+    ["a", "b", "c"].iter().for_each(|name| cluster.agent(name).kill());
+    assert_eq!(cluster.run("restore -data-dir=d saved").0, 0);
+    cluster.start("d", &["-store"]);
+    cluster.status_is(1, "more than one store");
+    until_async("the replicas have failed", async || {
+        cluster.run("members -status=failed").1.lines().count() == 3
+    })
+    .await;
+    for name in ["a", "b", "c"] {
+        assert_eq!(cluster.run(&format!("force-leave {name}")).0, 0);
+    }
+    cluster.status_is(0, "is available on d");
+    assert_eq!(cluster.get("x").await, "kept");
+}
