@@ -57,6 +57,18 @@ fn hosts_that_start_before_their_network_become_one_cluster() {
 }
 
 #[test]
+fn a_host_that_was_cut_off_gets_the_events_it_missed() {
+    for seed in 0..10 {
+        let mut cluster = Cluster::lan(3).seed(seed).start();
+        seek(&mut cluster, 2, &addresses(&[0, 1]));
+        cluster.run(secs(5)).partition(&[2]).run(secs(40));
+        cluster.event(0, "deploy", b"v2");
+        cluster.run(secs(20)).heal().run(secs(60));
+        assert_eq!(cluster.user_events(2, "deploy").len(), 1, "seed {seed}");
+    }
+}
+
+#[test]
 fn hosts_that_start_one_after_another_become_one_cluster() {
     let orders: [[HostId; 4]; 4] = [[0, 1, 2, 3], [3, 2, 1, 0], [2, 0, 3, 1], [1, 3, 0, 2]];
     for order in orders {

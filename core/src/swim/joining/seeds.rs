@@ -14,6 +14,7 @@ use crate::context::Context;
 use crate::event::{Event, SeedsTried};
 use crate::swim::Swim;
 use crate::swim::joining::join_table::{JoinOutcome, JoinRequest, OldEvents};
+use crate::swim::table::member::Status;
 use crate::timers::Tick;
 use crate::trie::Record as _;
 
@@ -81,8 +82,9 @@ impl Swim {
             return;
         };
         let addresses = search.seeds.addresses.clone();
-        // Two parts of a cluster exchange all events, as after a partition.
-        let old_events = match (search.seeds.replay, has_peers) {
+        // Two parts of a cluster exchange all events. A node whose peers have all failed is such a part, too.
+        let is_member = has_peers || self.members.with_status(Status::Failed) > 0;
+        let old_events = match (search.seeds.replay, is_member) {
             (true, _) => OldEvents::Deliver,
             (false, true) => OldEvents::SkipIfNew,
             (false, false) => OldEvents::Skip,
