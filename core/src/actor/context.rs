@@ -1,6 +1,7 @@
 //! What an actor can see and do.
 
 use alloc::collections::BTreeMap;
+use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
@@ -8,7 +9,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::effects::{ActorOutput, Callback, Effects};
-use super::{Actor, CallId, PersistError, Timer};
+use super::{Actor, ActorTrace, CallId, PersistError, Timer};
 use crate::command::{Command, Token};
 use crate::node::Node;
 use crate::requests::{RequestCommand, RequestId};
@@ -38,10 +39,41 @@ impl<'a, A: Actor> Context<'a, A> {
         self.node
     }
 
+    /// The name of the member that this actor runs on.
+    #[must_use]
+    pub fn name(&self) -> &'a str {
+        self.node.members().local_name()
+    }
+
     /// The members as this one knows them now.
     #[must_use]
     pub const fn members(&self) -> &'a View {
         self.node.members()
+    }
+
+    /// The value of a member's property, as far as it has been replicated to this member. To set a property of this
+    /// member, pass [`Command::SetProperty`] to [`command`](Self::command).
+    #[must_use]
+    pub fn property(&self, member: &str, key: &str) -> Option<&'a str> {
+        self.node.registry.as_ref()?.property(member, key)
+    }
+
+    /// The keys and values of all properties of a member, sorted by key.
+    pub fn properties(&self, member: &str) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, A> {
+        self.node
+            .registry
+            .as_ref()
+            .map(|registry| registry.properties(member))
+            .unwrap_or_default()
+            .into_iter()
+    }
+
+    /// Writes a log line, such as `cx.log(format_args!("took over {key}"))`.
+    ///
+    /// The simulator shows the line in its timeline. In production, the `tracing` feature of the driver reports it as
+    /// an event at the `INFO` level. Without that feature, the message is dropped before it is formatted.
+    pub fn log(&mut self, message: impl fmt::Display) {
+        self.effects.tracer.record(|| ActorTrace::Log(message.to_string()));
     }
 
     /// The next random number. It derives from the node's RNG seed, and does not affect what the node draws.
@@ -106,12 +138,21 @@ impl<'a, A: Actor> Context<'a, A> {
     /// # Errors
     /// [`PersistError`], and nothing has changed.
     pub fn persist(&mut self, key: &[u8], value: impl Into<Bytes>) -> Result<(), PersistError> {
-        self.effects.storage.put(key, value.into())
+        let value = value.into();
+        self.effects.storage.put(key, value.clone())?;
+        self.effects
+            .tracer
+            .record(|| ActorTrace::Write { key: Bytes::copy_from_slice(key), value: Some(value) });
+        Ok(())
     }
 
     /// Deletes a value, if there is one, with the guarantees of [`persist`](Self::persist).
     pub fn delete(&mut self, key: &[u8]) {
-        self.effects.storage.delete(key);
+        if self.effects.storage.delete(key) {
+            self.effects
+                .tracer
+                .record(|| ActorTrace::Write { key: Bytes::copy_from_slice(key), value: None });
+        }
     }
 }
 

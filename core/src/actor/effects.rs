@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::storage::Storage;
 use super::timers::Timers;
+use super::trace::Tracer;
 use super::{Actor, CallId};
 use crate::command::{Command, Token};
 use crate::requests::RequestCommand;
@@ -58,6 +59,7 @@ pub(super) struct Effects<A: Actor> {
     pub(super) callbacks: BTreeMap<Token, Callback>,
     pub(super) timers: Timers,
     pub(super) storage: Storage,
+    pub(super) tracer: Tracer,
     /// Derived from the node's seed at the first draw.
     pub(super) rng: Option<Rng>,
     tokens_issued: u64,
@@ -70,6 +72,7 @@ impl<A: Actor> Effects<A> {
             callbacks: BTreeMap::new(),
             timers: Timers::default(),
             storage: Storage::default(),
+            tracer: Tracer::default(),
             rng: None,
             tokens_issued: 0,
         }

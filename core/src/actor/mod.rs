@@ -17,6 +17,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod trace;
 
 use core::fmt::Debug;
 
@@ -28,6 +29,7 @@ pub use self::effects::ActorOutput;
 pub use self::runner::{ActorRunner, RESPONSE_MAX};
 pub use self::storage::{PersistError, STORAGE_MAX, StorageError};
 pub use self::timers::Timer;
+pub use self::trace::ActorTrace;
 #[doc(no_inline)]
 pub use crate::command::{Command, CommandError, Reply, Token};
 #[doc(no_inline)]
@@ -70,8 +72,8 @@ pub trait Actor: Sized + Send + 'static {
         cx.reject(id, "its actor accepts no requests");
     }
 
-    /// The outcome of a [`Context::request`], once for each. After [`RequestError::AnswerLost`] the request may have been
-    /// carried out; after any other error it was not.
+    /// The outcome of a [`Context::request`], once for each. Before you retry a failed request, check
+    /// [`RequestError::may_have_executed`].
     fn on_response(
         &mut self,
         cx: &mut Context<'_, Self>,

@@ -6,11 +6,11 @@ use alloc::string::String;
 use core::fmt;
 use core::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
 use super::effects::{ActorOutput, Callback, Effects, is_actor_token};
 use super::storage::{Storage, StorageError};
-use super::{Actor, CallId, Context};
+use super::{Actor, ActorTrace, CallId, Context};
 use crate::command::{CommandError, Reply, Token};
 use crate::event::Event;
 use crate::node::Node;
@@ -75,6 +75,17 @@ impl<A: Actor> ActorRunner<A> {
         Ok(())
     }
 
+    /// Starts recording the actor's log lines, timers, writes and responses. From now on, the driver must call
+    /// [`poll_trace`](Self::poll_trace) after each input until it returns `None`.
+    pub fn enable_trace(&mut self) {
+        self.effects.tracer.enable();
+    }
+
+    /// The oldest recorded step. Unlike outputs, steps do not wait for the disk.
+    pub fn poll_trace(&mut self) -> Option<ActorTrace> {
+        self.effects.tracer.poll()
+    }
+
     /// The actor, to be read.
     #[must_use]
     pub const fn actor(&self) -> &A {
@@ -99,6 +110,7 @@ impl<A: Actor> ActorRunner<A> {
         {
             self.timers_run += 1;
             self.effects.timers.cancel(timer);
+            self.effects.tracer.record(|| ActorTrace::Timer(timer));
             self.run(now, node, |actor, cx| actor.on_timer(cx, timer));
         }
     }
@@ -142,7 +154,7 @@ impl<A: Actor> ActorRunner<A> {
                     Err(CommandError::Request(error)) => error.clone(),
                     _ => unreachable!("a request starts, or fails with a `RequestError`"),
                 };
-                self.run(now, node, |actor, cx| actor.on_response(cx, token, Err(error)));
+                self.deliver_response(now, node, token, Err(error));
             }
             None => {}
         }
@@ -177,9 +189,7 @@ impl<A: Actor> ActorRunner<A> {
             (RequestEvent::Failed(error), Some(_)) => Err(error.clone()),
         };
         if let Some(SentRequest { token, response, .. }) = self.requests.remove(&id) {
-            self.run(now, node, |actor, cx| {
-                actor.on_response(cx, token, outcome.map(|()| response.freeze()))
-            });
+            self.deliver_response(now, node, token, outcome.map(|()| response.freeze()));
         }
         true
     }
@@ -211,6 +221,17 @@ impl<A: Actor> ActorRunner<A> {
         let timer =
             self.effects.timers.first().map(|(at, _)| if at <= self.now && is_paused { resume } else { at });
         timer.into_iter().chain(self.effects.ready().map(|_| resume)).min()
+    }
+
+    fn deliver_response(
+        &mut self,
+        now: Time,
+        node: &Node,
+        request: Token,
+        result: Result<Bytes, RequestError>,
+    ) {
+        self.effects.tracer.record(|| ActorTrace::Response { request, result: result.clone() });
+        self.run(now, node, |actor, cx| actor.on_response(cx, request, result));
     }
 
     fn advance(&mut self, now: Time) {

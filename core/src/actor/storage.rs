@@ -149,11 +149,12 @@ impl Storage {
         Ok(())
     }
 
-    pub(super) fn delete(&mut self, key: &[u8]) {
-        if let Some(old) = self.entries.remove(key) {
-            self.bytes -= key.len() + old.len();
-            self.record(Entry::Delete { key });
-        }
+    /// Returns whether the key existed.
+    pub(super) fn delete(&mut self, key: &[u8]) -> bool {
+        let Some(old) = self.entries.remove(key) else { return false };
+        self.bytes -= key.len() + old.len();
+        self.record(Entry::Delete { key });
+        true
     }
 
     /// Adds a change to the next write. Compaction also bounds what waits for a slow disk.

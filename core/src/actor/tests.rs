@@ -379,3 +379,54 @@ fn format_1_is_written_and_read() {
 fn the_readme_shows_the_example_as_it_is_tested() {
     assert!(include_str!("../../README.md").contains(include_str!("../../examples/actors/hits.rs")));
 }
+
+#[test]
+fn an_actor_reads_its_name_and_the_properties() {
+    let mut driver = Driver::new();
+    for (key, value) in [("zone", Some("b")), ("gone", Some("1")), ("load", Some("0.7")), ("gone", None)] {
+        let command = Command::SetProperty { key: key.into(), value: value.map(Into::into) };
+        driver.call(|cx| cx.command(command));
+    }
+    driver.call(|cx| {
+        let me = cx.name();
+        assert_eq!((me, cx.property(me, "load"), cx.property(me, "gone")), ("a", Some("0.7"), None));
+        assert_eq!(cx.properties(me).collect::<Vec<_>>(), [("load", "0.7"), ("zone", "b")]);
+        assert_eq!((cx.property("b", "load"), cx.properties("b").count()), (None, 0));
+        // The results borrow the node, so the actor can act while it holds them.
+        for (key, value) in cx.properties(me) {
+            cx.persist(key.as_bytes(), value.to_string()).unwrap();
+        }
+    });
+}
+
+#[test]
+fn steps_are_traced_only_on_request_and_do_not_wait_for_the_disk() {
+    struct Unprintable;
+    impl fmt::Display for Unprintable {
+        fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
+            panic!("the message was formatted")
+        }
+    }
+    let mut driver = Driver::new();
+    driver.call(|cx| cx.log(Unprintable));
+    assert_eq!(driver.runner.poll_trace(), None);
+
+    driver.runner.enable_trace();
+    let request = driver.call(|cx| cx.request("a", "echo", SECOND));
+    driver.call(|cx| {
+        cx.persist(b"k", "v").unwrap();
+        cx.log(format_args!("{} keys", cx.storage().len()));
+        cx.delete(b"k");
+        cx.delete(b"missing");
+        cx.set_timer(Timer(1), SECOND);
+    });
+    driver.run(SECOND);
+    let expected = [
+        ActorTrace::Response { request, result: Ok("echo".into()) },
+        ActorTrace::Write { key: "k".into(), value: Some("v".into()) },
+        ActorTrace::Log("1 keys".into()),
+        ActorTrace::Write { key: "k".into(), value: None },
+        ActorTrace::Timer(Timer(1)),
+    ];
+    assert_eq!(std::iter::from_fn(|| driver.runner.poll_trace()).collect::<Vec<_>>(), expected);
+}

@@ -3,11 +3,13 @@
 //! A property is an instance on the node [`NODE`], with its key as the ID and its value as the only meta data. That node
 //! has no node record, so no catalog shows it, not even that of a release without properties.
 
+use alloc::vec::Vec;
+
 use super::command::RegistryError;
 use super::encoding::{ID_MAX, RECORD_MAX};
 use super::journal::Waiter;
 use super::limits::at_most;
-use super::record::{Body, Key, Kind, Record};
+use super::record::{Body, Key, Kind, LentKey, Record};
 use super::service::{Service, Text};
 use super::state::Registry;
 use crate::command::Token;
@@ -65,7 +67,25 @@ pub(super) fn value(record: &Record) -> Option<&Text> {
     record.service()?.meta.first().map(|(_, value)| value).filter(|_| record.key().is_property())
 }
 
+/// The key of the record that holds a member's property.
+pub(super) const fn record_key<'a>(member: &'a str, key: &'a str) -> LentKey<'a> {
+    LentKey { owner: member, node: NODE, kind: Kind::Service, id: key }
+}
+
 impl Registry {
+    pub(crate) fn property(&self, member: &str, key: &str) -> Option<&str> {
+        value(self.table.find(record_key(member, key))?).map(|value| &**value)
+    }
+
+    /// The keys and values of a member's properties, sorted by key.
+    pub(crate) fn properties(&self, member: &str) -> Vec<(&str, &str)> {
+        let records = self.table.of_owner(member);
+        let mut all: Vec<_> =
+            records.filter_map(|record| Some((&*record.key().id, &**value(record)?))).collect();
+        all.sort_unstable();
+        all
+    }
+
     /// Sets a property of this member, or deletes it.
     pub(crate) fn set_property(&mut self, cx: &mut Context, token: Token, key: &str, value: Option<&str>) {
         let result = self.write_property(cx, key, value);

@@ -222,7 +222,7 @@ impl Table {
     }
 
     /// The records of an owner.
-    pub(crate) fn of_owner<'a>(&'a self, owner: &'a str) -> impl Iterator<Item = &'a Record> {
+    pub(crate) fn of_owner(&self, owner: &str) -> impl Iterator<Item = &Record> {
         self.position(owner).filter(move |record| *record.key().owner == *owner)
     }
 

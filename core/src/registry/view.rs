@@ -1,7 +1,7 @@
 //! The records that a node's registry holds at one moment, for readers.
 
 use super::properties;
-use super::record::{Key, Kind, LentKey, Record};
+use super::record::{Key, Record};
 use crate::trie::Trie;
 
 /// What a node's registry holds at one moment: cheap to clone; a clone never changes.
@@ -24,7 +24,7 @@ impl RegistryView {
     /// The value of a member's [property](crate::Command::SetProperty). Those of a failed member stay until it is reaped.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&str> {
-        let key = LentKey { owner: member, node: properties::NODE, kind: Kind::Service, id: key };
+        let key = properties::record_key(member, key);
         let record = self.records.get_by(key.hash(self.seed), |record| record.lent().cmp(&key))?;
         properties::value(record).map(|value| &**value)
     }

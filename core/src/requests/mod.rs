@@ -52,6 +52,15 @@ pub struct RequestId {
     turn: u32,
 }
 
+impl RequestId {
+    /// The stream that carries the request. The simulator uses it to match a request with its sender.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn stream(self) -> StreamId {
+        self.stream
+    }
+}
+
 /// What an application does about requests, sent as [`Command::Request`](crate::Command::Request). All but
 /// [`Ask`](Self::Ask) and [`Send`](Self::Send) are answered by [`Reply::Done`](crate::Reply::Done), also where the request is over.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,6 +190,18 @@ pub enum RequestError {
         /// What has happened.
         reason: String,
     },
+}
+
+impl RequestError {
+    /// Whether the receiver may have executed the request. If so, a retry may execute it twice. If not, a retry is
+    /// safe.
+    #[must_use]
+    pub const fn may_have_executed(&self) -> bool {
+        match self {
+            Self::AnswerLost { .. } => true,
+            Self::Off | Self::TooLarge { .. } | Self::NotReached { .. } | Self::Refused { .. } => false,
+        }
+    }
 }
 
 fn emit(cx: &mut Context, id: RequestId, event: RequestEvent) {

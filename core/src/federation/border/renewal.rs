@@ -68,9 +68,7 @@ impl Border {
                 Duration::ZERO,
                 true,
             ),
-            Err(error) => {
-                failure(error.to_string(), SILENCE_MAX, matches!(error, RequestError::AnswerLost { .. }))
-            }
+            Err(error) => failure(error.to_string(), SILENCE_MAX, error.may_have_executed()),
         };
         self.stats.failures += 1;
         self.on_failure(now, id, failure);
