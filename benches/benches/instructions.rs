@@ -37,6 +37,9 @@ fn warm(members: usize, mut packets: Vec<Packet>, handled: usize) -> Prepared {
     for (from, packet) in packets.drain(..handled) {
         bench.datagram(from, &packet);
     }
+    // glibc sorts the blocks that the setup has freed during the next large allocations, 10,000 at a time. That work
+    // belongs to the setup.
+    drop(black_box([(); 8].map(|()| Vec::<u8>::with_capacity(32 << 10))));
     (bench, packets)
 }
 

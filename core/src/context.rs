@@ -75,14 +75,15 @@ impl Context {
         }
     }
 
+    #[inline]
     pub(crate) fn poll_output(&mut self) -> Option<Output> {
-        let output = self.outputs.pop_front();
-        match &output {
+        // Looking before popping lets the output move straight to the caller.
+        match self.outputs.front() {
             Some(Output::Event(Event::Refused(_))) => self.refusals_queued -= 1,
             None if self.outputs.capacity() > 64 => self.outputs = VecDeque::new(),
             _ => {}
         }
-        output
+        self.outputs.pop_front()
     }
 
     pub(crate) fn event(&mut self, event: Event) {

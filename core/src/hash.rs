@@ -21,10 +21,8 @@ pub(crate) fn bytes(seed: u64, input: &[u8]) -> u64 {
         state.absorb(u64::from_le_bytes(word));
     }
     // The last word: what is left over, and the length's lowest byte on top.
-    let mut last = [0; 8];
-    last[..rest.len()].copy_from_slice(rest);
-    last[7] = input.len() as u8;
-    state.absorb(u64::from_le_bytes(last));
+    let last = rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
+    state.absorb(last | (input.len() as u64) << 56);
     state.finish()
 }
 

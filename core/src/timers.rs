@@ -223,6 +223,11 @@ impl Timers {
         self.indexes.contains_key(key)
     }
 
+    /// Whether any keyed deadline is set. Checking this first saves building and hashing a key.
+    pub(crate) const fn has_keys(&self) -> bool {
+        !self.heap.is_empty()
+    }
+
     /// Drops a deadline; does nothing if it is not set.
     pub(crate) fn cancel(&mut self, key: &Key) {
         let Some(index) = self.indexes.remove(key) else { return };

@@ -155,14 +155,25 @@ impl View {
 
     /// Inserts a member, and returns the one that it replaces. An equal member changes nothing.
     pub(crate) fn upsert(&mut self, member: Member, pool: Option<&mut Pool<Member>>) -> Option<Member> {
+        let old = self.stored(&member).cloned();
+        self.replace(old.as_ref(), member, pool);
+        old
+    }
+
+    /// The stored version of a member. Unlike [`find`](Self::find), it does not hash the name.
+    pub(crate) fn stored(&self, member: &Member) -> Option<&Member> {
+        self.members.get(member.hash, member.name())
+    }
+
+    /// Inserts a member whose stored version is `old`.
+    pub(crate) fn replace(&mut self, old: Option<&Member>, member: Member, pool: Option<&mut Pool<Member>>) {
         debug_assert_eq!(member.hash, self.hash_of(member.name()), "the hash of another seed");
         self.known += usize::from(known(&member));
         self.on_rings += u32::from(member.is_on_rings());
         self.with_fast_detection += u32::from(member.has_fast_detection());
         self.census.add(&member);
-        let old = self.members.upsert(member, pool);
-        self.uncount(old.as_ref());
-        old
+        self.members.replace(old, member, pool);
+        self.uncount(old);
     }
 
     pub(crate) fn remove(&mut self, name: &str, pool: Option<&mut Pool<Member>>) -> Option<Member> {

@@ -175,6 +175,7 @@ impl Node {
     }
 
     /// The next thing to do; `None`: nothing until the next input.
+    #[inline]
     pub fn poll_output(&mut self) -> Option<Output> {
         self.cx.poll_output()
     }

@@ -4,7 +4,8 @@ use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::mem::{swap, take};
+use core::mem::swap;
+use core::ptr::from_ref;
 
 use crate::config::Config;
 use crate::error::Misuse;
@@ -61,16 +62,22 @@ impl ViewPool {
         self.len() == 0
     }
 
+    #[inline]
     fn shared(&mut self) -> &mut Shared {
-        self.0.get_or_insert_with(|| {
-            Box::new(Shared {
-                settings: Vec::new(),
-                outputs: VecDeque::new(),
-                members: Some(Box::default()),
-                records: Some(Pool::new()),
-                states: Some(Box::default()),
-                scratch: Some(Box::new(Scratch::shared())),
-            })
+        self.0.get_or_insert_with(Shared::new)
+    }
+}
+
+impl Shared {
+    #[cold]
+    fn new() -> Box<Shared> {
+        Box::new(Shared {
+            settings: Vec::new(),
+            outputs: VecDeque::new(),
+            members: Some(Box::default()),
+            records: Some(Pool::new()),
+            states: Some(Box::default()),
+            scratch: Some(Box::new(Scratch::shared())),
         })
     }
 }
@@ -101,15 +108,34 @@ impl Node {
     /// Like [`poll_output`](Self::poll_output), after
     /// [`handle_input_with`](Self::handle_input_with): when nothing is left, the memory of the outputs
     /// goes to `pool`, for the next node.
+    #[inline]
     pub fn poll_output_with(&mut self, pool: &mut ViewPool) -> Option<Output> {
-        let output = self.poll_output();
-        if output.is_none() && self.cx.outputs.capacity() > 0 {
-            let (own, shared) = (take(&mut self.cx.outputs), pool.shared());
-            if own.capacity() > shared.outputs.capacity() {
-                shared.outputs = own;
-            }
+        if !self.cx.outputs.is_empty() {
+            return self.poll_output();
         }
-        output
+        // Polling an empty queue frees it if it has grown large.
+        let none = self.poll_output();
+        let shared = &mut pool.shared().outputs;
+        if self.cx.outputs.capacity() > shared.capacity() {
+            swap(&mut self.cx.outputs, shared);
+        }
+        if self.cx.outputs.capacity() > 0 {
+            self.cx.outputs = VecDeque::new();
+        }
+        none
+    }
+
+    /// Visits the address and size of each allocation that most inputs read. A simulator with many nodes prefetches them.
+    #[doc(hidden)]
+    #[inline]
+    pub fn hot_allocations(&self, mut visit: impl FnMut(*const u8, usize)) {
+        visit(self.swim.me.as_ptr(), self.swim.me.len());
+        if let Some(neighbor) = self.swim.members.cached_neighbor() {
+            visit(from_ref(neighbor).cast(), size_of_val(neighbor));
+        }
+        if let Some(client) = &self.serf.coordinates {
+            client.hot_allocations(visit);
+        }
     }
 
     /// Shares the memory of the settings with nodes of `pool` that differ only in name, address and tags. It changes no

@@ -94,7 +94,9 @@ impl<R: Record> Subtree<R> {
             Node::Inner(inner) => inner.apply(depth, edit, change, pool.as_deref_mut()),
         }
         self.sum = sum;
-        pool::add(pool, depth, self);
+        if pool.is_some() {
+            pool::add(pool, depth, self);
+        }
     }
 
     /// Replaces nodes with their equals from the pool, and adds the remaining nodes to the pool.

@@ -134,15 +134,21 @@ impl<R: Record> Trie<R> {
     ///
     /// Inserting a record equal to the existing one changes nothing and copies nothing.
     pub fn upsert(&mut self, record: R, pool: Option<&mut Pool<R>>) -> Option<R> {
-        let old = self.get(record.hash(), record.key());
-        if old == Some(&record) {
-            return Some(record);
-        }
-        let before = old.map_or(Summary::ZERO, Summary::of);
-        let old = old.cloned();
-        let change = Summary::of(&record).minus(before);
-        self.root.apply(0, Edit::Put(record), change, pool);
+        let old = self.get(record.hash(), record.key()).cloned();
+        self.replace(old.as_ref(), record, pool);
         old
+    }
+
+    /// Like [`upsert`](Self::upsert), for a caller that has already looked up the record's key and found `old`.
+    pub(crate) fn replace(&mut self, old: Option<&R>, record: R, pool: Option<&mut Pool<R>>) {
+        debug_assert!(
+            old == self.get(record.hash(), record.key()),
+            "the record has changed since the lookup"
+        );
+        if old != Some(&record) {
+            let change = Summary::of(&record).minus(old.map_or(Summary::ZERO, Summary::of));
+            self.root.apply(0, Edit::Put(record), change, pool);
+        }
     }
 
     /// Removes and returns a record, given its key and the key's hash.

@@ -186,7 +186,18 @@ fn search_by<R: Record>(
     hash: u64,
     compare: impl Fn(&R::Key) -> Ordering,
 ) -> Result<usize, usize> {
-    records.binary_search_by(|record| record.hash().cmp(&hash).then_with(|| compare(record.key())))
+    // Hashes nearly always differ, so searching by the hash alone leaves at most one key to compare.
+    let first = records.partition_point(|record| record.hash() < hash);
+    let same_hash = records[first..].iter().take_while(|record| record.hash() == hash);
+    let mut index = first;
+    for record in same_hash {
+        match compare(record.key()) {
+            Ordering::Less => index += 1,
+            Ordering::Equal => return Ok(index),
+            Ordering::Greater => break,
+        }
+    }
+    Err(index)
 }
 
 impl<R> Subtree<R> {

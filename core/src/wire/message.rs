@@ -209,6 +209,7 @@ pub(super) fn need_ip(ip: Option<IpAddr>) -> Result<IpAddr, Malformed> {
     ip.ok_or(Malformed::Address)
 }
 
+#[inline]
 pub(super) fn write_ip<B: BufMut>(w: &mut Writer<'_, B>, ip: IpAddr) {
     match ip {
         IpAddr::V4(ip) => w.bytes(&ip.octets()),

@@ -50,6 +50,14 @@ impl Client {
         self.own.as_ref().map_or_else(Coordinate::new, |own| own.coordinate)
     }
 
+    /// See [`Node::hot_allocations`](crate::Node::hot_allocations).
+    #[inline]
+    pub(crate) fn hot_allocations(&self, mut visit: impl FnMut(*const u8, usize)) {
+        if let Some(own) = self.own.as_deref() {
+            visit(core::ptr::from_ref(own).cast(), size_of_val(own));
+        }
+    }
+
     pub(crate) fn peers_len(&self) -> usize {
         self.peers.len()
     }

@@ -110,29 +110,31 @@ impl Swim {
     }
 
     fn accept_alive(&mut self, cx: &mut Context, claim: &AliveClaim<'_>, known: Option<Member>) {
-        let remembered = known.clone().or_else(|| self.members.get(claim.name).cloned());
+        let forgotten = if known.is_none() { self.members.get(claim.name).cloned() } else { None };
+        let remembered = known.as_ref().or(forgotten.as_ref());
         let meta = if known.is_some() && bug!(cx, DropsTags) { &[] } else { claim.meta };
-        let identity = AliveClaim { meta, ..*claim }.identity(remembered.as_ref());
+        let identity = AliveClaim { meta, ..*claim }.identity(remembered);
         let before = known.as_ref().map(|member| member.state);
         let moved = known.as_ref().is_some_and(|member| member.identity.addr != identity.addr);
         let meta_changed = known.as_ref().is_some_and(|member| member.identity.meta != identity.meta);
         let member = Member {
-            hash: self.members.hash(claim.name),
+            hash: remembered.map_or_else(|| self.members.hash(claim.name), |member| member.hash),
             identity,
-            status: remembered.as_ref().map_or(Status::None, |member| member.status),
-            status_ltime: remembered.as_ref().map_or_else(Default::default, |member| member.status_ltime),
+            status: remembered.map_or(Status::None, |member| member.status),
+            status_ltime: remembered.map_or_else(Default::default, |member| member.status_ltime),
             incarnation: claim.incarnation,
             state: State::Alive,
         };
         let name = member.identity.name.clone();
         self.own_failures.on_other_member(cx);
-        if let Some(before) = &remembered {
+        if let Some(before) = remembered {
             self.notify_of_failure(cx, before, claim);
         }
         self.end_suspicion(cx, &name);
         set_restarting(cx, &name, claim.is_restarting);
-        self.change(cx, member, before, &name);
-        self.gossip_alive(cx, &name, None);
+        self.members.replace(remembered, member.clone());
+        trace_change(cx, &member, before, &name);
+        self.gossip_alive(cx, &member, None);
         match before {
             None | Some(State::Dead | State::Left | State::Forgotten) => {
                 let departed_since = self.members.departed(&name).map(|departed| departed.since);
@@ -350,9 +352,9 @@ impl Swim {
         let Some(member) = self.own_record() else { return };
         self.end_suspicion(cx, &me);
         let before = member.state;
-        let incarnation = self.incarnation;
-        self.change(cx, Member { incarnation, state: State::Alive, ..member }, Some(before), &me);
-        self.gossip_alive(cx, &me, waiter);
+        let member = Member { incarnation: self.incarnation, state: State::Alive, ..member };
+        self.change(cx, member.clone(), Some(before), &me);
+        self.gossip_alive(cx, &member, waiter);
     }
 
     fn end_suspicion(&mut self, cx: &mut Context, name: &str) {
@@ -363,12 +365,8 @@ impl Swim {
 
     /// Writes a member whose state or incarnation changed.
     fn change(&mut self, cx: &mut Context, member: Member, before: Option<State>, from: &Name) {
-        let (name, after, incarnation) = (member.identity.name.clone(), member.state, member.incarnation);
+        trace_change(cx, &member, before, from);
         self.members.put(member);
-        if before != Some(after) {
-            let from = from.clone();
-            cx.trace(|| Decision::State { member: name, before, after, incarnation, from });
-        }
     }
 
     /// A name as the table shares it, or a new one.
@@ -384,10 +382,9 @@ impl Swim {
     }
 
     /// Gossips a member's alive message.
-    fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
-        let Some(member) = self.record_to_gossip(name) else { return };
-        let bytes = self.alive(cx, &member);
-        self.broadcast_member(cx, &member, name, bytes, waiter);
+    fn gossip_alive(&mut self, cx: &mut Context, member: &Member, waiter: Option<Waiter>) {
+        let bytes = self.alive(cx, member);
+        self.broadcast_member(cx, member, member.name(), bytes, waiter);
     }
 
     /// The alive message of a member.
@@ -434,6 +431,19 @@ impl Swim {
             Accuse::Dead => Dead { node, from, incarnation }.encode(out),
         });
         self.broadcast_member(cx, &member, from, bytes, waiter);
+    }
+}
+
+fn trace_change(cx: &mut Context, member: &Member, before: Option<State>, from: &Name) {
+    let (after, incarnation) = (member.state, member.incarnation);
+    if before != Some(after) {
+        cx.trace(|| Decision::State {
+            member: member.identity.name.clone(),
+            before,
+            after,
+            incarnation,
+            from: from.clone(),
+        });
     }
 }
 

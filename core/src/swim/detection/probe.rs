@@ -216,8 +216,7 @@ impl Swim {
             let is_answered = !matches!(result, ProbeResult::Failed { .. });
             self.probing.history.record(cx.now, cx.config.probe.interval, is_answered);
         }
-        let (target, seq) = (probe.target.name.clone(), probe.seq);
-        cx.trace(|| Decision::ProbeEnded { target, seq, result });
+        cx.trace(|| Decision::ProbeEnded { target: probe.target.name.clone(), seq: probe.seq, result });
     }
 
     /// An ack arrived over TCP, for the running probe or a diagnostic probe.

@@ -26,15 +26,15 @@ impl Swim {
 
 /// Whether the member has announced a restart, and has not come back yet.
 pub(crate) fn is_restarting(cx: &Context, name: &Name) -> bool {
-    cx.timers.is_set(&Key::Restart(name.clone()))
+    cx.timers.has_keys() && cx.timers.is_set(&Key::Restart(name.clone()))
 }
 
 /// Records an announcement, or its end.
 pub(crate) fn set_restarting(cx: &mut Context, name: &Name, is_restarting: bool) {
-    let key = Key::Restart(name.clone());
+    let key = || Key::Restart(name.clone());
     if is_restarting {
-        cx.timers.set(key, cx.now + EXEMPT_TIME);
-    } else {
-        cx.timers.cancel(&key);
+        cx.timers.set(key(), cx.now + EXEMPT_TIME);
+    } else if cx.timers.has_keys() {
+        cx.timers.cancel(&key());
     }
 }

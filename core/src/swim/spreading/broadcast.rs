@@ -9,11 +9,8 @@ use crate::context::Context;
 use crate::swim::Swim;
 use crate::swim::detection::suspicion::Suspicion;
 use crate::swim::spreading::gossip::{Class, Waiter};
-use crate::swim::spreading::rings::{
-    GossipUpdate, Id, Priority, id_of_member, id_of_message, id_of_suspicion,
-};
-use crate::swim::table::member::{Incarnation, Member, State};
-use crate::swim::table::members::Name;
+use crate::swim::spreading::rings::{GossipUpdate, Id, MemberIds, Priority, id_of_message};
+use crate::swim::table::member::{Member, State};
 use crate::timers::Tick;
 use crate::trace::Cause;
 
@@ -61,10 +58,11 @@ impl Swim {
         let name = &identity.name;
         let queued = !self.retire_queue(cx);
         if cx.config.gossip.rings {
-            self.supersede(cx, name, state, incarnation);
+            let ids = MemberIds::new(name);
+            self.supersede(cx, member, ids);
             let id = match state {
-                State::Suspect => id_of_suspicion(name, incarnation, from),
-                _ => id_of_member(name, state, incarnation),
+                State::Suspect => ids.suspicion(incarnation, from),
+                _ => ids.update(state, incarnation),
             };
             let (topic, depth_max) = (Some(identity.ring_hash), cx.config.members.max);
             let since = self.suspicions.get(name).map(Suspicion::start);
@@ -109,8 +107,9 @@ impl Swim {
 
     /// Marks superseded updates as seen, so that they are not requested: suspicions after a death or enough
     /// confirmations, accusations after their refutation.
-    fn supersede(&mut self, cx: &mut Context, name: &Name, state: State, incarnation: Incarnation) {
-        let (states, incarnation) = match state {
+    fn supersede(&mut self, cx: &mut Context, member: &Member, ids: MemberIds) {
+        let (name, incarnation) = (member.name(), member.incarnation);
+        let (states, incarnation) = match member.state {
             State::Alive => (&[State::Suspect, State::Dead][..], incarnation.saturating_sub(1)),
             State::Dead | State::Left => (&[State::Suspect][..], incarnation),
             State::Suspect if self.suspicions.get(name).is_some_and(Suspicion::is_confirmed) => {
@@ -119,7 +118,7 @@ impl Swim {
             State::Suspect | State::Forgotten => return,
         };
         for state in states {
-            self.rings.mark_seen(cx, id_of_member(name, *state, incarnation));
+            self.rings.mark_seen(cx, ids.update(*state, incarnation));
         }
     }
 

@@ -128,14 +128,21 @@ impl Members {
         self.trie().len()
     }
 
-    /// Inserts or replaces a member. The only writer of the table.
+    /// Inserts or replaces a member.
     pub(crate) fn put(&mut self, member: Member) {
+        let old = self.view.stored(&member).cloned();
+        self.replace(old.as_ref(), member);
+    }
+
+    /// Like [`put`](Self::put), for a caller that has already looked up the member and found `old`.
+    pub(crate) fn replace(&mut self, old: Option<&Member>, member: Member) {
         self.known += usize::from(member.state != State::Forgotten);
         self.statuses[member.status as usize] += 1;
         self.neighbour = None;
-        self.shift_successors(&member);
-        if let Some(old) = self.view.upsert(member, self.lent.as_mut().map(|lent| &mut lent.pool)) {
-            self.uncount(&old);
+        self.shift_successors(&member, old);
+        self.view.replace(old, member, self.lent.as_mut().map(|lent| &mut lent.pool));
+        if let Some(old) = old {
+            self.uncount(old);
         }
     }
 
@@ -213,6 +220,11 @@ impl Members {
         self.get(&self.neighbour.as_ref()?.name).cloned()
     }
 
+    /// The member that [`ring_neighbour`](Self::ring_neighbour) returned last, if it is still cached.
+    pub(crate) fn cached_neighbor(&self) -> Option<&Identity> {
+        self.neighbour.as_deref()
+    }
+
     fn find_successors(&mut self, with_registry: bool) -> Arc<Successors> {
         let (view, lent) = (&self.view, &mut self.lent);
         let find = || {
@@ -226,12 +238,8 @@ impl Members {
         self.successors[usize::from(with_registry)].get_or_insert_with(find).clone()
     }
 
-    /// Invalidates the cached successors if writing this member changes them.
-    fn shift_successors(&mut self, member: &Member) {
-        if self.successors.iter().all(Option::is_none) {
-            return;
-        }
-        let known = self.view.find(member.name());
+    /// Invalidates the cached successors if replacing `known` with `member` changes them.
+    fn shift_successors(&mut self, member: &Member, known: Option<&Member>) {
         let same = |known: &Member| {
             known.is_on_rings() == member.is_on_rings() && Arc::ptr_eq(&known.identity, &member.identity)
         };

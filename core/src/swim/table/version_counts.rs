@@ -53,7 +53,12 @@ impl VersionCounts {
         self.kinds.iter().map(|kind| (kind.versions, kind.alive > 0))
     }
 
+    #[inline]
     fn index(&self, versions: Versions) -> Result<usize, usize> {
+        // Most clusters run a single version.
+        if self.kinds.first().is_some_and(|kind| kind.versions == versions) {
+            return Ok(0);
+        }
         self.kinds.binary_search_by_key(&versions.to_bytes(), |kind| kind.versions.to_bytes())
     }
 }

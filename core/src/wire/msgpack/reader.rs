@@ -161,6 +161,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes), and those of [`u8`](Self::u8) for elements.
+    #[inline]
     pub fn short_bytes(&mut self, out: &mut [u8]) -> Result<usize, Malformed> {
         if let [0x90..=0x9f | 0xdc | 0xdd, ..] = self.rest {
             let len = self.array_len()?;
@@ -322,7 +323,12 @@ impl<'a> Reader<'a> {
             self.rest = rest;
             return Ok(Head::Uint((*small).into()));
         }
-        let (head, len) = Head::parse(self.rest)?;
+        // Every message starts with a short map, and most have a port.
+        let (head, len) = match *self.rest {
+            [tag @ 0x80..=0x8f, ..] => (Head::Map(usize::from(tag & 0x0f)), 1),
+            [0xcd, high, low, ..] => (Head::Uint(u16::from_be_bytes([high, low]).into()), 3),
+            _ => Head::parse(self.rest)?,
+        };
         self.advance(len)?;
         Ok(head)
     }

@@ -84,6 +84,7 @@ impl<'b, B: BufMut> Writer<'b, B> {
     }
 
     /// A text, at most 4 GiB of it.
+    #[inline]
     pub fn str(&mut self, text: &str) -> &mut Self {
         self.text_head(text.len());
         self.buf.put_slice(text.as_bytes());
@@ -91,6 +92,7 @@ impl<'b, B: BufMut> Writer<'b, B> {
     }
 
     /// A byte string, at most 4 GiB of it.
+    #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) -> &mut Self {
         match (self.dialect, bytes.len()) {
             (Dialect::Gossip, len) => self.text_head(len),
@@ -136,6 +138,7 @@ impl<'b, B: BufMut> Writer<'b, B> {
     }
 
     /// The head of a map of `len` pairs.
+    #[inline]
     pub fn map(&mut self, len: usize) -> &mut Self {
         match len {
             0..=0x0f => self.buf.put_u8(0x80 | len as u8),
@@ -150,9 +153,15 @@ impl<'b, B: BufMut> Writer<'b, B> {
         self
     }
 
+    /// The common case is inlined, so that writing a field's name becomes a few constant stores.
+    #[inline]
     fn text_head(&mut self, len: usize) {
+        if len <= 0x1f { self.buf.put_u8(0xa0 | len as u8) } else { self.long_text_head(len) }
+    }
+
+    #[inline(never)]
+    fn long_text_head(&mut self, len: usize) {
         match (self.dialect, len) {
-            (_, 0..=0x1f) => self.buf.put_u8(0xa0 | len as u8),
             (Dialect::Rpc, 0x20..=0xff) => self.tag(0xd9).buf.put_u8(len as u8),
             (_, 0..=0xffff) => self.tag(0xda).buf.put_u16(len as u16),
             _ => self.tag(0xdb).buf.put_u32(count(len)),

@@ -138,11 +138,12 @@ impl BroadcastQueues {
         bytes: Bytes,
         waiter: Option<Waiter>,
     ) {
-        if let Some(slot) = self.about.remove(&*member) {
-            self.drop_message(cx, Class::Member, slot);
-        }
         let slot = self.insert(cx, Class::Member, bytes, Some(Subject::Member(member.clone())), waiter);
-        self.about.insert(member, slot);
+        if let Some(older) = self.about.insert(member.clone(), slot) {
+            // Dropping the older update also removes the member's entry.
+            self.drop_message(cx, Class::Member, older);
+            self.about.insert(member, slot);
+        }
     }
 
     /// Queues a change of the registry, in place of an older one of the same topic. Returns how many

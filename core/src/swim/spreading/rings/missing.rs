@@ -118,6 +118,7 @@ impl MissingUpdates {
     }
 
     /// Stops requesting an update that has arrived or is no longer available.
+    #[inline]
     pub(super) fn settle(&mut self, id: Id) {
         if let Some(MissingUpdate { requested: Some(name), .. }) = self.missing.remove(&id) {
             self.gives = Some(name);

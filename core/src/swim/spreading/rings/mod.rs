@@ -27,7 +27,7 @@ use crate::timers::Tick;
 use crate::trace::Cause;
 
 pub(crate) use self::missing::MISSING_MAX;
-pub(crate) use self::recent::{Id, STORED_MAX, id_of_member, id_of_message, id_of_suspicion};
+pub(crate) use self::recent::{Id, MemberIds, STORED_MAX, id_of_message};
 pub(crate) use self::schedule::Priority;
 pub(crate) use crate::swim::table::ring_order::RingOrder;
 pub(crate) use crate::swim::table::successors::Successors;
@@ -195,6 +195,7 @@ impl Rings {
     }
 
     /// Records an update as known, without sending it.
+    #[inline]
     pub(crate) fn mark_seen(&mut self, cx: &mut Context, id: Id) {
         let state = self.state(cx);
         state.missing.settle(id);

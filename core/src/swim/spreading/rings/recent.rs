@@ -6,7 +6,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use bytes::Bytes;
-use hashbrown::HashMap;
+use hashbrown::{HashMap, hash_map};
 use smallvec::SmallVec;
 
 use super::GossipUpdate;
@@ -44,20 +44,30 @@ pub(crate) fn id_of_message(message: &[u8]) -> Id {
     hash::bytes(3, message) & !KIND | MESSAGE
 }
 
-/// The ID of an update about a member, independent of its originator.
-pub(crate) fn id_of_member(name: &str, state: State, incarnation: Incarnation) -> Id {
-    let id = hash::mix(hash::bytes(4, name.as_bytes()), incarnation.into()) & !(KIND | ACCUSER);
-    id | match state {
-        State::Alive | State::Forgotten => ALIVE,
-        State::Suspect => SUSPECT,
-        State::Dead | State::Left => DEAD,
-    }
-}
+/// Derives the IDs of updates about one member from a single hash of its name.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemberIds(u64);
 
-/// The ID of one member's suspicion of another: each counts.
-pub(crate) fn id_of_suspicion(name: &str, incarnation: Incarnation, from: &str) -> Id {
-    let accuser = hash::bytes(5, from.as_bytes()) % 255 + 1;
-    id_of_member(name, State::Suspect, incarnation) | accuser << ACCUSER.trailing_zeros()
+impl MemberIds {
+    pub(crate) fn new(name: &str) -> Self {
+        MemberIds(hash::bytes(4, name.as_bytes()))
+    }
+
+    /// The ID of an update, independent of its originator.
+    pub(crate) fn update(self, state: State, incarnation: Incarnation) -> Id {
+        let id = hash::mix(self.0, incarnation.into()) & !(KIND | ACCUSER);
+        id | match state {
+            State::Alive | State::Forgotten => ALIVE,
+            State::Suspect => SUSPECT,
+            State::Dead | State::Left => DEAD,
+        }
+    }
+
+    /// The ID of one accuser's suspicion. Each accuser counts separately.
+    pub(crate) fn suspicion(self, incarnation: Incarnation, from: &str) -> Id {
+        let accuser = hash::bytes(5, from.as_bytes()) % 255 + 1;
+        self.update(State::Suspect, incarnation) | accuser << ACCUSER.trailing_zeros()
+    }
 }
 
 /// Whether an update reports a death, which nearly all members detect themselves.
@@ -69,7 +79,7 @@ pub(super) const fn is_death(id: Id) -> bool {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) class: Class,
-    /// Empty if the update was only marked as seen, or was replaced.
+    /// Empty if the update was replaced.
     pub(super) bytes: Bytes,
     /// Its subject, if newer updates replace it.
     pub(super) topic: Option<u64>,
@@ -110,6 +120,9 @@ type Hashed<V> = HashMap<u64, V, foldhash::fast::FixedState>;
 #[derive(Clone, Debug)]
 pub(super) struct RecentUpdates {
     entries: Hashed<Entry>,
+    /// The updates that were only marked as seen, each with the number of digests that passed it. They outnumber the
+    /// entries, and need none of their fields. No ID is in both maps.
+    seen: Hashed<u8>,
     /// In the order in which they were learned.
     order: VecDeque<(Time, Id)>,
     /// The latest updates about a member or a key of the registry.
@@ -126,6 +139,7 @@ impl RecentUpdates {
         let hasher = foldhash::fast::FixedState::with_seed(hash_seed);
         RecentUpdates {
             entries: HashMap::with_hasher(hasher.clone()),
+            seen: HashMap::with_hasher(hasher.clone()),
             order: VecDeque::new(),
             topics: HashMap::with_hasher(hasher),
             bytes: 0,
@@ -144,7 +158,13 @@ impl RecentUpdates {
 
     /// Whether an update is known or superseded.
     pub(super) fn has(&self, id: Id) -> bool {
-        self.entries.contains_key(&id) || id & KIND == SUSPECT && self.entries.contains_key(&(id & !ACCUSER))
+        let contains = |id| self.advertised(id).is_some();
+        contains(id) || id & KIND == SUSPECT && contains(id & !ACCUSER)
+    }
+
+    /// Number of digests that advertised or passed an update. `None` if the update is unknown.
+    fn advertised(&self, id: Id) -> Option<u8> {
+        self.entries.get(&id).map(|entry| entry.advertised).or_else(|| self.seen.get(&id).copied())
     }
 
     /// Stores an update, replacing older ones of its topic. Returns whether to queue it for the next round.
@@ -164,19 +184,25 @@ impl RecentUpdates {
         let len = bytes.len();
         let waits = update.priority != Priority::DigestOnly;
         let entry = Entry { class, bytes, topic, learned: now, origin, waits, advertised: 0 };
-        let waited = match self.entries.get_mut(&id) {
-            // It was forgotten in between, by this node alone.
-            Some(known) if !origin.first && len > 0 && known.bytes == entry.bytes => return false,
-            // The same update from another originator.
-            Some(known) => {
+        let waited = match self.entries.entry(id) {
+            hash_map::Entry::Occupied(known) => {
+                let known = known.into_mut();
+                // It was forgotten in between, by this node alone.
+                if !origin.first && len > 0 && known.bytes == entry.bytes {
+                    return false;
+                }
+                // The same update from another originator.
                 self.bytes -= known.bytes.len();
                 let (waited, named) = (known.waits, known.advertised);
                 *known = Entry { advertised: named, waits: waited || waits, ..entry };
                 waited
             }
-            None => {
-                self.entries.insert(id, entry);
-                self.order.push_back((now, id));
+            hash_map::Entry::Vacant(slot) => {
+                let seen = self.seen.remove(&id);
+                slot.insert(Entry { advertised: seen.unwrap_or(0), ..entry });
+                if seen.is_none() {
+                    self.order.push_back((now, id));
+                }
                 false
             }
         };
@@ -188,14 +214,10 @@ impl RecentUpdates {
     }
 
     /// Records an update's ID without its content.
+    #[inline]
     pub(super) fn mark_seen(&mut self, now: Time, id: Id) {
         self.expire(now);
-        if !self.entries.contains_key(&id) {
-            let origin = Origin { from: None, first: false, age: Age::default() };
-            let (class, bytes) = (Class::Member, Bytes::new());
-            let entry =
-                Entry { class, bytes, topic: None, learned: now, origin, waits: false, advertised: 0 };
-            self.entries.insert(id, entry);
+        if !self.entries.contains_key(&id) && self.seen.try_insert(id, 0).is_ok() {
             self.order.push_back((now, id));
             if self.order.len() > STORED_MAX {
                 self.drop_oldest();
@@ -221,7 +243,10 @@ impl RecentUpdates {
     fn drop_oldest(&mut self) {
         let Some((_, id)) = self.order.pop_front() else { return };
         self.settled = self.settled.saturating_sub(1);
-        let Some(entry) = self.entries.remove(&id) else { return };
+        let Some(entry) = self.entries.remove(&id) else {
+            self.seen.remove(&id);
+            return;
+        };
         self.bytes -= entry.bytes.len();
         if let Some(topic) = entry.topic
             && let Some(latest) = self.topics.get_mut(&topic)
@@ -251,17 +276,19 @@ impl RecentUpdates {
     pub(super) fn digest(&mut self, now: Time, young: Duration, max: usize) -> Vec<(Id, Class)> {
         let end = self.order.partition_point(|(learned, _)| now.since(*learned) >= young);
         // Updates are advertised in order of arrival, so the finished ones come first.
-        let is_settled = |(_, id): &(Time, Id)| {
-            self.entries.get(id).is_none_or(|entry| entry.advertised >= ADVERTISEMENTS)
-        };
+        let is_settled =
+            |(_, id): &(Time, Id)| self.advertised(*id).is_none_or(|count| count >= ADVERTISEMENTS);
         self.settled += self.order.range(self.settled.min(end)..end).take_while(|it| is_settled(it)).count();
         let start = self.settled.min(end);
         let mut named = Vec::new();
         for (_, id) in self.order.range(start..end) {
-            let Some(entry) = self.entries.get_mut(id) else { continue };
-            entry.advertised += 1;
-            if entry.is_advertised(*id) {
-                named.push((*id, entry.class));
+            if let Some(entry) = self.entries.get_mut(id) {
+                entry.advertised += 1;
+                if entry.is_advertised(*id) {
+                    named.push((*id, entry.class));
+                }
+            } else if let Some(count) = self.seen.get_mut(id) {
+                *count += 1;
             }
             if named.len() == max {
                 break;
@@ -272,8 +299,8 @@ impl RecentUpdates {
 
     /// Whether any update still needs advertising.
     pub(super) fn has_unadvertised(&self) -> bool {
-        let last = self.order.back().and_then(|(_, id)| self.entries.get(id));
-        last.is_some_and(|entry| entry.advertised < ADVERTISEMENTS)
+        let last = self.order.back().and_then(|(_, id)| self.advertised(*id));
+        last.is_some_and(|count| count < ADVERTISEMENTS)
     }
 
     /// The next piggybacked digest: up to `max` updates that all members should have, round robin.
@@ -341,8 +368,8 @@ mod tests {
     #[test]
     fn a_newer_update_replaces_an_older_one_and_suspicions_add_up() {
         let mut store = RecentUpdates::new(1);
-        let suspicions = ["a", "b"].map(|from| id_of_suspicion("n1", 3, from));
-        let alive = id_of_member("n1", State::Alive, 4);
+        let suspicions = ["a", "b"].map(|from| MemberIds::new("n1").suspicion(3, from));
+        let alive = MemberIds::new("n1").update(State::Alive, 4);
         for id in suspicions {
             add(&mut store, at(0), &update(id, Some(1), 5));
         }
@@ -351,8 +378,11 @@ mod tests {
         assert!(suspicions.iter().all(|id| store.has(*id) && store.get(*id).is_none()));
         assert!(store.get(alive).is_some());
         // Once a suspicion is settled, no accuser's message is requested.
-        store.mark_seen(at(2), id_of_member("n2", State::Suspect, 1));
-        assert!(store.has(id_of_suspicion("n2", 1, "c")) && !store.has(id_of_suspicion("n2", 2, "c")));
+        store.mark_seen(at(2), MemberIds::new("n2").update(State::Suspect, 1));
+        assert!(
+            store.has(MemberIds::new("n2").suspicion(1, "c"))
+                && !store.has(MemberIds::new("n2").suspicion(2, "c"))
+        );
     }
 
     #[test]
