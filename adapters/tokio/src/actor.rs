@@ -1,7 +1,7 @@
 //! An actor in its node's task, and the application's handle to both.
 
 use std::any::Any;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::ops::Deref;
 use std::path::Path;
@@ -102,15 +102,18 @@ pub(crate) trait AnyActor: Send {
 pub(crate) struct HostedActor<A: Actor> {
     runner: ActorRunner<A>,
     storage: Option<Arc<StorageFile>>,
-    callers: HashMap<CallId, oneshot::Sender<A::CallReply>>,
+    callers: BTreeMap<CallId, oneshot::Sender<A::CallReply>>,
     next_call: u64,
     prune_at: usize,
 }
 
 impl<A: Actor> HostedActor<A> {
     pub(crate) fn new(actor: A) -> Self {
-        let runner = ActorRunner::new(actor);
-        HostedActor { runner, storage: None, callers: HashMap::new(), next_call: 0, prune_at: PRUNE_MIN }
+        let mut runner = ActorRunner::new(actor);
+        if cfg!(feature = "tracing") {
+            runner.enable_trace();
+        }
+        HostedActor { runner, storage: None, callers: BTreeMap::new(), next_call: 0, prune_at: PRUNE_MIN }
     }
 }
 
@@ -154,6 +157,13 @@ impl<A: Actor> AnyActor for HostedActor<A> {
     }
 
     fn poll_work(&mut self) -> Option<ActorWork> {
+        #[cfg(feature = "tracing")]
+        while let Some(step) = self.runner.poll_trace() {
+            // The other steps contain the actor's data, which does not belong in a log.
+            if let tidings_core::actor::ActorTrace::Log(message) = step {
+                tracing::info!("{message}");
+            }
+        }
         loop {
             match self.runner.poll_output()? {
                 ActorOutput::Command { token, command } => {

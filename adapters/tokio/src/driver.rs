@@ -1,11 +1,13 @@
 //! The event loop: feeds inputs to the node and executes its outputs. It knows nothing of the protocol.
+//!
+//! The loop must replay exactly on a simulated runtime. It therefore uses no unbiased `select!`, and keeps channels in
+//! ordered maps, because dropping a map wakes the receivers in the map's order.
 
 use std::any::Any;
-use std::collections::HashMap;
-use std::future::poll_fn;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::UNIX_EPOCH;
 
 use tidings_core::requests::RequestCommand;
@@ -28,6 +30,7 @@ use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::Runtime;
 use crate::stream::{Report, StreamNotice, Streams};
+use crate::task::round_robin::{RoundRobin, only_if, yield_now};
 use crate::task::{CommandWaiter, Request, Shared};
 use crate::udp::Udp;
 
@@ -68,8 +71,8 @@ pub(crate) struct Driver<R: Runtime> {
 /// Callers that wait for replies, and deferred work.
 #[derive(Default)]
 pub(crate) struct Waiters {
-    replies: HashMap<Token, CommandWaiter>,
-    queries: HashMap<QueryId, AnswerSender>,
+    replies: BTreeMap<Token, CommandWaiter>,
+    queries: BTreeMap<QueryId, AnswerSender>,
     /// Streams that failed while outputs were executed.
     failed: Vec<(StreamId, String)>,
     /// The node has requested the wall-clock time.
@@ -108,9 +111,9 @@ impl<R: Runtime> Driver<R> {
             actor.start(self.now, &self.node);
         }
         self.settle();
-        let mut wakes = 0_u32;
+        let (mut wakes, mut turns) = (0_u32, RoundRobin::default());
         while self.shared.left.get().is_none() {
-            let wake = self.wait().await;
+            let wake = self.wait(&mut turns).await;
             if let Err(end) = self.on_wake(wake) {
                 return end;
             }
@@ -152,15 +155,26 @@ impl<R: Runtime> Driver<R> {
         self.input(Input::Command { token, command: Command::Advertise(addr) });
     }
 
-    async fn wait(&mut self) -> Wake<R::Stream> {
-        tokio::select! {
-            () = self.udp.ready() => Wake::Socket,
-            incoming = self.acceptor.next() => Wake::Incoming(incoming),
-            _ = self.streams.reports.recv_many(&mut self.pending.reports, TAKEN_MAX) => Wake::Reports,
-            n = self.requests.recv_many(&mut self.pending.requests, TAKEN_MAX) => Wake::Requests(n),
-            completion = self.completions.recv() => Wake::Completion(completion),
-            () = self.timer.rings(), if self.timer.is_armed() => Wake::Timer,
-        }
+    async fn wait(&mut self, turns: &mut RoundRobin) -> Wake<R::Stream> {
+        let socket = pin!(async {
+            self.udp.ready().await;
+            Wake::Socket
+        });
+        let incoming = pin!(async { Wake::Incoming(self.acceptor.next().await) });
+        let reports = pin!(async {
+            self.streams.reports.recv_many(&mut self.pending.reports, TAKEN_MAX).await;
+            Wake::Reports
+        });
+        let requests = pin!(async {
+            Wake::Requests(self.requests.recv_many(&mut self.pending.requests, TAKEN_MAX).await)
+        });
+        let completion = pin!(async { Wake::Completion(self.completions.recv().await) });
+        let timer = pin!(async {
+            only_if(self.timer.is_armed()).await;
+            self.timer.rings().await;
+            Wake::Timer
+        });
+        turns.select([socket, incoming, reports, requests, completion, timer]).await
     }
 
     /// Handles a wake-up; an error ends the node.
@@ -334,7 +348,8 @@ impl<R: Runtime> Driver<R> {
                 self.follow_up(Input::Stream { id, event: StreamEvent::Failed(&text) });
             } else if std::mem::take(&mut self.pending.reads_clock) {
                 // A clock that was never set may stand before 1970.
-                self.follow_up(Input::Clock(UNIX_EPOCH.elapsed().unwrap_or_default()));
+                let since_epoch = self.runtime.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
+                self.follow_up(Input::Clock(since_epoch));
                 if let Some(host) = &self.host {
                     self.follow_up(Input::Network(host.network(self.node.advertised().ip())));
                 }
@@ -462,19 +477,6 @@ impl<R: Runtime> Driver<R> {
             let _ = self.events.send(Notice::Event(Arc::new(event)));
         }
     }
-}
-
-/// Lets the executor run what else there is.
-async fn yield_now() {
-    let mut gave = false;
-    poll_fn(|context| {
-        if std::mem::replace(&mut gave, true) {
-            return Poll::Ready(());
-        }
-        context.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
 
 /// The node's contract holds by construction: time is monotonic, and stream IDs are unique.

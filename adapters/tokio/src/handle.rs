@@ -20,7 +20,7 @@ use crate::error::Error;
 use crate::events::{AnswerSender, Events, Notice, QueryStream, answers};
 use crate::metrics::SocketMetrics;
 use crate::requests::MemberAnswer;
-use crate::task::{CommandWaiter, Request, Shared};
+use crate::task::{CommandWaiter, EndWatcher, Request, Shared};
 
 /// The result of a join.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct Handle {
     pub(crate) requests: mpsc::Sender<Request>,
     /// Weak, so that subscriptions end with the node and not with the last handle.
     pub(crate) events: broadcast::WeakSender<Notice>,
-    pub(crate) ended: watch::Receiver<Option<Error>>,
+    pub(crate) ended: EndWatcher,
     /// Signalled after the view or the registry has changed. Closes when the node ends.
     pub(crate) changed: watch::Receiver<()>,
     pub(crate) shared: Arc<Shared>,
@@ -443,12 +443,7 @@ impl Handle {
     ///
     /// [`Error::Stopped`] is the normal end.
     pub async fn ended(&self) -> Error {
-        let mut ended = self.ended.clone();
-        match ended.wait_for(Option::is_some).await.as_deref() {
-            Ok(Some(error)) => error.clone(),
-            // The runtime dropped the task.
-            _ => Error::Stopped,
-        }
+        self.ended.wait().await
     }
 
     async fn done(&self, command: Command) -> Result<(), Error> {

@@ -53,8 +53,10 @@
 //! - `rt` (default): enables [`spawn`], which uses tokio's runtime. Without this feature, the crate uses tokio only for
 //!   its channels. You then implement the traits in the [`runtime`] module for your own runtime, and start a node with
 //!   the [`node`] or [`actor()`] function.
-//! - `tracing`: wraps each node's task in a `tracing` span, and reports cluster events and socket errors as `tracing`
-//!   events.
+//! - `tracing`: wraps each node's task in a `tracing` span, and reports cluster events, socket errors and an actor's log
+//!   lines as `tracing` events.
+//! - `turmoil`: enables the `turmoil` module, which runs nodes inside the turmoil simulator. Enable it only in your
+//!   dev-dependencies, because turmoil turns on tokio's `test-util` feature.
 //!
 //! # Resource usage
 //!
@@ -67,7 +69,8 @@
 //!
 //! A node uses tokio's clock. If your test pauses the clock (`start_paused`), connect the nodes through the in-memory
 //! network in [`memory`]. A paused clock skips ahead to the next timer without waiting for real sockets, so packets
-//! sent over real sockets would arrive too late. To inject faults and try many random seeds, use `tidings-sim`.
+//! sent over real sockets would arrive too late. To inject faults and try many random seeds, use the `turmoil`
+//! feature for async code, or `tidings-sim` for an actor.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 // The documentation links to items of all features.
@@ -99,6 +102,8 @@ mod spawn;
 mod storage;
 mod stream;
 mod task;
+#[cfg(feature = "turmoil")]
+pub mod turmoil;
 mod udp;
 
 pub use crate::actor::ActorHandle;

@@ -2,7 +2,7 @@
 
 mod channel;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -143,9 +143,9 @@ pub(crate) struct Requests {
     answerer: Option<mpsc::Sender<MemberRequest>>,
     completions: mpsc::UnboundedSender<Completion>,
     /// Where the answers to own requests go.
-    own: HashMap<RequestId, mpsc::UnboundedSender<RequestEvent>>,
+    own: BTreeMap<RequestId, mpsc::UnboundedSender<RequestEvent>>,
     /// Dropped when the request is withdrawn.
-    others: HashMap<RequestId, oneshot::Sender<()>>,
+    others: BTreeMap<RequestId, oneshot::Sender<()>>,
 }
 
 impl Requests {
@@ -153,7 +153,7 @@ impl Requests {
         answerer: Option<mpsc::Sender<MemberRequest>>,
         completions: mpsc::UnboundedSender<Completion>,
     ) -> Self {
-        Requests { answerer, completions, own: HashMap::new(), others: HashMap::new() }
+        Requests { answerer, completions, own: BTreeMap::new(), others: BTreeMap::new() }
     }
 
     /// Registers an outgoing request. Without a reader it is cancelled.

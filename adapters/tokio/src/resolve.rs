@@ -52,6 +52,7 @@ impl<R: Runtime> Resolver<R> {
                 found(&host, looking.await)
             };
             tokio::select! {
+                biased;
                 result = found => {
                     drop(open);
                     let _ = completions.send(Completion::Resolved { id, result });

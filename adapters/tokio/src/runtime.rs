@@ -9,12 +9,14 @@
 //! | the system's sockets | [`Runtime::datagrams`], [`Runtime::listener`], [`Stream::socket`] |
 //! | a transport of its own: TLS, QUIC, a simulated network | [`Runtime::bind`]; its `Stream` can be a [`Pipe`](crate::memory::Pipe) |
 //! | a clock of its own | [`Runtime::now`] |
+//! | runs that replay from a seed | [`Runtime::wall_clock`], [`Runtime::generation`], [`Runtime::rng_seed`], and a [`Runtime::spawn_blocking`] that uses no thread |
 //!
 //! These traits name a type of `socket2`, whose major version is therefore part of this interface.
 
 use std::future::Future;
 use std::net::{Shutdown, SocketAddr};
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use std::{fmt, io};
 
 use bytes::BytesMut;
@@ -38,6 +40,36 @@ pub trait Runtime: Clone + Send + Sync + 'static {
     /// The time on the monotonic clock of its alarms. Default: the system's.
     fn now(&self) -> Instant {
         Instant::now()
+    }
+
+    /// The date and time, which a node reports when members compare their clocks. Default: the system's.
+    fn wall_clock(&self) -> SystemTime {
+        SystemTime::now()
+    }
+
+    /// The registry generation for a node that starts now, unless its configuration sets one. It must be greater than
+    /// the generation of any earlier run of the same member.
+    ///
+    /// Default: the milliseconds since 1970 on the system's clock, but never the same number twice in a process.
+    fn generation(&self) -> u64 {
+        // With tokio's clock paused, a node may restart within one millisecond of the system's clock.
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        NEXT.fetch_max(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2), Ordering::Relaxed);
+        NEXT.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// The RNG seed for a node that starts now, unless [`Options::seed`](crate::Options::seed) sets one. Default: random
+    /// bytes from the operating system.
+    ///
+    /// Encryption nonces derive from the seed. Return a predictable seed only if no packet leaves the process.
+    ///
+    /// # Errors
+    /// The OS error.
+    fn rng_seed(&self) -> io::Result<[u8; 32]> {
+        let mut seed = [0; 32];
+        getrandom::fill(&mut seed)?;
+        Ok(seed)
     }
 
     /// Listens for datagrams and connections at one address; port 0: any port that is free for both.

@@ -1,8 +1,7 @@
 //! Starting a node.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tidings_core::{Actor, Config, Node, Time};
@@ -25,7 +24,7 @@ use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::{Bound, Runtime};
 use crate::stream::{Limits, Streams};
-use crate::task::{Shared, supervise};
+use crate::task::{EndWatcher, Shared, supervise};
 use crate::udp::{Udp, zone};
 
 /// Requests that may wait for the node; more make their senders wait.
@@ -132,16 +131,17 @@ fn create<R: Runtime>(
     }
     let (sockets, host) = listen(&runtime, &mut config, &options)?;
     if config.registry.enabled && config.registry.generation == 0 {
-        config.registry.generation = this_run();
+        config.registry.generation = runtime.generation();
     }
 
     let config = Arc::new(config);
     let clock = Clock::start(&runtime);
-    let node = Node::restore(config.clone(), seed(&options)?, Time::ZERO, &options.restored)?;
+    let seed = options.seed.map_or_else(|| runtime.rng_seed(), Ok).map_err(SpawnError::Random)?;
+    let node = Node::restore(config.clone(), seed, Time::ZERO, &options.restored)?;
     let counters = Arc::new(Counters::default());
     let (requests, requested) = mpsc::channel(REQUESTS_MAX);
     let (completer, completions) = mpsc::unbounded_channel();
-    let (ender, ended) = watch::channel(None);
+    let (ended, ender) = EndWatcher::new();
     let (events, subscription) = broadcast::channel(options.events_max.clamp(1, 1 << 20));
     let shared = Arc::new(Shared {
         view: ArcSwap::from_pointee(node.view()),
@@ -203,15 +203,6 @@ fn listen<R: Runtime>(
     Ok((sockets, host))
 }
 
-/// A number greater than that of any run before, unless the wall clock is set back.
-fn this_run() -> u64 {
-    // In virtual time a node may restart within one millisecond of the wall clock.
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    NEXT.fetch_max(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2), Ordering::Relaxed);
-    NEXT.fetch_add(1, Ordering::Relaxed)
-}
-
 /// Checks the options against the configuration, which the core cannot do.
 fn check(config: &Config, options: &Options) -> Result<(), SpawnError> {
     if options.seed.is_some() && !config.security.keys.is_empty() {
@@ -229,15 +220,6 @@ fn check(config: &Config, options: &Options) -> Result<(), SpawnError> {
         }
     }
     Ok(())
-}
-
-fn seed(options: &Options) -> Result<[u8; 32], SpawnError> {
-    if let Some(seed) = options.seed {
-        return Ok(seed);
-    }
-    let mut seed = [0; 32];
-    getrandom::fill(&mut seed).map_err(|error| SpawnError::Random(error.into()))?;
-    Ok(seed)
 }
 
 /// Streams that the core may have open in one direction.

@@ -3,9 +3,10 @@
 //! The core owns their deadlines. This side bounds what they hold: sockets by permits, unread bytes by the queue of
 //! reports, unwritten bytes by a budget for each stream and for all together.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use crate::accept::Incoming;
 use crate::error::os_text;
 use crate::runtime::{Alarm, Runtime, Stream};
+use crate::task::round_robin::{RoundRobin, only_if};
 use crate::udp::{canonical, in_zone};
 
 /// Bytes read at once.
@@ -64,7 +66,7 @@ pub(crate) struct Limits {
 #[derive(Debug)]
 pub(crate) struct Streams<R> {
     runtime: R,
-    links: HashMap<StreamId, StreamHandle>,
+    links: BTreeMap<StreamId, StreamHandle>,
     accepted: u64,
     reporter: mpsc::Sender<Report>,
     pub(crate) reports: mpsc::Receiver<Report>,
@@ -98,7 +100,7 @@ impl<R: Runtime> Streams<R> {
         let (reporter, reports) = mpsc::channel(REPORTS_MAX);
         Streams {
             runtime,
-            links: HashMap::new(),
+            links: BTreeMap::new(),
             accepted: 0,
             reporter,
             reports,
@@ -205,13 +207,21 @@ enum Slice {
     NotReady,
 }
 
+/// What woke a stream's task.
+enum Wake {
+    Command(Option<StreamCommand>),
+    Readable,
+    Writable,
+}
+
 impl<R: Runtime> Worker<R> {
     /// Connects, then serves the connection; a close before that abandons it.
     async fn dial(mut self, to: SocketAddr) {
         let stream = {
-            let mut connecting = std::pin::pin!(self.runtime.connect(to));
+            let mut connecting = pin!(self.runtime.connect(to));
             loop {
                 tokio::select! {
+                    biased;
                     result = &mut connecting => break result,
                     command = self.commands.recv() => match command {
                         Some(StreamCommand::Write(pending)) => self.pending.push_back(pending),
@@ -246,9 +256,10 @@ impl<R: Runtime> Worker<R> {
         let mut reading = true;
         let mut answered = !self.pending.is_empty();
         let mut buffer = BytesMut::new();
+        let mut turns = RoundRobin::default();
         loop {
-            let result = tokio::select! {
-                command = self.commands.recv() => match command {
+            let result = match self.wait(&mut turns, &stream, reading).await {
+                Wake::Command(command) => match command {
                     Some(StreamCommand::Write(pending)) => {
                         answered = true;
                         self.pending.push_back(pending);
@@ -259,7 +270,7 @@ impl<R: Runtime> Worker<R> {
                     Some(StreamCommand::Close) => return self.close(&stream).await,
                     None => return,
                 },
-                _ = stream.readable(), if reading => match read(&stream, &mut buffer) {
+                Wake::Readable => match read(&stream, &mut buffer) {
                     Ok(Slice::NotReady) => Ok(()),
                     Ok(Slice::Data(bytes)) => {
                         if !self.report(StreamNotice::Data(bytes)).await {
@@ -276,8 +287,7 @@ impl<R: Runtime> Worker<R> {
                     }
                     Err(error) => Err(("read", error)),
                 },
-                _ = stream.writable(), if !self.pending.is_empty() =>
-                    write(&stream, &mut self.pending).map_err(|error| ("write", error)),
+                Wake::Writable => write(&stream, &mut self.pending).map_err(|error| ("write", error)),
             };
             if let Err((doing, error)) = result {
                 let text = failure(&stream, doing, &error);
@@ -287,16 +297,34 @@ impl<R: Runtime> Worker<R> {
         }
     }
 
-    /// Writes what is pending and closes, both within bounds.
+    /// Errors are ignored here, because the next read or write reports them.
+    async fn wait(&mut self, turns: &mut RoundRobin, stream: &R::Stream, reading: bool) -> Wake {
+        let command = pin!(async { Wake::Command(self.commands.recv().await) });
+        let readable = pin!(async {
+            only_if(reading).await;
+            let _ = stream.readable().await;
+            Wake::Readable
+        });
+        let writable = pin!(async {
+            only_if(!self.pending.is_empty()).await;
+            let _ = stream.writable().await;
+            Wake::Writable
+        });
+        turns.select([command, readable, writable]).await
+    }
+
+    /// Writes what is pending and closes, both within bounds. The alarm is polled first, so that a busy peer cannot
+    /// keep the stream open.
     async fn close(mut self, stream: &R::Stream) {
         let mut alarm = self.runtime.alarm();
         alarm.set(self.runtime.now() + self.linger);
         while !self.pending.is_empty() {
             tokio::select! {
+                biased;
+                () = alarm.rings() => return,
                 _ = stream.writable() => if write(stream, &mut self.pending).is_err() {
                     return;
                 },
-                () = alarm.rings() => return,
             }
         }
         if stream.finish().is_err() {
@@ -308,12 +336,13 @@ impl<R: Runtime> Worker<R> {
         let mut scratch = BytesMut::with_capacity(1 << 10);
         loop {
             tokio::select! {
+                biased;
+                () = alarm.rings() => return,
                 _ = stream.readable() => match stream.try_read(&mut scratch, 1 << 10) {
                     Ok(1..) => scratch.clear(),
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                     Ok(0) | Err(_) => return,
                 },
-                () = alarm.rings() => return,
             }
         }
     }

@@ -1,6 +1,9 @@
 //! The link between handles and the node's task: requests, shared state, and how the task ended.
 
+pub(crate) mod round_robin;
+
 use std::any::Any;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -10,7 +13,7 @@ use std::task::Poll;
 use arc_swap::ArcSwap;
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Node, Reply, View};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::clock::SharedClock;
 use crate::error::Error;
@@ -56,13 +59,41 @@ pub(crate) struct Shared {
     pub(crate) left: OnceLock<Result<(), CommandError>>,
 }
 
+/// Lets handles wait for the end of the node's task.
+///
+/// A `watch` channel would do, but it wakes its waiters in a random order, which a simulator cannot replay.
+#[derive(Clone, Debug)]
+pub(crate) struct EndWatcher {
+    cause: Arc<OnceLock<Error>>,
+    running: mpsc::UnboundedSender<Infallible>,
+}
+
+/// Wakes the [`EndWatcher`]s when it is dropped.
+pub(crate) struct EndReporter {
+    cause: Arc<OnceLock<Error>>,
+    _running: mpsc::UnboundedReceiver<Infallible>,
+}
+
+impl EndWatcher {
+    pub(crate) fn new() -> (EndWatcher, EndReporter) {
+        let (cause, (running, _running)) = (Arc::new(OnceLock::new()), mpsc::unbounded_channel());
+        (EndWatcher { cause: cause.clone(), running }, EndReporter { cause, _running })
+    }
+
+    pub(crate) async fn wait(&self) -> Error {
+        self.running.closed().await;
+        // There is no cause if the runtime dropped the task.
+        self.cause.get().cloned().unwrap_or(Error::Stopped)
+    }
+}
+
 /// Runs the node's task, and publishes how it ended once all its resources are dropped.
 ///
 /// A write may outlast the task. `unlocked` ends after it, so that a new node can open the actor's storage at once.
 pub(crate) async fn supervise(
     task: impl Future<Output = Error>,
     unlocked: oneshot::Receiver<()>,
-    ended: watch::Sender<Option<Error>>,
+    reporter: EndReporter,
 ) {
     let end = {
         let mut task = pin!(task);
@@ -73,7 +104,7 @@ pub(crate) async fn supervise(
         .await
     };
     let _ = unlocked.await;
-    ended.send_replace(Some(end));
+    reporter.cause.get_or_init(|| end);
 }
 
 fn panic_text(panic: &(dyn Any + Send)) -> String {
@@ -83,7 +114,7 @@ fn panic_text(panic: &(dyn Any + Send)) -> String {
 
 #[cfg(all(test, feature = "rt"))]
 mod tests {
-    use tokio::sync::{broadcast, mpsc};
+    use tokio::sync::{broadcast, watch};
 
     use super::*;
     use crate::Handle;
@@ -92,7 +123,7 @@ mod tests {
 
     /// A handle to a task that is no node.
     fn handle(task: impl Future<Output = ()> + Send + 'static, requests: mpsc::Sender<Request>) -> Handle {
-        let (ender, ended) = watch::channel(None);
+        let (ended, ender) = EndWatcher::new();
         let config = Config::lan("a", "127.0.0.1:7946".parse().unwrap());
         let local_addr = config.advertise;
         let runtime = Tokio::current().unwrap();

@@ -38,6 +38,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub use self::network::{Host, MemoryDatagrams, MemoryListener, Network};
 pub use self::pipe::Pipe;
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,6 +3,7 @@
 mod docs;
 mod hits;
 mod lease;
+mod turmoil;
 
 use tidings_core::Config;
 use tidings_tokio::{Options, spawn_actor};

@@ -1,7 +1,4 @@
 //! Three members with actors inside turmoil, through a partition: an example of a runtime with a transport of its own.
-//!
-//! It is a test of the crate that `actor-tutorial.md` builds. As a dependency of the workspace, turmoil would enable features of
-//! tokio in all tests that the agent does not have.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,13 +9,14 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures_lite::future::block_on;
-use hits::Hits;
 use tidings_core::{Config, Status};
 use tidings_tokio::memory::Pipe;
 use tidings_tokio::runtime::{Bound, Datagrams, Listener, Runtime, TokioAlarm};
 use tidings_tokio::{ActorHandle, Options, SpawnError, actor};
 use tokio::time::sleep;
 use turmoil::net::{TcpListener, TcpStream, UdpSocket};
+
+use super::hits::Hits;
 
 /// The simulated host on which it is used.
 #[derive(Clone)]
