@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Write as _};
 
 use tidings_core::actor::{Actor, ActorOutput, ActorRunner, CallId};
-use tidings_core::{Node, Time, Token};
+use tidings_core::requests::{RequestCommand, RequestEvent};
+use tidings_core::{Command, Event, Node, Reply, Time, Token};
 
 use crate::digest::Digest;
 use crate::harness::cluster::Cluster;
 use crate::harness::plan::Plan;
+use crate::history::RecordedCalls;
 use crate::machine::host::HostInput;
 use crate::net::HostId;
 use crate::rider::{Rider, RiderInput, RiderOutput};
+use crate::timeline::{ActorStep, Timeline, shorten};
 
 /// The rider that drives an [`Actor`]. Created by [`Plan::actors`].
 pub struct ActorRider<A: Actor> {
@@ -21,6 +24,8 @@ pub struct ActorRider<A: Actor> {
     /// Replies from every run of this host's process, so that a caller keeps its reply after the process ends.
     replies: BTreeMap<CallId, A::CallReply>,
     phase: Phase,
+    /// Outputs to return before the runner is polled again.
+    queued: VecDeque<RiderOutput>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,9 +38,49 @@ enum Phase {
 
 impl<A: Actor> ActorRider<A> {
     fn new(actor: A) -> Self {
-        let runner = ActorRunner::new(actor);
-        ActorRider { runner, calls: VecDeque::new(), replies: BTreeMap::new(), phase: Phase::Running }
+        let mut runner = ActorRunner::new(actor);
+        runner.enable_trace();
+        let (calls, queued) = (VecDeque::new(), VecDeque::new());
+        ActorRider { runner, calls, replies: BTreeMap::new(), phase: Phase::Running, queued }
     }
+}
+
+/// The timeline's step for an input, unless the runner traces the input or the timeline omits it.
+fn input_step(node: &Node, input: &RiderInput<'_>) -> Option<ActorStep> {
+    Some(match *input {
+        RiderInput::Event(Event::Members(event)) => {
+            let others =
+                event.members.iter().map(|it| it.name()).filter(|it| *it != node.members().local_name());
+            let names = Some(others.collect::<Vec<_>>()).filter(|names| !names.is_empty())?.join(", ");
+            ActorStep::Other(shorten(format_args!("{}: {names}", event.kind)))
+        }
+        RiderInput::Reply { token, result: Ok(Reply::Asked { id }) } => {
+            ActorStep::Sent { request: token, id: *id }
+        }
+        RiderInput::Request { id, news: RequestEvent::Asked { from, body } } => {
+            ActorStep::Receive { id, from: from.to_string(), body: body.clone() }
+        }
+        RiderInput::Request { id, news: RequestEvent::Withdrawn } => ActorStep::Withdrawn(id),
+        RiderInput::Persisted { result, .. } => ActorStep::Persisted(result.clone()),
+        _ => return None,
+    })
+}
+
+/// The timeline's step for a command, unless the command is only flow control.
+fn command_step(token: Token, command: &Command) -> Option<ActorStep> {
+    Some(match command {
+        Command::Request(RequestCommand::Send { member, body, .. }) => {
+            ActorStep::Send { request: token, to: member.clone(), body: body.clone() }
+        }
+        Command::Request(RequestCommand::Answer { id, body }) => {
+            ActorStep::Respond { id: *id, body: body.clone() }
+        }
+        Command::Request(RequestCommand::Refuse { id, reason }) => {
+            ActorStep::Reject { id: *id, reason: reason.clone() }
+        }
+        Command::Request(_) => return None,
+        other => ActorStep::Other(shorten(format_args!("command: {other:?}"))),
+    })
 }
 
 impl<A: Actor> fmt::Debug for ActorRider<A> {
@@ -48,10 +93,13 @@ impl<A: Actor> fmt::Debug for ActorRider<A> {
 }
 
 impl<A: Actor> Rider for ActorRider<A> {
+    const HAS_TIMELINE: bool = true;
+
     fn handle_input(&mut self, now: Time, node: &Node, input: RiderInput<'_>) {
         if self.phase != Phase::Running {
             return;
         }
+        self.queued.extend(input_step(node, &input).map(RiderOutput::Step));
         let runner = &mut self.runner;
         match input {
             RiderInput::Started { kept } => {
@@ -78,6 +126,10 @@ impl<A: Actor> Rider for ActorRider<A> {
     }
 
     fn poll_output(&mut self) -> Option<RiderOutput> {
+        let traced = || Some(RiderOutput::Step(ActorStep::Trace(self.runner.poll_trace()?)));
+        if let Some(output) = self.queued.pop_front().or_else(traced) {
+            return Some(output);
+        }
         match self.phase {
             Phase::Running => {}
             Phase::WriteFailed => {
@@ -87,7 +139,10 @@ impl<A: Actor> Rider for ActorRider<A> {
             Phase::Stopped => return None,
         }
         Some(match self.runner.poll_output()? {
-            ActorOutput::Command { token, command } => RiderOutput::Command { token, command },
+            ActorOutput::Command { token, command } => {
+                self.queued.extend(command_step(token, &command).map(RiderOutput::Step));
+                RiderOutput::Command { token, command }
+            }
             // Only one write is outstanding at a time, so a constant token is enough.
             ActorOutput::Persist { bytes, replace } => {
                 RiderOutput::Persist { token: Token(0), bytes, replace }
@@ -96,6 +151,8 @@ impl<A: Actor> Rider for ActorRider<A> {
                 let mut digest = Digest::default();
                 // Writing to a digest cannot fail.
                 let _ = write!(digest, "{id:?} {reply:?}");
+                let step = ActorStep::Reply { id, reply: shorten(format_args!("{reply:?}")) };
+                self.queued.push_back(RiderOutput::Step(step));
                 self.replies.entry(id).or_insert(reply);
                 RiderOutput::Record(digest)
             }
@@ -143,9 +200,16 @@ impl<A: Actor> Cluster<ActorRider<A>> {
     /// If there is no such host.
     #[track_caller]
     pub fn call(&mut self, host: HostId, call: A::Call) -> CallId {
-        self.calls += 1;
-        let id = CallId(self.calls);
-        if self.host(host).node().is_some() {
+        let is_running = self.host(host).node().is_some();
+        let id =
+            self.world.record(host, |timeline, now, machine| timeline.on_call(now, host, machine, &call));
+        let id = id.expect("a cluster with actors has a timeline");
+        if let Some(calls) =
+            self.calls.as_mut().and_then(|calls| calls.downcast_mut::<RecordedCalls<A::Call>>())
+        {
+            calls.add(self.world.host(host).name(), self.world.now(), &call, is_running);
+        }
+        if is_running {
             self.world.host_mut(host).rider.calls.push_back((id, call));
             self.world.deliver(host, HostInput::Call);
             self.check_invariants();
@@ -160,6 +224,12 @@ impl<A: Actor> Cluster<ActorRider<A>> {
     #[must_use]
     pub fn reply(&self, id: CallId) -> Option<&A::CallReply> {
         self.hosts().iter().find_map(|host| host.rider.replies.get(&id))
+    }
+
+    /// What the actors have done so far. A test that fails prints the end of the timeline by itself.
+    #[must_use]
+    pub fn timeline(&self) -> Timeline {
+        self.world.timeline.as_ref().map(|recorder| recorder.timeline()).unwrap_or_default()
     }
 
     /// A host's actor, for inspection. If the process has ended, the actor keeps its last state, so an invariant that

@@ -170,6 +170,9 @@
 //! [`Script::start_with`] or [`run::run_with`]. To minimize a failing script, use [`shrink::shrink_with`].
 //! `examples/lease.rs` demonstrates this workflow by testing an exclusive lease.
 //!
+//! A test that fails prints a [`Timeline`] of what the actors did. The [`history`] module checks that their replies are
+//! linearizable, and [`Sometimes`] asserts that the test reaches the cases that it was written for.
+//!
 //! If your service needs to send its own datagrams or open its own streams, implement [`Rider`] instead. Like an actor,
 //! a rider is a state machine that runs alongside each node, but a rider works only in the simulator.
 //! `examples/rider.rs` uses a rider to show why it is unsafe to choose a leader by sorting the live members by name and
@@ -275,15 +278,23 @@
 //! * [`Queue`] orders the simulator's pending events by time, and [`SeededRng`] generates the random numbers for all of
 //!   the simulator's choices.
 //!
+//! # Features
+//!
+//! * `cli` (default): the `tidings-sim` command and the `cli` module. Turn it off in your dev-dependencies to avoid
+//!   building `clap` and `indicatif`.
+//!
 //! Modules hidden from this documentation exist for the `tidings-sim` command. New programs should not use them.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
+// Some private helpers, such as the filters for traces, serve only the command line.
+#![cfg_attr(not(feature = "cli"), allow(dead_code))]
 
 mod actor;
 #[doc(hidden)]
 pub mod bench;
 pub mod build;
 pub mod check;
+#[cfg(feature = "cli")]
 pub mod cli;
 pub mod compare;
 mod decode;
@@ -293,6 +304,7 @@ pub mod explain;
 pub mod faults;
 pub mod federation;
 mod harness;
+pub mod history;
 mod machine;
 #[cfg(feature = "testing")]
 mod marks;
@@ -316,6 +328,7 @@ pub mod speed;
 pub mod spread;
 pub mod statistics;
 mod streams;
+mod timeline;
 mod trace;
 mod traffic;
 mod util;
@@ -342,6 +355,7 @@ pub use crate::rider::{Rider, RiderInput, RiderOutput, RiderStream};
 pub use crate::rng::Draw;
 pub use crate::rng::{Purpose, SeededRng};
 pub use crate::script::Script;
+pub use crate::timeline::Timeline;
 pub use crate::watch::{Observation, Violation};
 pub use crate::workload::{Task, Work};
 pub use crate::world::{Disagreement, Start, Tally, Watch, World};
@@ -350,6 +364,7 @@ pub use harness::capture::Packet;
 pub use harness::cluster::Cluster;
 pub use harness::plan::Plan;
 pub use harness::seeds::{each_seed, each_seed_parallel};
+pub use harness::sometimes::Sometimes;
 pub use machine::clock::Clock;
 pub use machine::disk::Disk;
 pub use machine::host::{Host, Machine};

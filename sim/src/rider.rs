@@ -7,6 +7,7 @@ use tidings_core::requests::{RequestEvent, RequestId};
 use tidings_core::{Command, CommandError, Event, Node, Reply, StreamAction, StreamEvent, Time, Token};
 
 use crate::digest::Digest;
+use crate::timeline::ActorStep;
 
 /// An input to a rider.
 #[derive(Debug)]
@@ -113,6 +114,9 @@ pub enum RiderOutput {
     /// Add a result that the simulator cannot see, such as a reply to the program, to the
     /// [digest of the run](crate::World::digest).
     Record(Digest),
+    /// Add a step to the timeline. Only an actor's rider produces this output.
+    #[doc(hidden)]
+    Step(ActorStep),
 }
 
 /// An application's state machine that runs alongside a node. Like the node, it performs no I/O.
@@ -154,6 +158,10 @@ pub enum RiderOutput {
 /// assert!((0..4).all(|host| cluster.host(host).rider().0 == 4));
 /// ```
 pub trait Rider: Sized + 'static {
+    /// Whether the run records a [`Timeline`](crate::Timeline).
+    #[doc(hidden)]
+    const HAS_TIMELINE: bool = false;
+
     /// Handles one input. `now` is the host's local time.
     fn handle_input(&mut self, now: Time, node: &Node, input: RiderInput<'_>);
 

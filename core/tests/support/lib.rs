@@ -3,6 +3,7 @@
 pub mod conformance;
 #[cfg(feature = "driver")]
 pub mod driver;
+#[cfg(feature = "linear")]
 pub mod linear;
 pub mod loopback;
 #[cfg(feature = "process")]

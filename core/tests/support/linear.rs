@@ -1,18 +1,14 @@
-//! Linearizability: whether there is an order of all calls of clients, each somewhere between request and answer, in which
-//! one after the other gives the answers that were given. The simulator's store and real agents are checked by it.
-//!
-//! This is Wing and Gong's search, with Lowe's memory of configurations. A call without an answer may have taken effect at
-//! any later time, or never: of two configurations that differ only in these, the one that has used fewer is enough.
+//! A model of the store's keys and locks for the linearizability checker. The simulated store and real agents are both
+//! checked against it.
 
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::time::Duration;
+
+use tidings_sim::history::{History, Model};
 
 /// Two keys of data, one that is written by the holder of the lock alone, and the lock. A history is about these.
 pub const KEYS: [&str; 4] = ["k/a", "k/b", "k/fenced", "k/lock"];
 pub const FENCED: usize = 2;
 pub const LOCK: usize = 3;
-/// The longest history: so many calls with an answer, and as many without.
-pub const CALLS_MAX: usize = 128;
 
 /// An entry as a client has read it; no two writes have the same value. Both are 0 if there is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -22,7 +18,7 @@ pub struct Version {
 }
 
 /// Sessions have numbers, of which none is used twice.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Request {
     Begin(u32),
     Renew(u32),
@@ -66,7 +62,7 @@ pub struct Call {
 }
 
 /// The values of all keys, and the holder of the lock. 0: none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct State {
     values: [u32; KEYS.len()],
     holder: u32,
@@ -78,8 +74,7 @@ impl State {
         self
     }
 
-    /// What a call leaves that was answered so; `None`: it would have been answered otherwise. Without an answer it is
-    /// done, since one that is not done needs no place in the order.
+    /// See [`Model::step`].
     fn after(self, request: &Request, answer: Option<&Returned>) -> Option<State> {
         let refused = answer == Some(&Returned::Refused);
         // Refused if and only if it does not hold.
@@ -121,58 +116,13 @@ impl State {
     }
 }
 
-/// Where the search stands. Those that have used the fewest open calls come first, then those that are furthest.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Configuration {
-    order: (Reverse<u32>, u32),
-    /// The answered calls that have their place, and the calls without an answer that were used.
-    placed: u128,
-    used: u128,
-    /// Behind all these.
-    state: State,
-}
+impl Model for State {
+    type Call = Request;
+    type Reply = Returned;
 
-impl Configuration {
-    fn new(placed: u128, used: u128, state: State) -> Configuration {
-        Configuration { order: (Reverse(used.count_ones()), placed.count_ones()), placed, used, state }
+    fn step(&self, request: &Request, answer: Option<&Returned>) -> Option<State> {
+        self.after(request, answer)
     }
-}
-
-/// The calls that are not among those with a place, and were sent before a moment.
-fn next<'a>(calls: &[&'a Call], placed: u128, before: u64) -> impl Iterator<Item = (u128, &'a Call)> {
-    let bits = calls.iter().enumerate().map(|(at, call)| (1 << at, *call));
-    bits.filter(move |(bit, call)| placed & bit == 0 && call.sent <= before)
-}
-
-/// Puts all answered calls in order; otherwise returns the most of them that have a place.
-fn search(answered: &[&Call], open: &[&Call]) -> Result<(), u128> {
-    // By the answered calls and the state behind them: which open calls were used to get there.
-    let mut tried = HashMap::<(u128, State), Vec<u128>>::new();
-    let mut heap = BinaryHeap::from([Configuration::new(0, 0, State::default())]);
-    let mut best = 0_u128;
-    while let Some(Configuration { placed, used, state, .. }) = heap.pop() {
-        // What was sent after some other was answered comes after it.
-        let Some(end) = next(answered, placed, u64::MAX).filter_map(|(_, call)| call.answered).min() else {
-            return Ok(());
-        };
-        let tried = tried.entry((placed, state)).or_default();
-        if tried.iter().any(|fewer| fewer & !used == 0) {
-            continue;
-        }
-        tried.push(used);
-        if placed.count_ones() > best.count_ones() {
-            best = placed;
-        }
-        heap.extend(next(answered, placed, end).filter_map(|(bit, call)| {
-            let then = state.after(&call.request, call.answer.as_ref())?;
-            Some(Configuration::new(placed | bit, used, then))
-        }));
-        heap.extend(next(open, used, end).filter_map(|(bit, call)| {
-            let then = state.after(&call.request, None).filter(|then| *then != state)?;
-            Some(Configuration::new(placed, used | bit, then))
-        }));
-    }
-    Err(best)
 }
 
 /// Whether a call matters for keys and locks.
@@ -186,22 +136,23 @@ fn counts(call: &&Call) -> bool {
 /// Checks a history that begins without keys.
 ///
 /// # Errors
-/// The calls for which there is no such order, with a mark at those that have found no place.
+/// The first call that no order explains, and the calls around it.
 pub fn check(calls: &[Call]) -> Result<(), String> {
-    let (mut answered, open): (Vec<_>, Vec<_>) =
-        calls.iter().filter(counts).partition(|call| call.answered.is_some());
-    let longest = answered.len().max(open.len());
-    assert!(longest <= CALLS_MAX, "{longest} calls are too many");
-    answered.sort_by_key(|call| call.answered);
-    let Err(best) = search(&answered, &open) else { return Ok(()) };
-    let calls = answered.iter().enumerate().map(|(at, call)| (best >> at & 1 == 1, call));
-    let calls = calls.chain(open.iter().map(|call| (true, call)));
-    let lines = calls.map(|(placed, call)| {
-        let mark = if placed { ' ' } else { '!' };
-        let Call { request, sent, answer, answered, .. } = call;
-        format!("\n{mark} {sent:3} to {answered:?}: {request:?} -> {answer:?}")
-    });
-    Err(format!("no order explains these answers:{}", lines.collect::<String>()))
+    let calls: Vec<&Call> = calls.iter().filter(counts).collect();
+    let starts = calls.iter().enumerate().map(|(index, call)| (call.sent, false, index));
+    let ends = calls.iter().enumerate().filter_map(|(index, call)| Some((call.answered?, true, index)));
+    // A request and an answer at the same moment count as overlapping.
+    let mut events: Vec<(u64, bool, usize)> = starts.chain(ends).collect();
+    events.sort_unstable();
+    let (mut history, mut ids) = (History::new(), vec![None; calls.len()]);
+    for (moment, _, index) in events {
+        let (at, Call { request, answer, .. }) = (Duration::from_nanos(moment), calls[index]);
+        match ids[index] {
+            None => ids[index] = Some(history.start("client", at, request.clone())),
+            Some(id) => history.finish(id, at, answer.clone().expect("an answered call has an answer")),
+        }
+    }
+    history.check(State::default()).map_err(|violation| format!("{}\nall calls:\n{history}", violation.what))
 }
 
 /// Checks that a client that sends a request after another one was answered gets no older index, and the same entry with the

@@ -111,7 +111,7 @@ impl Check {
         }
         let may_start =
             || !stop.load(Ordering::Relaxed) && self.budget.is_none_or(|most| wall.elapsed() < most);
-        let outcomes = map_parallel(from..to, self.jobs.into(), &bar, may_start, |seed| {
+        let outcomes = map_parallel(from..to, self.jobs.into(), may_start, |seed| {
             let (violation, outcome) = match script {
                 AnyScript::Cluster(script) => {
                     let outcome = self.run_seed(script, seed, &statistics);
@@ -127,8 +127,10 @@ impl Check {
                 bar.suspend(|| printer.print_line(text));
                 stop.store(!self.collect, Ordering::Relaxed);
             }
+            bar.inc(1);
             outcome
         });
+        bar.finish_and_clear();
         if let AnyScript::Federation(_) = script {
             printer.print_line(figures.into_inner().unwrap_or_else(PoisonError::into_inner));
         }

@@ -36,8 +36,14 @@ impl Compare {
         let scripts = [read(&self.a)?, read(&self.b)?];
         let printer = Printer::creating(self.csv.iter())?;
         let (from, to) = self.seeds;
-        let run = |seed| (seed, [0, 1].map(|side| measure(&scripts[side], seed)));
-        let runs = map_parallel(from..to, self.jobs.into(), &ProgressBar::new(to - from), || true, run);
+        let bar = ProgressBar::new(to - from);
+        let run = |seed| {
+            let measured = [0, 1].map(|side| measure(&scripts[side], seed));
+            bar.inc(1);
+            (seed, measured)
+        };
+        let runs = map_parallel(from..to, self.jobs.into(), || true, run);
+        bar.finish_and_clear();
         let comparison = Comparison { runs };
         if let Some(path) = &self.csv {
             write(path, comparison.csv().trim_end())?;

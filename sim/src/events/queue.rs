@@ -202,6 +202,15 @@ impl<T> Queue<T> {
         Some((entry.at, entry.what))
     }
 
+    /// An event of the earliest bucket, which is usually the next one. It is only a hint for prefetching.
+    pub(crate) fn likely_next(&self) -> Option<&T> {
+        let in_next_bucket = || {
+            let [lowest, ..] = &self.levels;
+            lowest.buckets[lowest.first(bucket(self.tick, 0) + 1)?].iter().take(4).min()
+        };
+        self.front.last().or_else(in_next_bucket).map(|entry| &entry.what)
+    }
+
     /// Advances to the next non-empty bucket. Returns `false` if none starts by `until`.
     fn advance(&mut self, until: u64) -> bool {
         let until = until >> FINE_BITS;

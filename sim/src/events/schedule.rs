@@ -101,6 +101,14 @@ impl Schedule {
         Some(event)
     }
 
+    /// The host whose node handles the next event, as far as that is cheap to tell.
+    pub(crate) fn likely_next_host(&self) -> Option<HostId> {
+        match self.queue.likely_next()? {
+            SimEvent::Datagram { to: host, .. } | SimEvent::Wake { host } => Some(*host as usize),
+            _ => None,
+        }
+    }
+
     /// Advances the clock to `until`. No event may be due before then.
     pub(crate) fn pass(&mut self, until: Time) {
         self.now = self.now.max(until);

@@ -1,5 +1,6 @@
 //! A running cluster, with the API for tests.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,8 +48,8 @@ pub struct Cluster<R: Rider = ()> {
     pub(crate) action_log: ActionLog,
     /// The cluster never runs past this time.
     pub(crate) end: Option<Time>,
-    /// Number of calls that the test has made to actors.
-    pub(crate) calls: u64,
+    /// The test's calls to actors, if it records them. Their type depends on the actor.
+    pub(crate) calls: Option<Box<dyn Any>>,
 }
 
 /// A named check of the cluster, which returns a description of any violation.
@@ -100,7 +101,7 @@ impl<R: Rider> Cluster<R> {
             holds: BTreeMap::new(),
             action_log: ActionLog::default(),
             end: None,
-            calls: 0,
+            calls: None,
         }
     }
 
@@ -384,7 +385,8 @@ impl<R: Rider + Clone> Cluster<R> {
             holds: self.holds.clone(),
             action_log: self.action_log.clone(),
             end: self.end,
-            calls: self.calls,
+            // A cluster with actors cannot be forked.
+            calls: None,
         }
     }
 }

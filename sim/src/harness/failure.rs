@@ -21,9 +21,11 @@ impl<R: Rider> Cluster<R> {
     pub(crate) fn failure(&self, what: &str, at: Time, members: &[String]) -> String {
         let members = if members.is_empty() { "all".to_owned() } else { members.join(", ") };
         let (script, left_out) = self.script();
+        let timeline =
+            self.world.timeline.as_ref().map(|timeline| timeline.failure_report()).unwrap_or_default();
         let mut text = format!(
             "{what}\n  seed     {}\n  at       {at} of virtual time\n  members  {members}\n  replay   {}\n\
-             each member's view (A alive, s suspect, F failed, l leaving, L left, . unknown):\n{}\
+             each member's view (A alive, s suspect, F failed, l leaving, L left, . unknown):\n{}{timeline}\
              the test as a script, to run with `tidings-sim run FILE --seed {0}`:\n{}",
             self.seed(),
             replay(self.seed()),

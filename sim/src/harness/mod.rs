@@ -8,3 +8,4 @@ pub(crate) mod failure;
 pub(crate) mod plan;
 pub(crate) mod recorded;
 pub(crate) mod seeds;
+pub(crate) mod sometimes;

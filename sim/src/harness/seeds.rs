@@ -8,8 +8,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use indicatif::ProgressBar;
-
 use super::failure::panic_text;
 use crate::paper::pool::{Pool, map_parallel};
 use crate::span;
@@ -152,12 +150,11 @@ impl Campaign {
         let command = test_command();
         let jobs = self.jobs.unwrap_or_else(|| Pool::new().threads);
         let threads = self.seeds.clone().take(jobs).count();
-        let results =
-            map_parallel(self.seeds.clone(), threads, &ProgressBar::hidden(), self.gate(), |seed| {
-                let _described = SeedGuard::new(seed, &command);
-                let panicked = panic::catch_unwind(AssertUnwindSafe(|| test(seed))).err()?;
-                Some((seed, panic_text(panicked.as_ref()).to_owned()))
-            });
+        let results = map_parallel(self.seeds.clone(), threads, self.gate(), |seed| {
+            let _described = SeedGuard::new(seed, &command);
+            let panicked = panic::catch_unwind(AssertUnwindSafe(|| test(seed))).err()?;
+            Some((seed, panic_text(panicked.as_ref()).to_owned()))
+        });
         let ran = results.len();
         self.report_budget(ran);
         let failures: Vec<(u64, String)> = results.into_iter().flatten().collect();
@@ -209,6 +206,11 @@ fn test_command() -> String {
     let here = thread::current();
     let test = here.name().filter(|name| *name != "main").map(|name| format!(" {name} -- --exact"));
     format!("cargo test{}", test.unwrap_or_default())
+}
+
+/// Whether the environment selects a single seed, to reproduce a failure.
+pub(super) fn is_replay() -> bool {
+    std::env::var_os(SEED).is_some()
 }
 
 /// The command that reruns the current test, whose cluster has this seed.

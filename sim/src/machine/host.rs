@@ -337,6 +337,11 @@ impl<R> Host<R> {
         self.clock_wrong_until.is_some_and(|until| until >= time)
     }
 
+    /// The size of the fields that every event reads, which come first.
+    pub(crate) const fn hot_bytes(&self) -> usize {
+        std::mem::offset_of!(Self, config)
+    }
+
     /// Whether the process can handle an input immediately, without becoming busy.
     pub(crate) fn is_free(&self, now: Time) -> bool {
         self.node.is_some()

@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Mutex;
 
-use indicatif::{ProgressBar, ProgressStyle};
-
 /// Settings for executing runs in parallel.
 #[derive(Clone, Copy, Debug)]
 pub struct Pool {
     /// Number of threads. Each executes one run at a time.
     pub threads: usize,
-    /// Whether to show a progress bar (only on a terminal).
+    /// Whether to show a progress bar (only on a terminal, and with the `cli` feature).
     pub progress: bool,
 }
 
@@ -25,12 +23,14 @@ impl Pool {
 
     /// Runs every job, and returns the results in the order of `jobs`.
     pub fn map<J: Sync, T: Send>(&self, what: &str, jobs: &[J], run: impl Fn(&J) -> T + Sync) -> Vec<T> {
-        let bar = if self.progress { ProgressBar::new(jobs.len() as u64) } else { ProgressBar::hidden() };
-        let style = ProgressStyle::with_template("{msg:24} {wide_bar} {pos}/{len} {elapsed} (eta {eta})");
-        bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-        bar.set_message(what.to_owned());
         let threads = self.threads.clamp(1, jobs.len().max(1));
-        map_parallel(0..jobs.len() as u64, threads, &bar, || true, |index| run(&jobs[index as usize]))
+        let advance = self.progress.then(|| progress_bar(what, jobs.len() as u64));
+        let run = |index| {
+            let result = run(&jobs[index as usize]);
+            advance.iter().for_each(|advance| advance());
+            result
+        };
+        map_parallel(0..jobs.len() as u64, threads, || true, run)
     }
 }
 
@@ -40,11 +40,27 @@ impl Default for Pool {
     }
 }
 
+/// Returns a function that advances a new progress bar by one job. The bar disappears when the function is dropped.
+#[cfg(feature = "cli")]
+fn progress_bar(what: &str, jobs: u64) -> impl Fn() + Sync + use<> {
+    use indicatif::{ProgressBar, ProgressStyle};
+
+    let style = ProgressStyle::with_template("{msg:24} {wide_bar} {pos}/{len} {elapsed} (eta {eta})");
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+    let bar = ProgressBar::new(jobs).with_style(style).with_message(what.to_owned());
+    bar.tick();
+    move || bar.inc(1)
+}
+
+#[cfg(not(feature = "cli"))]
+fn progress_bar(_what: &str, _jobs: u64) -> impl Fn() + Sync + use<> {
+    || {}
+}
+
 /// The results of `run` for `numbers`, in their order. No run starts once `may_start` is false.
 pub(crate) fn map_parallel<T: Send>(
     numbers: Range<u64>,
     threads: usize,
-    bar: &ProgressBar,
     may_start: impl Fn() -> bool + Sync,
     run: impl Fn(u64) -> T + Sync,
 ) -> Vec<T> {
@@ -62,12 +78,10 @@ pub(crate) fn map_parallel<T: Send>(
                         .lock()
                         .expect("the lock is never held during a run, so it cannot be poisoned")
                         .insert(number, result);
-                    bar.inc(1);
                 }
             });
         }
     });
-    bar.finish_and_clear();
     results
         .into_inner()
         .expect("the lock is never held during a run, so it cannot be poisoned")

@@ -7,6 +7,7 @@ use tidings_core::Time;
 use super::charts::median;
 use super::svg::{clock, number, seconds};
 use super::{Report, strip_chart};
+use crate::timeline::{Kind, Timeline};
 use crate::util::xml::escape;
 
 const STYLE: &str = include_str!("page.css");
@@ -30,6 +31,7 @@ pub(super) fn page(report: &Report) -> String {
     html.push_str("<div class=\"cards\">\n");
     let violation = report.violation.as_ref().map(|violation| recording.at(violation.at));
     html.push_str(&strip_chart::figure(recording, violation));
+    timeline(&recording.timeline, &mut html);
     for chart in [
         recording.convergence(),
         recording.detection(),
@@ -128,6 +130,34 @@ fn tiles(report: &Report, html: &mut String) {
 
 fn number_rate(report: &Report) -> String {
     format!("{} per virtual second", number(report.events as f64 / report.recording.length()))
+}
+
+fn timeline(timeline: &Timeline, html: &mut String) {
+    if timeline.entries.is_empty() {
+        return;
+    }
+    html.push_str(
+        "<section class=\"card wide\"><h2>Actor timeline</h2><p>Calls, requests, writes, replies and log lines, with \
+         the latest at the bottom. A request has the same number on its sender and on its receiver.",
+    );
+    if timeline.omitted > 0 {
+        let _ = write!(html, " Earlier events omitted: {}.", timeline.omitted);
+    }
+    html.push_str(
+        "</p><div class=\"timeline\" tabindex=\"0\"><table><thead><tr><th scope=\"col\">time</th>\
+         <th scope=\"col\">member</th><th scope=\"col\">event</th></tr></thead><tbody>\n",
+    );
+    for entry in &timeline.entries {
+        let class = match entry.kind {
+            Kind::Normal | Kind::Timer => "",
+            Kind::Log => " class=\"logged\"",
+            Kind::Fault => " class=\"injected\"",
+            Kind::Failure => " class=\"failure\"",
+        };
+        let (member, text) = (escape(entry.member_name()), escape(&entry.text));
+        let _ = writeln!(html, "<tr{class}><td>{}</td><td>{member}</td><td>{text}</td></tr>", entry.at);
+    }
+    html.push_str("</tbody></table></div></section>\n");
 }
 
 fn faults(report: &Report, html: &mut String) {

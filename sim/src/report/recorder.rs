@@ -18,6 +18,7 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::run::{Outcome, run_watched};
 use crate::script::Script;
+use crate::timeline::Timeline;
 use crate::watch::Observation;
 use crate::world::World;
 
@@ -93,6 +94,8 @@ pub struct Recording {
     pub holders_sampled: bool,
     /// The faults, in the order in which they began.
     pub faults: Vec<FaultSpan>,
+    /// What the actors did. Empty if the cluster has no actors.
+    pub timeline: Timeline,
 }
 
 #[derive(Debug)]
@@ -228,6 +231,7 @@ impl Watching {
             holders_sampled: self.strip.is_sampled(),
             rows: self.strip.rows,
             faults: self.faults,
+            timeline: cluster.world.timeline.as_ref().map(|recorder| recorder.timeline()).unwrap_or_default(),
         }
     }
 }

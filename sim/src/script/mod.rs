@@ -2,6 +2,7 @@
 
 mod demand;
 mod edit;
+mod exclude;
 mod fault;
 pub(crate) mod federation;
 mod random;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "cli")]
 pub(crate) use self::read::text_of;
 pub use self::settings::Settings;
 use crate::faults::{Core, Fault, Group, Pick};
@@ -120,6 +122,10 @@ pub struct Random {
     /// other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<Group>>,
+    /// Faults that are never generated: names of faults, such as `power-loss`, and of restart modes, such as `never`.
+    /// `lost-disk` stands for every fault after which a disk is empty or outdated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclude: Vec<String>,
     /// Number of random jobs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub work: usize,

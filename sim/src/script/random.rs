@@ -1,5 +1,6 @@
 //! Random scripts: a mixture of faults, work and settings drawn from a seed (swarm testing).
 
+use std::iter::repeat_with;
 use std::time::Duration;
 
 use super::{Random, Route, Script, Settings, Variant};
@@ -28,10 +29,10 @@ const FORGERY_WEIGHT: f64 = 0.4;
 impl Random {
     /// The fault groups enabled for a seed.
     fn groups(&self, mut rng: SeededRng) -> Vec<Group> {
-        let all = self.groups.as_deref().unwrap_or(&Group::ALL);
+        let all = self.allowed_groups();
         let density = DENSITIES[rng.index(DENSITIES.len())];
         let mut some: Vec<Group> = Vec::new();
-        for group in all {
+        for group in &all {
             let share = if group.lies() { density * FORGERY_WEIGHT } else { density };
             // Each group has its own substream, so removing one group does not affect the others.
             if rng.part(*group as u64).chance(share) {
@@ -57,8 +58,10 @@ impl Script {
         }
         add_faults(&mut script, &random, &draw);
         let mut rng = draw.part(ACCIDENT_STREAM);
-        if rng.chance(random.accidents) {
-            add_accident(&mut script, &mut rng);
+        if rng.chance(random.accidents) && random.allows_accidents() {
+            let mut accidents = repeat_with(|| accident(&script, &mut rng));
+            let allowed = accidents.find(|faults| !faults.iter().any(|fault| random.excludes(&fault.what)));
+            script.fault.extend(allowed.into_iter().flatten());
         }
         for number in 0..random.work as u64 {
             let mut rng = draw.part(STREAMS_FROM + number);
@@ -136,19 +139,23 @@ fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
         let group = groups[rng.index(groups.len())];
         let at = rng.between(Duration::ZERO, script.time * 3 / 4);
         let lasts = rng.between(Duration::from_millis(200), (script.time - at).min(Duration::from_secs(60)));
-        let what = group.draw_fault(&mut rng, script.members);
+        // Drawing again from the fault's own stream leaves all other faults unchanged.
+        let what =
+            repeat_with(|| group.draw_fault(&mut rng, script.members)).find(|what| !random.excludes(what));
+        let what = what.expect("the iterator is endless");
         script.fault.push(Fault { at, lasts: Some(lasts), stream: Some(STREAMS_FROM + number), what });
     }
 }
 
-/// Adds an accident. Each needs specific timing or a pair of faults, which independent draws would almost never
+/// Draws an accident. Each needs specific timing or a pair of faults, which independent draws would almost never
 /// produce.
-fn add_accident(script: &mut Script, rng: &mut SeededRng) {
+fn accident(script: &Script, rng: &mut SeededRng) -> Vec<Fault> {
     let ms = Duration::from_millis;
     let host = rng.index(script.members);
     let victim = Pick::These(vec![host]);
     let (members, at) = (victim.clone(), rng.between(script.time / 3, script.time * 3 / 4));
-    let mut add = |at, lasts, what| script.fault.push(Fault { at, lasts, stream: None, what });
+    let mut faults = Vec::new();
+    let mut add = |at, lasts, what| faults.push(Fault { at, lasts, stream: None, what });
     match rng.below(5) {
         0 => {
             let links = LinkPick { from: Pick::All, to: victim, both: false };
@@ -174,6 +181,7 @@ fn add_accident(script: &mut Script, rng: &mut SeededRng) {
             add(at, Some(after + rng.between(ms(100), ms(5000))), restart);
         }
     }
+    faults
 }
 
 /// Adds one or two sets of members with different but compatible settings.

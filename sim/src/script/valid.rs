@@ -108,7 +108,8 @@ fn drawn(random: &Random, members: usize) -> Checked {
     }
     let all = Group::ALL.map(Group::name).join("\", \"");
     let of_some = random.faults == 0 || random.groups.as_ref().is_none_or(|groups| !groups.is_empty());
-    demand(of_some, "random.groups", format!("must list one or more of \"{all}\""))
+    demand(of_some, "random.groups", format!("must list one or more of \"{all}\""))?;
+    random.validate_exclusions()
 }
 
 /// Validates repetitions and sizes. Oversized events are allowed, to test that nodes reject them.

@@ -101,6 +101,7 @@ impl<R: Rider> World<R> {
             return;
         };
         self.notify(0, &Observation::Fault { begins: true, what: &what, lasts });
+        self.record(0, |timeline, now, _| timeline.on_fault(now, true, &what));
         self.inject_fault(number, |injector| injector.start());
     }
 
@@ -108,6 +109,7 @@ impl<R: Rider> World<R> {
         let now = self.now();
         if let Some(what) = self.faults.end(number, now, &mut self.script_clock) {
             self.notify(0, &Observation::Fault { begins: false, what: &what, lasts: None });
+            self.record(0, |timeline, now, _| timeline.on_fault(now, false, &what));
             self.inject_fault(number, |injector| injector.undo_all());
         }
     }

@@ -33,6 +33,7 @@ impl<R: Rider + Clone> World<R> {
             wakes_at_once: self.wakes_at_once,
             riders: self.riders,
             script_clock: self.script_clock,
+            timeline: self.timeline.clone(),
         }
     }
 }

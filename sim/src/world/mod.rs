@@ -8,6 +8,7 @@ mod actions;
 mod fork;
 mod inspect;
 mod outsider;
+mod prefetch;
 mod process;
 mod riders;
 
@@ -32,6 +33,7 @@ use crate::net::{HostId, Net};
 use crate::registry::CheckLuck;
 use crate::rider::{Rider, RiderInput};
 use crate::rng::{Purpose, SeededRng};
+use crate::timeline::TimelineRecorder;
 use crate::traffic::{Carrier, Traffic};
 use crate::watch::{Observation, Violation};
 use crate::workload::Jobs;
@@ -73,6 +75,8 @@ pub struct World<R: Rider = ()> {
     wakes_at_once: u64,
     pub(crate) riders: RiderActivity,
     pub(crate) script_clock: ScriptClock,
+    /// `None` unless the hosts run actors.
+    pub(crate) timeline: Option<Box<TimelineRecorder>>,
 }
 
 /// How a process starts.
@@ -111,6 +115,7 @@ impl<R: Rider> World<R> {
             wakes_at_once: 0,
             riders: RiderActivity::default(),
             script_clock: ScriptClock::default(),
+            timeline: R::HAS_TIMELINE.then(|| Box::new(TimelineRecorder::new(seed))),
         }
     }
 
@@ -263,6 +268,9 @@ impl<R: Rider> World<R> {
         self.hosts[host].node = Some(node);
         self.hosts[host].restored = matches!(how, Start::Restored);
         self.notify(host, &Observation::Started);
+        if self.hosts[host].life > 0 {
+            self.record(host, |timeline, now, machine| timeline.on_restart(now, host, machine));
+        }
         self.hosts[host].disk.set_other(false);
         if self.hosts[host].blocked > 0 {
             self.deliver(host, HostInput::Stalled(true));
@@ -279,6 +287,7 @@ impl<R: Rider> World<R> {
             return;
         }
         self.notify(host, &Observation::Stopped);
+        self.record(host, |timeline, now, machine| timeline.on_stop(now, host, machine));
         self.hosts[host].clear();
         self.hosts[host].disk.closed();
         self.slots[host].disarm();
@@ -316,6 +325,15 @@ impl<R: Rider> World<R> {
         if self.now() > before {
             self.wakes_at_once = 0;
         }
+        let next = self.prefetch_next_host();
+        self.handle(event);
+        if let Some(host) = next {
+            self.prefetch_allocations(host);
+        }
+        true
+    }
+
+    fn handle(&mut self, event: SimEvent) {
         match event {
             SimEvent::Datagram { from, to, for_rider, payload } => {
                 let from = self.slots[from as usize].addr;
@@ -349,7 +367,6 @@ impl<R: Rider> World<R> {
             SimEvent::Restart { host, life, contacts } => self.restart(host as usize, life, &contacts),
             SimEvent::Work(job) => self.work(job as usize),
         }
-        true
     }
 
     /// Resets both ends of a connection.

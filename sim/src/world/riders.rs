@@ -1,5 +1,6 @@
 //! Drives the hosts' riders: their inputs, outputs and wake-ups.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
 use tidings_core::{Command, PersistId, Time, Token};
@@ -8,11 +9,12 @@ use super::World;
 use super::process::LOCAL_WORK;
 use crate::events::schedule::SimEvent;
 use crate::events::ties::Cause;
-use crate::machine::host::HostInput;
+use crate::machine::host::{Host, HostInput};
 use crate::machine::wake::Wake;
 use crate::net::HostId;
 use crate::net::stream::StreamName;
 use crate::rider::{Rider, RiderInput, RiderOutput};
+use crate::timeline::TimelineRecorder;
 
 /// This bit is set in the tokens of a rider's commands, to tell them apart from the test's commands.
 pub(super) const RIDER_TOKEN: u64 = 1 << 63;
@@ -34,10 +36,19 @@ impl<R: Rider> World<R> {
         let Some(node) = &machine.node else { return };
         self.script_clock.host_acts(now);
         self.riders.inputs += u64::from(Self::has_riders());
-        machine.rider.handle_input(machine.clock.local(now), node, input);
-        while let Some(output) = self.hosts[host].rider.poll_output() {
+        let handled = catch_unwind(AssertUnwindSafe(|| {
+            machine.rider.handle_input(machine.clock.local(now), node, input)
+        }));
+        while (handled.is_ok() || R::HAS_TIMELINE)
+            && let Some(output) = self.hosts[host].rider.poll_output()
+        {
+            // If an actor panics, its last steps still belong in the timeline.
+            if handled.is_err() && !matches!(output, RiderOutput::Step(_)) {
+                break;
+            }
             self.perform_for_rider(host, output);
         }
+        handled.unwrap_or_else(|panic| resume_unwind(panic));
     }
 
     /// Whether the hosts have riders other than `()`.
@@ -74,7 +85,20 @@ impl<R: Rider> World<R> {
                 self.deliver_for_rider(Duration::ZERO, host, HostInput::Stop);
             }
             RiderOutput::Record(digest) => self.digest.word(digest.get()),
+            RiderOutput::Step(step) => {
+                self.record(host, |timeline, now, machine| timeline.on_step(now, host, machine, step));
+            }
         }
+    }
+
+    /// Adds to the timeline, if the run has one.
+    pub(crate) fn record<T>(
+        &mut self,
+        host: HostId,
+        add: impl FnOnce(&mut TimelineRecorder, Time, &Host<R>) -> T,
+    ) -> Option<T> {
+        let now = self.now();
+        Some(add(self.timeline.as_mut()?, now, &self.hosts[host]))
     }
 
     /// Schedules an input that the host's rider has caused.

@@ -7,8 +7,10 @@ mod example;
 mod hits;
 
 mod calls;
+mod history;
 mod lease;
 mod replay;
+mod timeline;
 
 use std::time::Duration;
 

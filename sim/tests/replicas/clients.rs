@@ -8,12 +8,14 @@ use bytes::Bytes;
 use tidings_core::store::{Condition, Entry, Operation, Session, SessionId};
 use tidings_replica::{Error, Replica};
 use tidings_sim::SeededRng;
-use tidings_test_support::linear::{CALLS_MAX, Call, FENCED, KEYS, LOCK, Request, Returned, Version};
+use tidings_test_support::linear::{Call, FENCED, KEYS, LOCK, Request, Returned, Version};
 use tokio::time::{sleep, timeout};
 
 use crate::host::Shared;
 use crate::world::secs;
 
+/// Clients stop once their history has this many calls.
+const CALLS_MAX: usize = 120;
 const TIMEOUT: Duration = secs(2);
 /// A session expires after twice its TTL.
 const TTL: Duration = secs(1);
@@ -99,7 +101,7 @@ impl Client {
     pub(crate) async fn use_keys(mut self, history: usize) {
         let (record, mut known) = (Arc::clone(&self.record), [Version::default(); KEYS.len()]);
         let (calls, mut session) = (&record.histories[history], None);
-        while self.shared.now() < self.end && calls.lock().unwrap().len() < CALLS_MAX - 8 {
+        while self.shared.now() < self.end && calls.lock().unwrap().len() < CALLS_MAX {
             // Most requests are sent while two nodes believe that they lead, because such moments are short.
             let due = self.shared.now() + self.rng.between(Duration::ZERO, secs(1));
             sleep(Duration::from_millis(20)).await;

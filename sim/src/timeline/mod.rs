@@ -1,0 +1,93 @@
+//! The timeline of a run with actors: what each actor received and did, in virtual time.
+
+mod recorder;
+
+use std::fmt;
+
+use tidings_core::Time;
+
+pub(crate) use self::recorder::{ActorStep, TimelineRecorder, shorten};
+use crate::net::HostId;
+
+/// What the actors of a cluster did, oldest first. Get it from [`Cluster::timeline`](crate::Cluster::timeline), and
+/// print it with `{}`.
+///
+/// Each line has the virtual time, the member and one event: a call, a reply, a step of a request, a write, a command,
+/// a [log line](tidings_core::actor::Context::log), a change of membership, or the start or end of a process or a
+/// fault. A timer appears only if it led to one of these events. A request has the same number on its sender and on its
+/// receiver.
+///
+/// ```text
+///    2.000000s  n1  call 3: "/index"
+///    2.000000s  n1  sends request 3 to n0: "/index"
+///    2.001407s  n0  receives request 3 from n1: "/index"
+///    2.001407s  n0  writes "/index" = "3"
+///    2.002407s  n0  earlier writes are on disk
+///    2.002407s  n0  responds to request 3: "3"
+///    2.002500s      fault begins: partition shape apart n0
+///    4.000000s  n1  request 3 fails (n0 responded at 2.002407s): node "n0" received the request, but ...
+///    4.000000s  n1  replies to call 3: None
+/// ```
+///
+/// A cluster keeps its last 10,000 events, and shortens long values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Timeline {
+    pub(crate) entries: Vec<Entry>,
+    /// Number of earlier events that are not included.
+    pub(crate) omitted: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) at: Time,
+    /// The host and its name at the time. `None` for a fault.
+    pub(crate) member: Option<(HostId, String)>,
+    pub(crate) kind: Kind,
+    pub(crate) text: String,
+}
+
+/// How an entry is highlighted in the HTML report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Normal,
+    Timer,
+    Log,
+    Fault,
+    Failure,
+}
+
+impl Entry {
+    pub(crate) fn member_name(&self) -> &str {
+        self.member.as_ref().map_or("", |(_, name)| name)
+    }
+}
+
+impl Timeline {
+    /// Keeps only the last `count` events.
+    #[must_use]
+    pub fn last(mut self, count: usize) -> Self {
+        let excess = self.entries.len().saturating_sub(count);
+        self.omitted += self.entries.drain(..excess).len() as u64;
+        self
+    }
+
+    /// Keeps only the events of these hosts, and the faults.
+    #[must_use]
+    pub fn of_hosts(mut self, hosts: &[HostId]) -> Self {
+        self.entries.retain(|entry| entry.member.as_ref().is_none_or(|(host, _)| hosts.contains(host)));
+        self
+    }
+}
+
+impl fmt::Display for Timeline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.omitted > 0 {
+            writeln!(f, "(earlier events omitted: {})", self.omitted)?;
+        }
+        let width = self.entries.iter().map(|entry| entry.member_name().len()).max().unwrap_or_default();
+        for entry in &self.entries {
+            writeln!(f, "{:>12}  {:width$}  {}", entry.at.to_string(), entry.member_name(), entry.text)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,53 @@
+//! Embedded members inside turmoil, through the `turmoil` feature of `tidings-tokio`.
+
+#[allow(unreachable_pub, reason = "it is written for a crate of its own")]
+#[path = "../../../core/examples/actors/hits.rs"]
+mod hits;
+
+mod member;
+mod replay;
+mod services;
+
+use std::time::Duration;
+
+use tidings_core::Config;
+use tidings_sim::Digest;
+use turmoil::{Protocol, Segment, Sim};
+
+const GOSSIP_PORT: u16 = 7946;
+const TICK: Duration = Duration::from_millis(10);
+
+const fn secs(n: u64) -> Duration {
+    Duration::from_secs(n)
+}
+
+fn config(name: &str) -> Config {
+    Config::lan(name, ([0, 0, 0, 0], GOSSIP_PORT).into())
+}
+
+fn builder(seed: u64) -> turmoil::Builder {
+    let mut builder = turmoil::Builder::new();
+    // Every message is still in flight at the end of the step that sent it, where `hash_in_flight` sees it.
+    builder.rng_seed(seed).tick_duration(TICK).min_message_latency(Duration::from_millis(1));
+    builder.max_message_latency(Duration::from_millis(60)).simulation_duration(secs(600));
+    builder
+}
+
+/// Hashes the time and all messages in flight. It skips the content of HTTP, whose `Date` header has the real time.
+fn hash_in_flight(sim: &Sim<'_>, digest: &mut Digest) {
+    digest.word(sim.elapsed().as_millis() as u64);
+    sim.links(|links| {
+        for sent in links.flatten() {
+            let (from, to) = sent.pair();
+            digest.addr(from);
+            digest.addr(to);
+            let is_gossip = from.port() == GOSSIP_PORT || to.port() == GOSSIP_PORT;
+            match sent.protocol() {
+                Protocol::Udp(datagram) => digest.bytes(&datagram.0),
+                Protocol::Tcp(Segment::Data(_, bytes)) if is_gossip => digest.bytes(bytes),
+                Protocol::Tcp(Segment::Data(sequence, _)) => digest.word(*sequence),
+                Protocol::Tcp(other) => digest.bytes(other.to_string().as_bytes()),
+            }
+        }
+    });
+}
