@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{Event, Input, Member, Output, StreamAction, StreamEvent, Time};
 
 pub(crate) use describe::probe_result;
+#[cfg(feature = "cli")]
 pub(crate) use diff::{Divergence, Source, diff};
 pub(crate) use filter::Filter;
 
