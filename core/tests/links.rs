@@ -39,6 +39,20 @@ fn every_link_and_citation_leads_somewhere() {
     assert!(broken.is_empty(), "these lead nowhere:\n{}", broken.join("\n"));
 }
 
+/// Files that several packages need are copies, because a clone on Windows has no symbolic links.
+#[test]
+fn copies_are_equal_to_their_originals() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let adapters = fs::read_dir(root.join("adapters")).unwrap().map(|entry| entry.unwrap().path());
+    let packages = adapters.filter(|path| path.is_dir()).chain([root.join("core"), root.join("sim")]);
+    let licenses = packages.map(|package| ("LICENSE-MIT", package.join("LICENSE-MIT")));
+    let example = ("core/examples/actors/hits.rs", root.join("adapters/tokio/docs/hits.rs"));
+    for (original, copy) in licenses.chain([example]) {
+        let is_equal = fs::read(&copy).ok() == Some(fs::read(root.join(original)).unwrap());
+        assert!(is_equal && !copy.is_symlink(), "copy {original} to {}", copy.display());
+    }
+}
+
 /// Headings of the pages that were looked at, as links name them.
 #[derive(Default)]
 struct Pages(BTreeMap<PathBuf, BTreeSet<String>>);
