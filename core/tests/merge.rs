@@ -203,7 +203,8 @@ impl Arbitrary for Restless {
     fn arbitrary(g: &mut Gen) -> Self {
         let claim = |g: &mut Gen| {
             let incarnation = 1 + u32::arbitrary(g) % 3;
-            g.choose(&[A, S, D, L, L, E]).expect("there are some")(incarnation)
+            let claims: [fn(u32) -> Claim; 6] = [A, S, D, L, L, E];
+            g.choose(&claims).expect("there are some")(incarnation)
         };
         Restless((0..g.size().min(12)).map(|_| claim(g)).collect())
     }

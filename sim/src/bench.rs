@@ -1,13 +1,13 @@
 //! Benchmarks of the simulator itself: named, timed scenarios.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings_core::{Status, Time};
 
 use crate::check::Checks;
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
-use crate::speed::{Speed, growth, processor_time, resident_bytes};
+use crate::speed::{Speed, Stopwatch, growth, processor_time, resident_bytes};
 
 /// How often to check whether all members have detected a crash.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -110,7 +110,7 @@ impl Scenario {
         on_progress: &mut dyn FnMut(Progress<'_>),
     ) -> Measured {
         let before = resident_bytes();
-        let started = Instant::now();
+        let started = Stopwatch::start();
         let plan = Cluster::lan(self.members).seed(seed).keep_events(false);
         let plan = plan.configure(|_, config| config.trace = checked);
         let mut cluster = plan.start();
@@ -152,7 +152,7 @@ impl Scenario {
 
 /// Times an operation on a cluster.
 fn timed(cluster: &mut Cluster, before: Option<u64>, what: impl FnOnce(&mut Cluster)) -> Speed {
-    let (wall, virtual_start, inputs) = (Instant::now(), cluster.now(), cluster.tally().inputs);
+    let (wall, virtual_start, inputs) = (Stopwatch::start(), cluster.now(), cluster.tally().inputs);
     let processor = processor_time();
     what(cluster);
     Speed {

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::Serialize;
 use tidings_core::{Config, State, Time};
@@ -19,7 +19,7 @@ use crate::harness::plan::Plan;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::script::Script;
-use crate::speed::{Speed, growth, resident_bytes};
+use crate::speed::{Speed, Stopwatch, growth, resident_bytes};
 use crate::watch::Violation;
 use crate::world::Disagreement;
 
@@ -200,7 +200,7 @@ pub(crate) fn run_prepared<R: Rider>(
 ) -> Outcome {
     let script = script.expand(seed);
     let resident = resident_bytes();
-    let wall = Instant::now();
+    let wall = Stopwatch::start();
     let mut cluster = script.start_planned(seed, prepare);
     before(&mut cluster);
     // Catch panics, so that one panicking node does not discard the outcomes of the other seeds.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The time and memory used by a run, or by part of one.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -76,6 +76,20 @@ impl fmt::Display for Speed {
             Some(bytes) => write!(f, ", {bytes} bytes per member"),
             None => Ok(()),
         }
+    }
+}
+
+/// Measures real time. It always reads zero on WebAssembly without an operating system, where `Instant::now` panics.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stopwatch(Option<Instant>);
+
+impl Stopwatch {
+    pub(crate) fn start() -> Self {
+        Stopwatch(cfg!(not(all(target_family = "wasm", target_os = "unknown"))).then(Instant::now))
+    }
+
+    pub(crate) fn elapsed(self) -> Duration {
+        self.0.map_or(Duration::ZERO, |started| started.elapsed())
     }
 }
 

@@ -3,12 +3,13 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings_core::{Event, Input, MemberEventKind, Node, Output, Time};
 
 use crate::harness::cluster::Cluster;
 use crate::net::{HEADER_BYTES, HostId, Latency};
+use crate::speed::Stopwatch;
 use crate::watch::Observation;
 use crate::world::World;
 
@@ -164,7 +165,7 @@ impl Spread {
             }
             None
         });
-        let (start, before, wall) = (cluster.now(), received(cluster), Instant::now());
+        let (start, before, wall) = (cluster.now(), received(cluster), Stopwatch::start());
         for nth in 0..crashed {
             cluster.crash(nth * self.members / crashed);
         }

@@ -57,7 +57,7 @@ impl Runtime for AsyncIo {
 
     #[expect(clippy::manual_async_fn, reason = "an `async fn` would borrow the runtime")]
     fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Tcp>> + Send + 'static {
-        async move { Async::<TcpStream>::connect(to).await.map(Tcp) }
+        async move { connect(to).await.map(Tcp) }
     }
 
     #[expect(clippy::manual_async_fn, reason = "an `async fn` would borrow the runtime")]
@@ -165,4 +165,23 @@ impl Alarm for Clock {
     async fn rings(&mut self) {
         (&mut self.0).await;
     }
+}
+
+#[cfg(not(windows))]
+async fn connect(to: SocketAddr) -> io::Result<Async<TcpStream>> {
+    Async::<TcpStream>::connect(to).await
+}
+
+#[cfg(windows)]
+async fn connect(to: SocketAddr) -> io::Result<Async<TcpStream>> {
+    let attempt = move |socket: socket2::Socket| async move {
+        match socket.connect(&to.into()) {
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            _ => {}
+        }
+        let stream = Async::new_nonblocking(TcpStream::from(socket))?;
+        stream.writable().await?;
+        stream.get_ref().take_error()?.map_or(Ok(stream), Err)
+    };
+    tidings_tokio::os::connect(to, attempt).await
 }

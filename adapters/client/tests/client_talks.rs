@@ -168,8 +168,8 @@ async fn a_wrong_key_fails_the_connect_and_a_missing_one_each_command() {
 
 #[tokio::test]
 async fn a_missing_agent_is_reported_in_the_words_of_go() {
-    let error = Client::connect("127.0.0.99:1", None).await.unwrap_err();
-    assert_eq!(error.to_string(), "dial tcp 127.0.0.99:1: connect: connection refused");
+    let error = Client::connect("127.0.0.1:1", None).await.unwrap_err();
+    assert_eq!(error.to_string(), "dial tcp 127.0.0.1:1: connect: connection refused");
     let error = Client::connect("nonsense", None).await.unwrap_err();
     assert_eq!(error.to_string(), "dial tcp: address nonsense: missing port in address");
 }

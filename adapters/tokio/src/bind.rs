@@ -1,12 +1,13 @@
 //! The two sockets of a node, and the address it advertises.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::path::Path;
-use std::{fs, io};
 
+use socket2::{Domain, Socket, Type};
 use tidings_core::Config;
 
 use crate::error::SpawnError;
+use crate::os;
 use crate::runtime::{Bound, Runtime};
 
 /// Ports tried when any will do, before giving up: one that is free for TCP may be taken for UDP.
@@ -14,6 +15,9 @@ const PORTS_TRIED: usize = 16;
 
 /// Requested size of the receive buffer; halved until the OS accepts it.
 const SOCKET_BUFFER: usize = 2 << 20;
+
+/// Connections that may wait to be accepted. The system lowers this to its own limit.
+const BACKLOG: i32 = i32::MAX;
 
 /// The listening sockets, both on one port.
 #[derive(Debug)]
@@ -41,15 +45,34 @@ fn bind(addr: SocketAddr) -> Result<Sockets, SpawnError> {
     let mut tries = if addr.port() == 0 { PORTS_TRIED } else { 1 };
     loop {
         tries -= 1;
-        let tcp =
-            TcpListener::bind(addr).map_err(|error| SpawnError::Bind { network: "tcp", addr, error })?;
+        let tcp = listen(addr).map_err(|error| SpawnError::Bind { network: "tcp", addr, error })?;
         let local = tcp.local_addr().map_err(SpawnError::Socket)?;
-        match UdpSocket::bind(local) {
-            Ok(udp) => return Ok(Sockets { tcp, udp, local }),
+        match open(local, Type::DGRAM) {
+            Ok(udp) => return Ok(Sockets { tcp, udp: udp.into(), local }),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && tries > 0 => {}
             Err(error) => return Err(SpawnError::Bind { network: "udp", addr: local, error }),
         }
     }
+}
+
+fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    let socket = open(addr, Type::STREAM)?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
+}
+
+fn open(addr: SocketAddr, kind: Type) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(addr), kind, None)?;
+    if addr.is_ipv6() {
+        // `[::]` must accept IPv4 too, which is not the default on Windows. Some systems support only IPv6 on it.
+        let _ = socket.set_only_v6(false);
+    }
+    // Lets a restarted node listen while old connections linger. On Windows, it would let a node steal a port in use.
+    if kind == Type::STREAM && cfg!(unix) {
+        socket.set_reuse_address(true)?;
+    }
+    socket.bind(&addr.into())?;
+    Ok(socket)
 }
 
 /// Requests a large receive buffer: it must hold a burst until the node's next wake-up.
@@ -93,15 +116,8 @@ pub(crate) fn best_address(listening: IpAddr, interface: Option<&str>) -> Option
     let mut all = if_addrs::get_if_addrs().ok()?;
     all.retain(|entry| interface.is_none_or(|name| entry.name == name));
     let all: Vec<Found> =
-        all.iter().map(|entry| Found { ip: entry.ip(), is_inner: is_inner(&entry.name) }).collect();
+        all.iter().map(|entry| Found { ip: entry.ip(), is_inner: os::is_bridge_or_down(entry) }).collect();
     choose(&all, listening, default_route_source())
-}
-
-/// Whether an interface is a bridge, or down, as far as Linux reports it.
-fn is_inner(interface: &str) -> bool {
-    let interface = Path::new("/sys/class/net").join(interface);
-    let state = fs::read_to_string(interface.join("operstate")).unwrap_or_default();
-    interface.join("bridge").exists() || state.trim() == "down"
 }
 
 /// The address of this host that others should use, if the sockets listen on all of a family: a private one (the one on the

@@ -85,6 +85,9 @@ pub(crate) fn os_text(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::TimedOut => return "connection timed out".into(),
         io::ErrorKind::AddrInUse => return "address already in use".into(),
+        io::ErrorKind::ConnectionRefused if error.raw_os_error().is_some() => {
+            return "connection refused".into();
+        }
         _ => {}
     }
     let text = error.to_string();

@@ -1,8 +1,10 @@
 //! Replaces files atomically. The agent uses these functions too; they are not for other programs.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+
+use crate::os;
 
 /// The file beside `path` that [`replace`] writes first.
 #[must_use]
@@ -28,12 +30,11 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.write(true).create_new(true).open(&temporary)?;
+    let mut file = os::create_private(&temporary)?;
     file.write_all(content)?;
     file.sync_all()?;
+    // Windows cannot rename the file while it is open.
+    drop(file);
     fs::rename(&temporary, path)
 }
 

@@ -71,7 +71,9 @@
 //! network in [`memory`]. A paused clock skips ahead to the next timer without waiting for real sockets, so packets
 //! sent over real sockets would arrive too late. To inject faults and try many random seeds, use the `turmoil`
 //! feature for async code, or `tidings-sim` for an actor.
-#![forbid(unsafe_code)]
+// `os::windows` makes two system calls for which there is no safe wrapper.
+#![cfg_attr(not(windows), forbid(unsafe_code))]
+#![deny(unsafe_code)]
 #![deny(missing_docs)]
 // The documentation links to items of all features.
 #![cfg_attr(not(feature = "rt"), allow(rustdoc::private_intra_doc_links))]
@@ -94,6 +96,8 @@ mod metrics;
 #[cfg(feature = "rt")]
 mod on_tokio;
 mod options;
+#[doc(hidden)]
+pub mod os;
 mod persist;
 mod requests;
 mod resolve;
@@ -117,6 +121,8 @@ pub use crate::persist::{PersistReply, PersistRequest};
 #[doc(hidden)]
 pub use crate::requests::MemberChannel;
 pub use crate::requests::{MemberAnswer, MemberReply, MemberRequest};
+#[doc(hidden)]
+pub use crate::resolve::{CustomLookup, PendingLookup};
 pub use crate::spawn::{actor, node};
 #[cfg(feature = "rt")]
 pub use crate::spawn::{spawn, spawn_actor, spawn_with_events};

@@ -52,6 +52,11 @@ impl Runtime for Tokio {
     }
 
     fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<TcpStream>> + Send + 'static {
+        #[cfg(windows)]
+        return crate::os::connect(to, move |socket| {
+            tokio::net::TcpSocket::from_std_stream(socket.into()).connect(to)
+        });
+        #[cfg(not(windows))]
         TcpStream::connect(to)
     }
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use tidings_core::Restored;
 use tokio::sync::mpsc;
@@ -9,6 +10,7 @@ use tokio::sync::mpsc;
 use crate::checks::CheckRequest;
 use crate::persist::PersistRequest;
 use crate::requests::MemberRequest;
+use crate::resolve::CustomLookup;
 
 /// How a node runs; the protocol's own settings are in [`Config`](tidings_core::Config).
 #[derive(Clone, Debug)]
@@ -46,6 +48,8 @@ pub struct Options {
     /// The file of an actor's storage, in a directory that exists; a node without an actor ignores it. One node at a time
     /// can use it, which locks `<file>.lock` beside it. `None` (default): the actor cannot persist anything.
     pub actor_storage: Option<PathBuf>,
+    #[doc(hidden)]
+    pub custom_lookup: Option<Arc<dyn CustomLookup>>,
 }
 
 impl Default for Options {
@@ -62,6 +66,7 @@ impl Default for Options {
             checks: None,
             requests: None,
             actor_storage: None,
+            custom_lookup: None,
         }
     }
 }

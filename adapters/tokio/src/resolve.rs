@@ -1,8 +1,9 @@
 //! Host names to addresses, a few at a time.
 
-use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use tidings_core::ResolveId;
 use tokio::sync::{Semaphore, mpsc};
@@ -16,19 +17,36 @@ const CONCURRENT_MAX: usize = 8;
 /// Look-ups under way or waiting; more fail at once.
 const OPEN_MAX: usize = 1024;
 
+/// A pending lookup. The error says why it failed.
+#[doc(hidden)]
+pub type PendingLookup = Pin<Box<dyn Future<Output = Result<Vec<SocketAddr>, String>> + Send>>;
+
+/// Resolves join addresses that are not hostnames. It is only for the agent.
+#[doc(hidden)]
+pub trait CustomLookup: fmt::Debug + Send + Sync + std::panic::RefUnwindSafe {
+    /// Returns `None` to leave `name` to the system's resolver. `port` is for addresses that have none.
+    fn look_up(&self, name: &str, port: u16) -> Option<PendingLookup>;
+}
+
 /// Looks up names in tasks of their own.
 #[derive(Debug)]
 pub(crate) struct Resolver<R> {
     runtime: R,
+    custom: Option<Arc<dyn CustomLookup>>,
     running: Arc<Semaphore>,
     open: Arc<Semaphore>,
     completions: mpsc::UnboundedSender<Completion>,
 }
 
 impl<R: Runtime> Resolver<R> {
-    pub(crate) fn new(runtime: R, completions: mpsc::UnboundedSender<Completion>) -> Self {
+    pub(crate) fn new(
+        runtime: R,
+        custom: Option<Arc<dyn CustomLookup>>,
+        completions: mpsc::UnboundedSender<Completion>,
+    ) -> Self {
         Resolver {
             runtime,
+            custom,
             running: Arc::new(Semaphore::new(CONCURRENT_MAX)),
             open: Arc::new(Semaphore::new(OPEN_MAX)),
             completions,
@@ -45,11 +63,15 @@ impl<R: Runtime> Resolver<R> {
             return;
         };
         let running = self.running.clone();
-        let looking = self.runtime.look_up(host.clone(), port);
+        let looking =
+            self.custom.as_ref().and_then(|custom| custom.look_up(&host, port)).unwrap_or_else(|| {
+                let looking = self.runtime.look_up(host.clone(), port);
+                Box::pin(async move { found(&host, looking.await) })
+            });
         self.runtime.spawn(async move {
             let found = async {
                 let _permit = running.acquire_owned().await;
-                found(&host, looking.await)
+                looking.await
             };
             tokio::select! {
                 biased;
@@ -77,7 +99,10 @@ fn found(host: &str, found: io::Result<Vec<SocketAddr>>) -> Result<Vec<SocketAdd
 /// The cause of a failed look-up; the system names those worth a retry.
 fn reason(text: &str) -> String {
     let cause = text.rsplit(": ").next().unwrap_or(text);
-    if cause.contains("not known") || cause.contains("No address") {
+    if ["not known", "No address", "does not resolve", "(os error 11001)"]
+        .iter()
+        .any(|text| cause.contains(text))
+    {
         "no such host".into()
     } else {
         cause.to_lowercase()
@@ -93,7 +118,7 @@ mod tests {
     async fn localhost_resolves_with_the_requested_port() {
         let (completions, mut outcomes) = mpsc::unbounded_channel();
         let tokio = crate::on_tokio::Tokio::current().unwrap();
-        Resolver::new(tokio, completions).start(ResolveId(7), "localhost".into(), 7946);
+        Resolver::new(tokio, None, completions).start(ResolveId(7), "localhost".into(), 7946);
         match outcomes.recv().await {
             Some(Completion::Resolved { id: ResolveId(7), result: Ok(found) }) => {
                 assert!(found.iter().all(|addr| addr.ip().is_loopback() && addr.port() == 7946));
@@ -154,7 +179,7 @@ mod tests {
         let under_way = Arc::new(());
         let runtime = Endless(crate::on_tokio::Tokio::current().unwrap(), under_way.clone());
         let (completions, outcomes) = mpsc::unbounded_channel();
-        let resolver = Resolver::new(runtime, completions);
+        let resolver = Resolver::new(runtime, None, completions);
         for id in 0..2 * CONCURRENT_MAX as u64 {
             resolver.start(ResolveId(id), "nowhere".into(), 7946);
         }
@@ -172,6 +197,9 @@ mod tests {
         for (cause, expected) in [
             ("Name or service not known", "no such host"),
             ("No address associated with hostname", "no such host"),
+            ("nodename nor servname provided, or not known", "no such host"),
+            ("Name does not resolve", "no such host"),
+            ("No such host is known. (os error 11001)", "no such host"),
             ("Temporary failure in name resolution", "temporary failure in name resolution"),
         ] {
             assert_eq!(reason(&format!("{prefix}{cause}")), expected);

@@ -162,7 +162,7 @@ fn create<R: Runtime>(
         udp: Udp::new(sockets.datagrams, sockets.local, options.datagram_backlog_max, counters.clone()),
         acceptor: Acceptor::new(runtime.clone(), sockets.listener, open_max, counters),
         streams: Streams::new(runtime.clone(), limits(&config, &options, zone(sockets.local))),
-        resolver: Resolver::new(runtime.clone(), completer.clone()),
+        resolver: Resolver::new(runtime.clone(), options.custom_lookup, completer.clone()),
         records: Records::new(options.persist, completer.clone()),
         checks: Checks::new(options.checks, completer.clone()),
         between: Requests::new(options.requests, completer.clone()),

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::error::{Error, os_text};
 use crate::files;
+use crate::os::{self, Lock};
 
 /// An actor's log, which no other node uses while this exists.
 #[derive(Debug)]
@@ -68,21 +69,9 @@ impl StorageFile {
     }
 }
 
-#[cfg(unix)]
-type Lock = nix::fcntl::Flock<File>;
-#[cfg(windows)]
-type Lock = File;
-
 /// The system releases the lock when the process ends, so a file that is left does no harm.
 fn lock(path: &Path) -> io::Result<Lock> {
-    let mut options = OpenOptions::new();
-    options.append(true).create(true);
-    #[cfg(unix)]
-    let locked = Lock::lock(options.open(path)?, nix::fcntl::FlockArg::LockExclusiveNonblock)
-        .map_err(|(_, errno)| io::Error::from(errno));
-    #[cfg(windows)]
-    let locked = std::os::windows::fs::OpenOptionsExt::share_mode(&mut options, 0).open(path);
-    locked.map_err(|error| match error.kind() {
+    os::lock(path).map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => io::Error::new(
             io::ErrorKind::ResourceBusy,
             "another node is using it; give each node its own file",

@@ -63,6 +63,8 @@ impl<D: Datagrams> Udp<D> {
             match self.socket.try_recv_from(&mut self.buffer) {
                 Ok((size, from)) => each(canonical(from), &self.buffer[..size]),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                // Windows reports here that an earlier datagram went to a closed port, which is routine.
+                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
                 Err(_error) => {
                     self.counters.receive_errors.add(1);
                     #[cfg(feature = "tracing")]
@@ -190,6 +192,20 @@ mod tests {
         udp.send("127.0.0.1:9".parse().unwrap(), Bytes::from(vec![0; 70_000]));
         assert_eq!(counters.snapshot().send_errors, 1);
         assert!(udp.backlog.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_datagram_to_a_closed_port_causes_no_receive_error() {
+        let (mut udp, counters) = udp("127.0.0.1:0", 8);
+        udp.socket.writable().await.unwrap();
+        udp.send(tidings_test_support::loopback::own_addr(), Bytes::from_static(b"lost"));
+        udp.send(udp.socket.local_addr().unwrap(), Bytes::from_static(b"received"));
+        let mut received = 0;
+        while received == 0 {
+            udp.ready().await;
+            udp.receive(|_, _| received += 1);
+        }
+        assert_eq!(counters.snapshot().receive_errors, 0);
     }
 
     #[tokio::test]

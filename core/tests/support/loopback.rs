@@ -3,9 +3,14 @@
 //!
 //! A port that was free a moment ago may be another test's by now: the system draws ports for connections, too. It draws
 //! none below 32768, and connections come from 127.0.0.1. So an address of one's own has all of these ports free.
+//!
+//! Linux and Windows treat all of 127.0.0.0/8 as local, but macOS has only 127.0.0.1. There, tests get their own ports
+//! instead, and those that need a whole IP address are skipped.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
+
+use crate::skip::skipped;
 
 /// The process that binds this port owns the address until it exits.
 const CLAIM: u16 = 20_000;
@@ -20,8 +25,28 @@ fn claim<T>(places: impl IntoIterator<Item = (SocketAddr, T)>) -> T {
     place
 }
 
-/// An address that no other test has, neither in this process nor in others.
+/// Whether there are loopback addresses other than 127.0.0.1. Wine accepts them, but treats them all as one.
+pub fn has_many_ips() -> bool {
+    static HAS_MANY: LazyLock<bool> = LazyLock::new(|| {
+        let Ok(first) = UdpSocket::bind((Ipv4Addr::new(127, 63, 0, 1), 0)) else { return false };
+        let second = UdpSocket::bind((Ipv4Addr::new(127, 63, 0, 2), first.local_addr().unwrap().port()));
+        second.is_ok()
+    });
+    *HAS_MANY
+}
+
+/// As [`has_many_ips`], but reports the calling test as skipped if the result is `false`.
+pub fn many_ips_or_skip() -> bool {
+    let has_many = has_many_ips();
+    if !has_many {
+        skipped("loopback-addresses", "this machine has no loopback address other than 127.0.0.1");
+    }
+    has_many
+}
+
+/// An address that no other test has, neither in this process nor in others. Call [`many_ips_or_skip`] first.
 pub fn own_ip() -> Ipv4Addr {
+    assert!(has_many_ips(), "this test must call `many_ips_or_skip`, or use `own_addr`");
     // Processes begin at different places, so that they seldom meet.
     let ips = (0..1 << 22).map(|n| {
         let [_, high, middle, low] = (std::process::id().wrapping_mul(64) + n).to_be_bytes();
@@ -30,9 +55,9 @@ pub fn own_ip() -> Ipv4Addr {
     claim(ips.map(|ip| (SocketAddr::from((ip, CLAIM)), ip)))
 }
 
-/// The same with a port.
+/// An address and port that no other test has.
 pub fn own_addr() -> SocketAddr {
-    SocketAddr::from((own_ip(), CLAIM + 1))
+    if has_many_ips() { SocketAddr::from((own_ip(), CLAIM + 1)) } else { own_port(Ipv4Addr::LOCALHOST) }
 }
 
 /// A port that no other test has, at an address that others use: 127.0.0.1 or `::1`.

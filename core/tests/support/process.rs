@@ -85,6 +85,21 @@ impl Process {
     }
 }
 
+/// One column that `ps` shows for a process, such as `stat` or `rss`. It is empty if there is no such process.
+pub fn ps_column(id: u32, column: &str) -> String {
+    let output =
+        Command::new("ps").args(["-ww", "-o", &format!("{column}="), "-p", &id.to_string()]).output();
+    String::from_utf8_lossy(&output.expect("`ps` is installed").stdout).trim().to_owned()
+}
+
+/// Waits until a process no longer exists, or is a zombie.
+pub fn wait_for_exit(id: u32) {
+    poll(|| match ps_column(id, "stat") {
+        state if state.is_empty() || state.starts_with('Z') => Ok(()),
+        state => Err(format!("process {id} is still in state {state}")),
+    });
+}
+
 /// Collects an output of a process until it is closed.
 fn read_all(mut output: Box<dyn Read + Send>, printed: Arc<Mutex<String>>) -> JoinHandle<()> {
     std::thread::spawn(move || {

@@ -1,30 +1,37 @@
 //! Servers, such as agents and etcd, that tests stop and start again.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::loopback::own_ip;
+use crate::loopback::{has_many_ips, own_ip, own_port};
 use crate::process::Process;
 
 /// Where a server runs.
 #[derive(Clone, Debug)]
 pub struct Host {
-    /// All its ports below 32768 are free.
     pub ip: Ipv4Addr,
+    /// If other hosts have the same IP address, the ports that replace the requested ones.
+    ports: Option<Arc<Mutex<BTreeMap<u16, SocketAddr>>>>,
     /// What stands before a command that is to run there.
     prefix: Vec<String>,
 }
 
 impl Host {
     pub fn new(ip: Ipv4Addr, prefix: &[&str]) -> Host {
-        Host { ip, prefix: prefix.iter().map(|word| (*word).to_owned()).collect() }
+        Host { ip, ports: None, prefix: prefix.iter().map(|word| (*word).to_owned()).collect() }
     }
 
-    /// An address of the loopback that no other test has.
+    /// A host on the loopback interface whose [addresses](Self::addr) no other test has.
     pub fn own() -> Host {
-        Host::new(own_ip(), &[])
+        if has_many_ips() {
+            Host::new(own_ip(), &[])
+        } else {
+            Host { ports: Some(Arc::default()), ..Host::local() }
+        }
     }
 
     /// This machine, for a server whose arguments choose its addresses.
@@ -32,8 +39,12 @@ impl Host {
         Host::new(Ipv4Addr::LOCALHOST, &[])
     }
 
+    /// The address for the server that usually listens on `port`.
     pub fn addr(&self, port: u16) -> SocketAddr {
-        SocketAddr::from((self.ip, port))
+        match &self.ports {
+            Some(ports) => *ports.lock().unwrap().entry(port).or_insert_with(|| own_port(self.ip)),
+            None => SocketAddr::from((self.ip, port)),
+        }
     }
 
     /// A command as it runs there.

@@ -31,7 +31,7 @@ pub(super) fn spread(config: &Config, n: usize) -> Option<Duration> {
 
 /// Time between two full-state exchanges initiated by one member (`core/docs/gossip.md#pushpull`).
 fn push_pull(config: &Config, n: usize) -> Option<Duration> {
-    let steps = if n > 32 { (n as f64).log2() - 4.0 } else { 1.0 };
+    let steps = if n > 32 { libm::log2(n as f64) - 4.0 } else { 1.0 };
     config.push_pull.interval.map(|interval| interval.mul_f64(steps.ceil()))
 }
 
@@ -47,7 +47,7 @@ pub(super) fn completeness(config: &Config, n: usize) -> Option<Duration> {
     let cycle = config.probe.interval * config.awareness.max.max(1) * (2 * n as u32 - 1);
     let suspicion = config.suspicion.fixed.unwrap_or_else(|| {
         let scale = config.suspicion.mult * config.suspicion.max_mult.max(1.0);
-        config.probe.interval.mul_f64(scale * (n as f64).log10().max(1.0))
+        config.probe.interval.mul_f64(scale * libm::log10(n as f64).max(1.0))
     });
     Some(cycle + suspicion + spread(config, n)?)
 }

@@ -179,7 +179,7 @@ impl Liveness {
             let stats = node.stats();
             let others = (stats.members - stats.failed - stats.left).max(1);
             let share = (all as f64 / others as f64).min(1.0) * reachable as f64 / all as f64;
-            log_chance += (1.0 - share).ln();
+            log_chance += libm::log(1.0 - share);
         }
         log_chance
     }

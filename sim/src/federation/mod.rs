@@ -36,7 +36,6 @@ mod outages;
 mod simulation;
 
 use std::panic::{self, AssertUnwindSafe};
-use std::time::Instant;
 
 use tidings_core::Time;
 
@@ -44,11 +43,12 @@ pub use self::figures::{Figure, Figures};
 use self::simulation::Simulation;
 use crate::run::{Outcome, broke_down};
 pub use crate::script::federation::FederationScript;
+use crate::speed::Stopwatch;
 
 /// Runs a script, to its end or to the first violation.
 #[must_use]
 pub fn run(script: &FederationScript, seed: u64) -> (Outcome, Figures) {
-    let wall = Instant::now();
+    let wall = Stopwatch::start();
     let mut simulation = Simulation::new(script, seed);
     let ended = panic::catch_unwind(AssertUnwindSafe(|| simulation.run()));
     let Simulation { world, figures, .. } = simulation;

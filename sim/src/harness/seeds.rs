@@ -6,11 +6,12 @@ use std::ops::Range;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::failure::panic_text;
 use crate::paper::pool::{Pool, map_parallel};
 use crate::span;
+use crate::speed::Stopwatch;
 
 const SEED: &str = "TIDINGS_SIM_SEED";
 const SEEDS: &str = "TIDINGS_SIM_SEEDS";
@@ -121,7 +122,7 @@ impl Campaign {
     /// Returns a predicate that says whether the next seed may start. The first seed always may, because a test that
     /// runs no seeds would pass vacuously.
     fn gate(&self) -> impl Fn() -> bool + Sync {
-        let (began, is_first) = (Instant::now(), AtomicBool::new(true));
+        let (began, is_first) = (Stopwatch::start(), AtomicBool::new(true));
         move || {
             is_first.swap(false, Ordering::Relaxed) || self.budget.is_none_or(|most| began.elapsed() < most)
         }

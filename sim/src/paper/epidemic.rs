@@ -136,7 +136,7 @@ impl Rumours {
 #[must_use]
 pub fn gossip(n: usize, loss: f64, seed: u64) -> [Option<f64>; 4] {
     let mut draw = SeededRng::of(seed, Purpose::Work, 2);
-    let limit = 4 * ((n + 1) as f64).log10().ceil() as u32;
+    let limit = 4 * libm::log10((n + 1) as f64).ceil() as u32;
     let goals = [n.div_ceil(2), (0.9 * n as f64).ceil() as usize, (0.99 * n as f64).ceil() as usize, n];
     let (mut knows, mut sent, mut hot) = (vec![false; n], vec![0; n], vec![0]);
     let (mut known, mut round, mut reached) = (1, 0, [None; 4]);

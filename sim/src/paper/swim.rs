@@ -30,7 +30,7 @@ const PERIODS_MAX: u32 = 60;
 /// The paper's `3 * ceil(ln(N + 1))`: the retransmit limit, and the suspicion timeout in periods.
 #[must_use]
 pub fn lambda(members: usize) -> u32 {
-    3 * ((members + 1) as f64).ln().ceil() as u32
+    3 * libm::log((members + 1) as f64).ceil() as u32
 }
 
 /// The paper's three forms of SWIM.

@@ -4,7 +4,7 @@
 //! check.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings_core::Time;
 use tidings_core::registry::record::{Key, Kind, Record};
@@ -13,7 +13,7 @@ use tidings_core::trie::Trie;
 use super::registration::{Registration, check_id};
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
-use crate::speed::resident_bytes;
+use crate::speed::{Stopwatch, resident_bytes};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The TTL of checks that must not expire during a scenario.
@@ -95,10 +95,10 @@ impl Scenario {
     /// Runs the scenario.
     #[must_use]
     pub fn measure(&self, seed: u64) -> Measured {
-        let started = Instant::now();
+        let started = Stopwatch::start();
         let mut run = Run::new(self, seed);
         let start = started.elapsed();
-        let (wall, begun) = (Instant::now(), run.cluster.now());
+        let (wall, begun) = (Stopwatch::start(), run.cluster.now());
         match self.story {
             Story::Spread { changes } => run.spread(changes),
             Story::Partition { hosts, lasts, changes } => run.partition(hosts, lasts, changes),

@@ -78,12 +78,16 @@ fn verdict(report: &Report, html: &mut String) {
         Some(violation) => writeln!(
             html,
             "<section class=\"verdict bad\"><strong>Violation: {}</strong><p>Occurred at virtual time {}. Members involved: {}.</p>\
-             <pre>{}</pre><p>Replay with <code>{}</code>, using the same build.</p></section>",
+             <pre>{}</pre>{}</section>",
             escape(&violation.invariant),
             violation.at,
             escape(&violation.members.join(", ")),
             escape(&violation.what),
-            escape(&report.command),
+            match report.command.as_str() {
+                "" => String::new(),
+                command =>
+                    format!("<p>Replay with <code>{}</code>, using the same build.</p>", escape(command)),
+            },
         ),
     };
 }

@@ -18,18 +18,11 @@ use tokio_rustls::TlsConnector;
 
 use super::{Connection, certificates, private_key, provider};
 
-/// Usual paths of the system's CA bundle.
-const SYSTEM_FILES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// Which server certificates are accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust<'a> {
-    /// Those signed by a CA of the system: from `SSL_CERT_FILE`, or from one of the usual bundles.
+    /// Those signed by a CA of the system: from `SSL_CERT_FILE`, or else from the Windows certificate store or one of the
+    /// usual bundles on Unix.
     System,
     /// The same, where the certificate must be for this name and not for that of the address.
     Named(&'a str),
@@ -172,22 +165,42 @@ fn config(trust: Trust<'_>, identity: Option<Identity<'_>>) -> Result<ClientConf
 /// The system's CAs, read once because health probes are frequent.
 fn system_roots() -> Result<Arc<RootCertStore>, String> {
     static ROOTS: OnceLock<Result<Arc<RootCertStore>, String>> = OnceLock::new();
-    let find = || {
-        let path = match std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()) {
-            Some(path) => PathBuf::from(path),
-            None => {
-                let usual = SYSTEM_FILES.into_iter().find(|path| Path::new(path).exists());
-                usual.map(PathBuf::from).ok_or_else(|| {
-                    format!(
-                        "tls: no CA certificates found: none of {} exists, and SSL_CERT_FILE is not set",
-                        SYSTEM_FILES.join(", ")
-                    )
-                })?
-            }
-        };
-        roots(&path).map(Arc::new)
+    let find = || match std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()) {
+        Some(path) => roots(Path::new(&path)),
+        None => installed_roots(),
     };
-    ROOTS.get_or_init(find).clone()
+    ROOTS.get_or_init(|| find().map(Arc::new)).clone()
+}
+
+/// Reads the first CA bundle that exists. The last path is the one on macOS and the BSDs.
+#[cfg(not(windows))]
+fn installed_roots() -> Result<RootCertStore, String> {
+    const BUNDLES: [&str; 4] = [
+        "/etc/ssl/certs/ca-certificates.crt",
+        "/etc/pki/tls/certs/ca-bundle.crt",
+        "/etc/ssl/ca-bundle.pem",
+        "/etc/ssl/cert.pem",
+    ];
+    let bundle = BUNDLES.into_iter().map(Path::new).find(|path| path.exists());
+    roots(bundle.ok_or_else(|| {
+        format!(
+            "tls: no CA certificates found: none of {} exists, and SSL_CERT_FILE is not set",
+            BUNDLES.join(", ")
+        )
+    })?)
+}
+
+#[cfg(windows)]
+fn installed_roots() -> Result<RootCertStore, String> {
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    if store.is_empty() {
+        return Err(
+            "tls: no CA certificates found in the Windows certificate store, and SSL_CERT_FILE is not set"
+                .into(),
+        );
+    }
+    Ok(store)
 }
 
 fn roots(path: &Path) -> Result<RootCertStore, String> {

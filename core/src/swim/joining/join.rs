@@ -142,7 +142,8 @@ impl Swim {
         let id = ResolveId(self.joins.next_resolve);
         self.joins.next_resolve += 1;
         self.joins.resolving.insert(id, (join, host.clone()));
-        cx.timers.set(Key::Resolve(id), cx.now + cx.config.stream.timeout);
+        let timeout = cx.config.stream.resolve_timeout.unwrap_or(cx.config.stream.timeout);
+        cx.timers.set(Key::Resolve(id), cx.now + timeout);
         cx.outputs.push_back(Output::Resolve { id, host, port });
     }
 

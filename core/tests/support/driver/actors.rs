@@ -1,6 +1,7 @@
 //! Actors on real sockets and files.
 
 use std::io::ErrorKind;
+#[cfg(unix)]
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -133,6 +134,7 @@ pub fn a_reply_arrives_after_the_write_and_the_file_is_private<H: ActorHost>() {
             Some(Entry::Put { key: key.as_bytes(), value: b"value" })
         );
     }
+    #[cfg(unix)]
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 }
 
@@ -174,7 +176,9 @@ pub fn a_file_has_one_node_at_a_time_under_any_name<H: ActorHost>() {
     let (dir, path) = new_file();
     let first = open::<H>(&path).unwrap();
     put::<H>(&first, "a").unwrap();
-    let link = dir.path().join("link");
+    // Creating a symbolic link on Windows requires a privilege, so the second name differs only in case there.
+    let link = dir.path().join(if cfg!(windows) { "ACTOR.LOG" } else { "link" });
+    #[cfg(unix)]
     symlink(&path, &link).unwrap();
     for name in [&path, &link] {
         let (kind, text) = refusal::<H>(name);
@@ -184,7 +188,7 @@ pub fn a_file_has_one_node_at_a_time_under_any_name<H: ActorHost>() {
     let second = open::<H>(&link).unwrap();
     put::<H>(&second, "b").unwrap();
     assert_eq!(keys::<H>(&second), "ab");
-    assert!(link.is_symlink());
+    assert_eq!(link.is_symlink(), cfg!(unix));
 }
 
 pub fn the_file_is_free_after_a_shutdown_during_a_write<H: ActorHost>() {

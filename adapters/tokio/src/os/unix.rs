@@ -1,0 +1,22 @@
+//! Private files and file locks on Unix.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use nix::fcntl::{Flock, FlockArg};
+
+/// A file lock that is released on drop, or when the process exits.
+pub(crate) type Lock = Flock<File>;
+
+/// Creates a new file that only its owner can access.
+pub(crate) fn create_private(path: &Path) -> io::Result<File> {
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Locks a file, and creates it if necessary. Fails with `WouldBlock` if the file is already locked.
+pub(crate) fn lock(path: &Path) -> io::Result<Lock> {
+    let file = OpenOptions::new().append(true).create(true).open(path)?;
+    Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| errno.into())
+}
