@@ -66,6 +66,7 @@ const AGENT: Rules = Rules {
         "access",
         "catalog",
         "counters log tls util",
+        "os",
     ],
     exceptions: &[("handlers/", "checks::http", "webhooks use the HTTP client of health checks")],
 };
@@ -259,6 +260,20 @@ fn no_folder_has_more_than_25_source_files() {
 }
 
 /// The layers allow it, since `web` is below `lookup`. But DNS must get its results as types, not as HTTP responses.
+#[test]
+fn only_one_module_of_the_agent_depends_on_the_operating_system() {
+    let mut sources = Sources::new();
+    read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src"), "", &mut sources);
+    let is_specific = |code: String| {
+        ["target_os", "target_vendor", "\"/proc", "\"/sys"].iter().any(|text| code.contains(text))
+    };
+    sources.retain(|_, text| is_specific(product_code(text)));
+    assert_eq!(
+        Vec::from_iter(sources.keys()),
+        ["os/datagrams.rs", "os/linux.rs", "os/mod.rs", "os/posix.rs"]
+    );
+}
+
 #[test]
 fn dns_imports_nothing_from_the_http_layer() {
     let mut sources = Sources::new();

@@ -120,7 +120,10 @@ impl Control {
         replay: bool,
     ) -> Result<Joined, Error> {
         let log = &self.0.log;
-        let seeds = SeedList::of_command(&addresses);
+        let seeds = match method {
+            JoinMethod::StartJoin => SeedList::validated(addresses.clone()),
+            _ => SeedList::of_command(&addresses),
+        };
         log.info("agent", format_args!("joining: [{}] replay: {replay}", seeds.valid.join(" ")));
         if addresses.is_empty() {
             return Ok(Joined::default());

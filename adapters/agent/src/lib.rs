@@ -49,6 +49,7 @@
 //! | `catalog` | Holds the current catalog of services and checks, and decodes registration requests |
 //! | `web`, `tls`, `filter`, `log` | Generic HTTP code, certificates, filter expressions, logging |
 //! | `util` | Helpers for files, sockets, text and durations |
+//! | `os` | Everything that differs between Linux and macOS |
 //!
 //! # Finding your way around the source
 //!
@@ -64,6 +65,11 @@
 //! | Add a store backend | Add a `StoreBackend` variant in `store/mod.rs`, and select it in `daemon/parts.rs` |
 //! | Add a server | Write a `Bound` type with `build` and `serve` methods, as in `dns/server.rs`, and call both from `daemon/parts.rs` |
 #![forbid(unsafe_code)]
+
+#[cfg(not(unix))]
+compile_error!(
+    "the Tidings agent runs on Linux and macOS. On Windows, use WSL, or embed a member with the `tidings-tokio` crate"
+);
 
 mod access;
 #[doc(hidden)]
@@ -94,6 +100,7 @@ mod joining;
 pub mod log;
 mod lookup;
 mod operations;
+mod os;
 mod persist;
 mod released;
 #[doc(hidden)]

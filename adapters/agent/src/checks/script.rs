@@ -5,8 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use tidings_core::registry::check::Health;
 use tokio::net::unix::pipe;
 use tokio::process::Command;
@@ -23,18 +22,6 @@ fn text(output: &OutputTail) -> String {
         format!("Captured {} of {} bytes\n...\n{text}", output.bytes.len(), output.total)
     } else {
         text.into_owned()
-    }
-}
-
-/// A process group that is killed on drop.
-struct Group(Option<Pid>);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        if let Some(group) = self.0 {
-            // The processes may have exited already.
-            let _ = killpg(group, Signal::SIGKILL);
-        }
     }
 }
 
@@ -83,7 +70,7 @@ async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(E
         command.args(args).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         child_process::spawn(command.process_group(0).kill_on_drop(true))?
     };
-    let _group = Group(child.id().and_then(|id| Some(Pid::from_raw(i32::try_from(id).ok()?))));
+    let _group = child_process::ProcessGroup::of(&child);
     let reader = pipe::Receiver::from_owned_fd(reader.into())?;
     let (mut output, mut chunk) = (OutputTail::new(output_max), [0; 4096]);
     let status = loop {
@@ -110,6 +97,8 @@ async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(E
 
 #[cfg(test)]
 mod tests {
+    use tidings_test_support::process::wait_for_exit;
+
     use super::*;
 
     const LONG: Duration = Duration::from_secs(30);
@@ -145,15 +134,7 @@ mod tests {
         let script = format!("sleep 1000 & echo $! > {}; wait", path.display());
         let outcome = shell(&script, Duration::from_secs(2)).await;
         assert_eq!(outcome, Outcome::critical("Timed out (2s) running check"));
-        let pid: i32 = std::fs::read_to_string(&path).unwrap().trim().parse().unwrap();
-        let status = format!("/proc/{pid}/stat");
-        let has_exited = || match std::fs::read_to_string(&status) {
-            Ok(text) => text.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')),
-            Err(_) => true,
-        };
-        while !has_exited() {
-            tokio::task::yield_now().await;
-        }
+        wait_for_exit(std::fs::read_to_string(&path).unwrap().trim().parse().unwrap());
     }
 
     #[tokio::test]

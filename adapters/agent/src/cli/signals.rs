@@ -1,6 +1,5 @@
 //! Signal handling for commands that run a child process.
 
-use std::fs;
 use std::future::poll_fn;
 use std::task::Poll;
 
@@ -18,7 +17,7 @@ impl Signals {
     pub(super) fn of_end() -> Result<Signals, Failure> {
         let ends = Signals(Vec::new()).and(Signal::SIGINT)?.and(Signal::SIGTERM)?;
         // A process started with SIGHUP ignored, as by `nohup`, is meant to outlive the terminal.
-        if ignores_hang_up() { Ok(ends) } else { ends.and(Signal::SIGHUP) }
+        if crate::os::ignores_hang_up() { Ok(ends) } else { ends.and(Signal::SIGHUP) }
     }
 
     /// Also catches SIGQUIT, for a command that must restore the terminal.
@@ -79,12 +78,4 @@ pub(super) fn pause() {
 /// The exit status that shells give a command which a signal has ended.
 pub(super) fn status(signal: i32) -> u8 {
     u8::try_from(128 + signal).unwrap_or(u8::MAX)
-}
-
-/// Whether the process was started with SIGHUP ignored. Linux only.
-fn ignores_hang_up() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    // Signal 1 is the lowest bit.
-    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
 }

@@ -43,7 +43,9 @@ pub use self::registry::{RegistryConfig, StoreConfig};
 pub use self::resolve::Live;
 pub(crate) use self::resolve::resolve_with_levels;
 pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
-pub(crate) use self::seeds::{SeedHost, SeedList, seed_host};
+#[doc(hidden)]
+pub use self::seeds::SeedCommand;
+pub(crate) use self::seeds::{SeedHost, SeedList, host_and_port, seed_host};
 pub use self::settings::dns_settings::DnsSettings;
 pub use self::settings::sections::{
     AccessSettings, ControlSettings, HttpSettings, MdnsSettings, WanSettings,

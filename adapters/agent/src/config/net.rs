@@ -113,7 +113,7 @@ pub(super) fn interface_hint(interface: &str) -> String {
 
 fn choose_address(interface: &str, addresses: &[IpAddr], bind: Option<IpAddr>) -> Result<IpAddr, String> {
     if addresses.is_empty() {
-        return Err(if std::path::Path::new("/sys/class/net").join(interface).exists() {
+        return Err(if nix::net::if_::if_nametoindex(interface).is_ok() {
             format!("Interface '{interface}' has no addresses")
         } else {
             "Invalid network interface: route ip+net: no such network interface".to_owned()

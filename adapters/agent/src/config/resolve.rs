@@ -17,7 +17,7 @@ use super::dns::DnsConfig;
 use super::error::ConfigError;
 use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
-use super::seeds::ConfiguredSeeds;
+use super::seeds::{ConfiguredSeeds, SeedCommand};
 use super::settings::row;
 use super::settings::values::Settings;
 use super::{keys, net, tags, template};
@@ -71,6 +71,9 @@ pub struct AgentConfig {
     /// Entries that were removed from those two lists because they can never be valid. Each has the entry's position
     /// instead of its text, which may be a secret.
     pub invalid_seeds: Vec<JoinFailure>,
+    /// The commands among the join addresses, which list only their labels.
+    #[doc(hidden)]
+    pub seed_commands: Vec<SeedCommand>,
     /// Time between two attempts at `retry_join`, at least 1 s.
     pub retry_interval: Duration,
     /// Retries after which the agent exits; 0: no limit.
@@ -196,6 +199,7 @@ pub(crate) fn resolve_with_levels(
         start_join: seeds.start_join,
         retry_join: seeds.retry_join,
         invalid_seeds: seeds.invalid,
+        seed_commands: seeds.commands,
         retry_interval: waits.retry,
         retry_max_attempts: u64::try_from(settings.retry_max_attempts).unwrap_or(0),
         replay_on_join: settings.replay_on_join,

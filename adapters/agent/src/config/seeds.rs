@@ -1,8 +1,9 @@
-//! Rejects join addresses that can never be valid, before they reach DNS or the log.
+//! Parses join addresses, and rejects those that can never be valid before they reach DNS or the log.
 //!
-//! Such a value is often a credential: Consul's cloud auto-join strings contain API keys. So no message here quotes any
+//! An invalid value is often a credential: Consul's cloud auto-join strings contain API keys. So no message here quotes any
 //! part of it.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use thiserror::Error;
@@ -16,13 +17,26 @@ use super::template;
 const PLACEHOLDER: &str = "(invalid address)";
 /// Maximum bytes of a DNS name.
 const NAME_MAX: usize = 253;
+/// Marks a join address as the name of SRV records.
+const SRV: &str = "srv=";
+/// Marks a join address as a shell command that prints addresses.
+const EXEC: &str = "exec=";
 
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 enum InvalidSeed {
     #[error("it is empty")]
     Empty,
-    #[error("cloud auto-join (provider=...) is not supported; list IP addresses or DNS names instead")]
+    #[error(
+        "cloud auto-join (provider=...) is not supported; use exec=COMMAND with your cloud's CLI, or srv=NAME. \
+         docs/cloud.md has recipes for AWS, GCE and Azure"
+    )]
     AutoJoin,
+    #[error("commands (exec=...) are allowed only in the agent's configuration and flags")]
+    Command,
+    #[error("there is no command after exec=")]
+    EmptyCommand,
+    #[error("srv= must be followed by a DNS name without a port, as in srv=_tidings._tcp.example.com")]
+    Srv,
     #[error("it is a URL or contains credentials; use HOST or HOST:PORT")]
     Url,
     #[error("it contains an unexpanded template or variable; use HOST or HOST:PORT")]
@@ -42,14 +56,47 @@ enum InvalidSeed {
 pub(crate) enum SeedHost<'a> {
     Ip(IpAddr),
     Name(&'a str),
+    /// The name of SRV records.
+    Srv(&'a str),
 }
 
-/// The host of `[NODE/]HOST[:PORT]`, or `None` if the address is invalid.
+/// A configured shell command that prints join addresses.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SeedCommand {
+    /// Replaces the command in lists of join addresses, as in `exec=retry_join#2`. The command may contain a secret.
+    pub(crate) label: String,
+    pub(crate) script: String,
+}
+
+impl fmt::Debug for SeedCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.label)
+    }
+}
+
+/// The host of `[NODE/]HOST[:PORT]` or `srv=NAME`. Returns `None` for a command or an invalid address.
 pub(crate) fn seed_host(seed: &str) -> Option<SeedHost<'_>> {
     parse(seed).ok()
 }
 
+/// The host and the optional port of `HOST[:PORT]`, or `None` if the text has another form.
+pub(crate) fn host_and_port(text: &str) -> Option<(&str, Option<u16>)> {
+    parse_address(text).ok()?;
+    let (host, port) = match text.rsplit_once(':') {
+        Some((host, port)) if parse_ip(text).is_none() => (host, Some(port.parse().ok()?)),
+        _ => (text, None),
+    };
+    Some((host.trim_matches(['[', ']']), port))
+}
+
 fn parse(seed: &str) -> Result<SeedHost<'_>, InvalidSeed> {
+    if seed.starts_with(EXEC) {
+        return Err(InvalidSeed::Command);
+    }
+    if let Some(name) = seed.strip_prefix(SRV) {
+        let is_valid = parse_address(name) == Ok(SeedHost::Name(name)) && seed.len() <= NAME_MAX;
+        return if is_valid { Ok(SeedHost::Srv(name)) } else { Err(InvalidSeed::Srv) };
+    }
     let (node, address) = seed.split_once('/').unwrap_or(("", seed));
     let host = parse_address(address);
     // A node name may be any text. But a secret may contain a slash, and what follows it may look like a host name.
@@ -57,7 +104,7 @@ fn parse(seed: &str) -> Result<SeedHost<'_>, InvalidSeed> {
         Ok(SeedHost::Ip(_)) => host,
         _ if seed.to_ascii_lowercase().contains("provider=") => Err(InvalidSeed::AutoJoin),
         Ok(SeedHost::Name(_)) if node.contains('=') => Err(InvalidSeed::Host),
-        Ok(SeedHost::Name(_)) => host,
+        Ok(_) => host,
         Err(_) if seed.is_empty() => Err(InvalidSeed::Empty),
         Err(_) if seed.contains("://") || seed.contains('@') => Err(InvalidSeed::Url),
         Err(_) if seed.contains(['{', '$']) => Err(InvalidSeed::Template),
@@ -106,32 +153,53 @@ pub(crate) struct SeedList {
     pub(crate) valid: Vec<String>,
     /// Each names the position of an address instead of its text.
     pub(crate) invalid: Vec<JoinFailure>,
+    /// The commands whose labels are in `valid`.
+    commands: Vec<SeedCommand>,
 }
 
 impl SeedList {
     /// Splits the arguments of a join command.
     pub(crate) fn of_command(seeds: &[String]) -> SeedList {
-        SeedList::new(seeds, "", |seed| {
+        SeedList::new(seeds, "", |_, seed| {
             parse(seed).map(|_| seed.to_owned()).map_err(|error| error.to_string())
         })
     }
 
-    /// Splits the value of a configuration key, and expands its address templates.
+    /// Wraps addresses from the configuration, which have been validated and may include the labels of commands.
+    pub(crate) fn validated(valid: Vec<String>) -> SeedList {
+        SeedList { valid, invalid: Vec::new(), commands: Vec::new() }
+    }
+
+    /// Splits the value of a configuration key, expands its address templates, and replaces its commands with labels.
     pub(crate) fn of_setting(key: &str, seeds: &[String]) -> SeedList {
-        SeedList::new(seeds, &format!(" of '{key}'"), |seed| {
+        let mut commands = Vec::new();
+        let list = SeedList::new(seeds, &format!(" of '{key}'"), |number, seed| {
+            if let Some(script) = seed.strip_prefix(EXEC) {
+                if script.trim().is_empty() {
+                    return Err(InvalidSeed::EmptyCommand.to_string());
+                }
+                let label = format!("{EXEC}{key}#{number}");
+                commands.push(SeedCommand { label: label.clone(), script: script.to_owned() });
+                return Ok(label);
+            }
             let seed = match parse(seed) {
                 Err(InvalidSeed::Template) => template::expand(seed).map_err(|error| error.to_string())?,
                 _ => seed.into(),
             };
             parse(&seed).map_err(|error| error.to_string())?;
             Ok(seed.into_owned())
-        })
+        });
+        SeedList { commands, ..list }
     }
 
-    fn new(seeds: &[String], origin: &str, validate: impl Fn(&str) -> Result<String, String>) -> SeedList {
-        let mut list = SeedList { valid: Vec::new(), invalid: Vec::new() };
+    fn new(
+        seeds: &[String],
+        origin: &str,
+        mut validate: impl FnMut(usize, &str) -> Result<String, String>,
+    ) -> SeedList {
+        let mut list = SeedList::validated(Vec::new());
         for (number, seed) in (1..).zip(seeds) {
-            match validate(seed) {
+            match validate(number, seed) {
                 Ok(seed) => list.valid.push(seed),
                 Err(error) => {
                     let address = format!("address {number}{origin}");
@@ -149,6 +217,8 @@ pub(super) struct ConfiguredSeeds {
     pub(super) start_join: Vec<String>,
     pub(super) retry_join: Vec<String>,
     pub(super) invalid: Vec<JoinFailure>,
+    /// Includes the commands of `wan_join`.
+    pub(super) commands: Vec<SeedCommand>,
 }
 
 impl ConfiguredSeeds {
@@ -167,7 +237,8 @@ impl ConfiguredSeeds {
             retry.valid.push(PLACEHOLDER.to_owned());
         }
         let invalid = [start.invalid, retry.invalid].concat();
-        ConfiguredSeeds { start_join: start.valid, retry_join: retry.valid, invalid }
+        let commands = [start.commands, retry.commands, wan.commands].concat();
+        ConfiguredSeeds { start_join: start.valid, retry_join: retry.valid, invalid, commands }
     }
 }
 
@@ -197,10 +268,46 @@ mod tests {
     }
 
     #[test]
+    fn configured_commands_are_replaced_with_labels() {
+        let seeds = ["srv=_a._tcp.example.", "exec=discover provider=aws key=SECRET {{x}}", "exec= "];
+        let list = SeedList::of_setting("retry_join", &seeds.map(String::from));
+        assert_eq!(list.valid, ["srv=_a._tcp.example.", "exec=retry_join#2"]);
+        assert_eq!(list.commands[0].script, "discover provider=aws key=SECRET {{x}}");
+        assert_eq!(format!("{:?}", list.commands), "[exec=retry_join#2]");
+        assert_eq!(
+            list.invalid[0].reason,
+            "Cannot join address 3 of 'retry_join': there is no command after exec="
+        );
+    }
+
+    #[test]
+    fn hosts_are_split_from_their_ports() {
+        for (text, expected) in [
+            ("10.0.0.1", Some(("10.0.0.1", None))),
+            ("db:99", Some(("db", Some(99)))),
+            ("fd00::1:99", Some(("fd00::1:99", None))),
+            ("[fd00::1]", Some(("fd00::1", None))),
+            ("[fe80::1%eth0]:99", Some(("fe80::1%eth0", Some(99)))),
+            ("10.0.0.011", None),
+            ("srv=db", None),
+            ("\"10.0.0.1\",", None),
+        ] {
+            assert_eq!(host_and_port(text), expected, "{text}");
+        }
+    }
+
+    #[test]
     fn each_mistake_gets_its_own_advice() {
-        use InvalidSeed::{AutoJoin, Empty, Host, List, Numeric, Port, Template, Url};
+        use InvalidSeed::{AutoJoin, Command, Empty, Host, List, Numeric, Port, Srv, Template, Url};
         for (seed, expected) in [
             ("", Empty),
+            ("exec=echo 10.0.0.1", Command),
+            ("exec=a/10.0.0.1", Command),
+            ("exec=retry_join#1", Command),
+            ("web/exec=retry_join#1", Host),
+            ("srv=", Srv),
+            ("srv=_a._tcp.example:7946", Srv),
+            ("srv=10.0.0.1", Srv),
             ("provider=aws secret_access_key=abc/def", AutoJoin),
             ("region=x provider=aws", AutoJoin),
             ("secret_access_key=abc/def", Host),

@@ -4,13 +4,13 @@
 //! Only the host's own interfaces and routing table are read. Nothing is sent over the network.
 
 use std::borrow::Cow;
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use if_addrs::IfAddr;
 use regex::{Regex, RegexBuilder};
 use thiserror::Error;
 
+use crate::os;
 use crate::util::errors::reason;
 use crate::util::quote::{Quoted, redacted};
 
@@ -173,9 +173,7 @@ fn compile(pattern: &str) -> Option<Regex> {
 fn host_addresses() -> Result<Vec<HostAddress>, TemplateError> {
     let all =
         if_addrs::get_if_addrs().map_err(|error| TemplateError::Interfaces(reason(&error).to_string()))?;
-    // On systems without this file, no interface is preferred.
-    let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
-    let default = default_interface(&routes);
+    let default = os::default_route_interface();
     let convert = |entry: &if_addrs::Interface| {
         // Linux lists an address with a label as `eth0:1`.
         let interface = entry.name.split(':').next().unwrap_or_default();
@@ -187,21 +185,10 @@ fn host_addresses() -> Result<Vec<HostAddress>, TemplateError> {
                 IfAddr::V6(addr) => addr.prefixlen,
             },
             is_up: entry.is_oper_up(),
-            has_default_route: default == Some(interface),
+            has_default_route: default.as_deref() == Some(interface),
         }
     };
     Ok(all.iter().map(convert).collect())
-}
-
-/// The interface of the IPv4 default route with the lowest metric, given the text of `/proc/net/route`.
-fn default_interface(routes: &str) -> Option<&str> {
-    let defaults = routes.lines().filter_map(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [interface, "00000000", _, _, _, _, metric, "00000000", ..] => {
-            Some((metric.parse::<u32>().ok()?, interface))
-        }
-        _ => None,
-    });
-    defaults.min_by_key(|(metric, _)| *metric).map(|(_, interface)| interface)
 }
 
 /// Whether routers may forward packets with this address, according to RFC 6890.
@@ -340,14 +327,5 @@ mod tests {
             "GetInterfaceIP \"lo\" found no address; this host's usable addresses include 11.0.0.1 (down0, down)"
         );
         assert!(error("{{ GetPublicIP }}", &HOST[..1]).contains("behind NAT"));
-    }
-
-    #[test]
-    fn the_default_route_with_the_lowest_metric_counts() {
-        let routes = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
-            wlan0\t00000000\t0100A8C0\t0003\t0\t0\t600\t00000000\t0\t0\t0\n\
-            tun0\t00000000\t0100080A\t0003\t0\t0\t0\t00000080\t0\t0\t0\n\
-            eth0\t00000000\t0100000A\t0003\t0\t0\t100\t00000000\t0\t0\t0\n";
-        assert_eq!((default_interface(routes), default_interface("")), (Some("eth0"), None));
     }
 }

@@ -38,6 +38,7 @@ use crate::control::join_state::{JoinMethod, JoinState};
 use crate::event_hub::Hub;
 use crate::federation::Federation;
 use crate::handlers::Handlers;
+use crate::joining::lookup::SeedLookup;
 use crate::joining::rejoin;
 use crate::log::Log;
 use crate::operations::examine::store::RecentFinding;
@@ -87,6 +88,7 @@ impl Agent {
         let mut options = Options::default();
         options.bind = Some(config.bind);
         options.interface = interface;
+        SeedLookup::install(config, &mut core, &mut options, &log);
         let (parts, members) = BoundParts::build(config, &mut core, &mut options, &log)?;
         let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
         match Agent::serve(config, log, parts, members, node.clone(), events, is_embedded).await {

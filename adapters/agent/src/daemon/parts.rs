@@ -80,8 +80,11 @@ impl BoundParts {
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
         let store = OpenStore::build(config, data.as_ref(), log)?;
-        let gateway =
-            registry.wan.gateway.as_ref().map(|it| Gateway::start(it, core, &registry.datacenter, log));
+        let gateway = registry
+            .wan
+            .gateway
+            .as_ref()
+            .map(|it| Gateway::start(it, core, options, &registry.datacenter, log));
         let (gateway, wan) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
         let is_store_host = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk) && data.is_some();
         let lan = (is_store_host || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));

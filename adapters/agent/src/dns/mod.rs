@@ -21,6 +21,7 @@
 //! | `respond` | from query bytes to response bytes |
 //! | `server` | sockets |
 //! | `multicast` | mDNS messages for discovery on the local network |
+//! | `srv` | looks up SRV records at the system's name servers, to find seeds |
 //! | `counts` | query counters |
 //! | `fuzz` | the fuzz target |
 
@@ -44,6 +45,7 @@ mod recursor;
 mod request;
 mod respond;
 mod server;
+pub(crate) mod srv;
 mod truncate;
 mod zone;
 

@@ -84,13 +84,18 @@ impl Recursors {
 
     /// Resolves an external name to its addresses and CNAME chain; `None` if no server answers.
     pub(super) async fn resolve(&self, name: &Name, kind: u16) -> Option<Vec<Record>> {
+        Some(records(&self.query(name, kind).await?))
+    }
+
+    /// Returns the response to a query, which is repeated over TCP if it was truncated; `None` if no server answers.
+    pub(super) async fn query(&self, name: &Name, kind: u16) -> Option<Vec<u8>> {
         let edns = Some(Edns { payload: PAYLOAD, version: 0, dnssec: false, subnet: None });
         let question = |edns| Question { bits: bit::RECURSION_DESIRED, name, kind, class: IN, edns };
         let mut answer = self.query_servers(question(edns), false).await.ok()?;
         if is_truncated(&answer) {
             answer = self.query_servers(question(None), true).await.unwrap_or(answer);
         }
-        Some(records(&answer))
+        Some(answer)
     }
 
     /// Tries the servers in order until one answers, over TCP if the answer must be complete.
@@ -230,7 +235,7 @@ pub(super) fn records(answer: &[u8]) -> Vec<Record> {
         .collect()
 }
 
-fn answers(message: &[u8]) -> Option<Vec<Received>> {
+pub(super) fn answers(message: &[u8]) -> Option<Vec<Received>> {
     let count = u16::from_be_bytes(*message.get(6..)?.first_chunk()?);
     let mut decoder = Decoder::new(message);
     decoder.question()?;

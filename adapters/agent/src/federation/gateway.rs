@@ -50,6 +50,7 @@ impl Gateway {
     pub(crate) fn start(
         config: &GatewayConfig,
         lan: &Config,
+        lan_options: &Options,
         datacenter: &str,
         log: &Log,
     ) -> Result<(Gateway, mpsc::Receiver<MemberRequest>), SpawnError> {
@@ -57,7 +58,10 @@ impl Gateway {
         let mut options = Options::default();
         options.bind = Some(config.bind);
         options.requests = Some(sender);
-        let node = tidings_tokio::spawn(config.core(lan, datacenter), options)?;
+        options.custom_lookup.clone_from(&lan_options.custom_lookup);
+        let mut core = config.core(lan, datacenter);
+        core.stream.resolve_timeout = lan.stream.resolve_timeout;
+        let node = tidings_tokio::spawn(core, options)?;
         let (seeds, join_failures) = (config.seeds.clone(), Mutex::default());
         let control = Control::new(node.clone(), log.clone(), BTreeMap::new(), None);
         Ok((Gateway { node, control, seeds, log: log.clone(), join_failures }, requests))

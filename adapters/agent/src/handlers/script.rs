@@ -255,14 +255,9 @@ mod tests {
             Some("timed out after 1s; killed the script and its child processes")
         );
         assert!(outcome.output.total > 8192);
-        let status = format!("/proc/{}/stat", std::fs::read_to_string(&pid).unwrap().trim());
-        let runs = || match std::fs::read_to_string(&status) {
-            Ok(text) => !text.contains(") Z "),
-            Err(_) => false,
-        };
-        while runs() {
-            tokio::task::yield_now().await;
-        }
+        tidings_test_support::process::wait_for_exit(
+            std::fs::read_to_string(&pid).unwrap().trim().parse().unwrap(),
+        );
     }
 
     #[tokio::test]

@@ -22,6 +22,7 @@ use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
 use crate::control::join_state::JoinMethod;
 use crate::dns::multicast::{Announced, Cluster, PORT};
+use crate::os;
 use crate::util::errors::reason;
 
 const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
@@ -331,7 +332,7 @@ impl Sockets {
             socket.set_multicast_if_v4(&interface.v4)?;
             socket.set_multicast_ttl_v4(255)?;
             if at.port() != 0 {
-                share(&socket)?;
+                os::share_port(&socket)?;
                 socket.join_multicast_v4(&GROUP_V4, &interface.v4)?;
             }
             ready(socket, at)
@@ -349,7 +350,7 @@ impl Sockets {
             socket.set_multicast_if_v6(interface.index)?;
             socket.set_multicast_hops_v6(255)?;
             if at.port() != 0 {
-                share(&socket)?;
+                os::share_port(&socket)?;
                 socket.join_multicast_v6(&GROUP_V6, interface.index)?;
             }
             ready(socket, at)
@@ -367,14 +368,6 @@ fn unless_taken(socket: io::Result<UdpSocket>) -> io::Result<Option<UdpSocket>> 
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(None),
         socket => socket.map(Some),
     }
-}
-
-/// Lets other agents on this host bind the port too.
-fn share(socket: &Socket) -> io::Result<()> {
-    socket.set_reuse_address(true)?;
-    #[cfg(not(target_os = "linux"))]
-    nix::sys::socket::setsockopt(socket, nix::sys::socket::sockopt::ReusePort, &true)?;
-    Ok(())
 }
 
 fn ready(socket: Socket, at: SocketAddr) -> io::Result<UdpSocket> {

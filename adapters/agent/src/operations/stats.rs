@@ -30,7 +30,7 @@ fn runtime() -> BTreeMap<String, String> {
     let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
     let metrics = tokio::runtime::Handle::current().metrics();
     group([
-        ("os", if cfg!(target_os = "macos") { "darwin" } else { std::env::consts::OS }.to_owned()),
+        ("os", crate::os::NAME.to_owned()),
         ("arch", arch().to_owned()),
         ("version", format!("tidings {}", env!("CARGO_PKG_VERSION"))),
         ("max_procs", metrics.num_workers().to_string()),

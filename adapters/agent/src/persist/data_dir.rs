@@ -374,6 +374,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
     fn after_a_failed_write_the_log_must_be_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let mut log = DataDir::open(dir.path()).unwrap().log();

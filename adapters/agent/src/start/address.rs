@@ -145,7 +145,7 @@ fn seeds(config: &AgentConfig) -> impl Iterator<Item = &String> {
 fn literal_addresses<'a>(seeds: impl IntoIterator<Item = &'a String>) -> Vec<IpAddr> {
     let ip = |seed: &String| match seed_host(seed)? {
         SeedHost::Ip(ip) => Some(ip),
-        SeedHost::Name(_) => None,
+        SeedHost::Name(_) | SeedHost::Srv(_) => None,
     };
     seeds.into_iter().filter_map(ip).collect()
 }

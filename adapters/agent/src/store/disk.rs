@@ -411,6 +411,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
     fn a_write_that_failed_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
         let mut opened = open(dir.path()).unwrap();

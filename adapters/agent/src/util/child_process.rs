@@ -6,7 +6,9 @@ use std::io;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
+use nix::sys::signal::{Signal, killpg};
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -25,6 +27,26 @@ impl Drop for ChildGuard {
     fn drop(&mut self) {
         if let Some(id) = self.0 {
             lock(&AWAITED).remove(&id);
+        }
+    }
+}
+
+/// A process group that is killed on drop.
+#[derive(Debug)]
+pub(crate) struct ProcessGroup(Option<Pid>);
+
+impl ProcessGroup {
+    /// The group of a child that was spawned with `process_group(0)`.
+    pub(crate) fn of(leader: &Child) -> ProcessGroup {
+        ProcessGroup(leader.id().map(|id| Pid::from_raw(id.cast_signed())))
+    }
+}
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        if let Some(group) = self.0 {
+            // The processes may have exited already.
+            let _ = killpg(group, Signal::SIGKILL);
         }
     }
 }
@@ -56,8 +78,7 @@ pub(crate) async fn reap_orphans() {
 /// Reaps the current zombies. Returns `false` if an awaited child blocks the rest.
 fn reap() -> bool {
     let awaited = lock(&AWAITED);
-    let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
-    while let Ok(Some(process)) = waitid(Id::All, flags).map(|status| status.pid()) {
+    while let Some(process) = crate::os::next_zombie() {
         if awaited.contains(&process.as_raw().cast_unsigned()) {
             return false;
         }

@@ -1,7 +1,7 @@
 //! The child process that runs under a lock, as a service or as a leader, with its process group.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::ExitStatusExt as _;
@@ -14,9 +14,10 @@ use tokio::process::{Child as Process, Command};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gate::Gate;
-use super::guard::Guard;
+use super::guard::{Guard, not_guarded};
 use crate::cli::signals;
 use crate::cli::terminal::Terminal;
+use crate::os;
 use crate::util::errors::not_started;
 use crate::util::quote::EscapedText;
 
@@ -42,7 +43,7 @@ impl Child {
     /// [`end_by`](Self::end_by), in force before the command runs.
     ///
     /// # Errors
-    /// The process cannot be spawned.
+    /// The process or its guard cannot be spawned. The command has then not run.
     pub(crate) fn start(
         words: &[OsString],
         env: &[(&str, &str)],
@@ -53,14 +54,24 @@ impl Child {
         let is_group_leader = !(stdin && io::stdin().is_terminal());
         let input: OwnedFd =
             if stdin { io::stdin().as_fd().try_clone_to_owned()? } else { File::open("/dev/null")?.into() };
-        if !Guard::is_available() {
+        if !Guard::is_built_in() {
+            let mut guard = Guard::start_script().map_err(not_guarded)?;
             let mut command = Command::new(&words[0]);
             command.args(&words[1..]).stdin(input);
-            return Child::spawn(command, env, is_group_leader);
+            let mut child = Child::spawn(command, env, is_group_leader)?;
+            guard.watch(child.id, is_group_leader);
+            deadline.into_iter().for_each(|deadline| guard.end_by(deadline));
+            child.guard = Some(guard);
+            return Ok(child);
         }
-        let (gate, command) = Gate::new(words)?;
-        let mut child = Child::spawn(command, env, is_group_leader)?;
-        child.guard = Some(Guard::start(child.id, is_group_leader, deadline)?);
+        let guarded = || {
+            let program = os::own_program()?;
+            let (gate, command) = Gate::new(&program, words)?;
+            let mut child = Child::spawn(command, env, is_group_leader)?;
+            child.guard = Some(Guard::start(&program, child.id, is_group_leader, deadline)?);
+            Ok((gate, child))
+        };
+        let (gate, child) = guarded().map_err(not_guarded)?;
         gate.open(input.as_fd())?;
         Ok(child)
     }
@@ -168,15 +179,7 @@ fn has_living(group: Pid, guard: Option<u32>) -> bool {
     if killpg(group, None::<Signal>).is_err() {
         return false;
     }
-    let Ok(processes) = fs::read_dir("/proc") else { return true };
-    let guard = guard.map(|id| OsString::from(id.to_string()));
-    processes.flatten().filter(|process| Some(process.file_name()) != guard).any(|process| {
-        let stat = fs::read_to_string(process.path().join("stat")).unwrap_or_default();
-        // The program's name is in parentheses, and may contain some.
-        let behind = stat.rsplit(')').next().unwrap_or_default();
-        let [state, _, of] = behind.split_whitespace().take(3).collect::<Vec<_>>()[..] else { return false };
-        !matches!(state, "Z" | "X") && of.parse() == Ok(group.as_raw())
-    })
+    os::group_members(group).is_none_or(|members| members.into_iter().any(|id| Some(id) != guard))
 }
 
 /// Converts the child's exit status as a shell does.

@@ -10,15 +10,14 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 
-use rustix::io::Errno;
+use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
     SendFlags, recvmsg, sendmsg,
 };
 use tokio::process::Command;
-
-use super::guard::OWN_PROGRAM;
 
 /// The first word of the waiting process's command line.
 pub(crate) const WORD: &str = "gate-of-a-command";
@@ -27,10 +26,10 @@ pub(crate) const WORD: &str = "gate-of-a-command";
 pub(crate) struct Gate(UnixStream);
 
 impl Gate {
-    /// Returns the gate, and the process to spawn instead of the command `words`.
-    pub(crate) fn new(words: &[OsString]) -> io::Result<(Gate, Command)> {
+    /// Returns the gate, and the process to spawn instead of the command `words`. `program` is the `tidings` program.
+    pub(crate) fn new(program: &Path, words: &[OsString]) -> io::Result<(Gate, Command)> {
         let (ours, theirs) = UnixStream::pair()?;
-        let mut command = Command::new(OWN_PROGRAM);
+        let mut command = Command::new(program);
         command.arg(WORD).args(words).stdin(OwnedFd::from(theirs));
         Ok((Gate(ours), command))
     }
@@ -43,7 +42,7 @@ impl Gate {
         let (files, mut space) = ([stdin], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&files));
-        sendmsg(&self.0, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
+        sendmsg(&self.0, &[IoSlice::new(&[0])], &mut control, SendFlags::empty())?;
         // A successful `exec` closes the socket.
         let mut errno = Vec::new();
         self.0.read_to_end(&mut errno)?;
@@ -56,12 +55,13 @@ pub(crate) fn run(program: &OsString, args: &[OsString]) -> io::Result<()> {
     let mut parent = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    recvmsg(&parent, &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC)?;
+    recvmsg(&parent, &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::empty())?;
     let stdin = match control.drain().next() {
         Some(RecvAncillaryMessage::ScmRights(mut files)) => files.next(),
         _ => None,
     };
     let stdin = stdin.ok_or(io::ErrorKind::UnexpectedEof)?;
+    fcntl_setfd(&stdin, FdFlags::CLOEXEC)?;
     let error = std::process::Command::new(program).args(args).stdin(stdin).exec();
     parent.write_all(&error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error()).to_ne_bytes())?;
     Err(error)

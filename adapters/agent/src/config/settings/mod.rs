@@ -92,11 +92,12 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     }
     "Joining and leaving" {
         "start_join" => Texts(start_join),
-            "Address of a member to join at startup; the agent exits if it cannot join any of the addresses",
+            "Address of a member to join at startup, or srv=NAME or exec=COMMAND; the agent exits if it cannot join any \
+             of the addresses",
             flag("join", "addr");
         "retry_join" => Texts(retry_join),
-            "Address of a member to join in the background; the agent keeps retrying each address that it has not yet \
-             joined",
+            "Address of a member to join in the background, or srv=NAME or exec=COMMAND; the agent keeps retrying each \
+             address that it has not yet joined",
             flag("retry-join", "addr");
         "retry_interval" => Duration(retry_interval), "Time to wait between -retry-join attempts; must be at least 1s",
             flag("retry-interval", "time"), default("30s");

@@ -1,18 +1,18 @@
-//! `/v1/agent/host`: host information from Linux's files (`adapters/agent/docs/http.md#agent`). Unavailable values are
-//! zero or empty.
+//! `/v1/agent/host` (`adapters/agent/docs/http.md#agent`). Unavailable values are zero or empty.
 
-use std::fs;
+use std::collections::BTreeMap;
 
-use nix::sys::statvfs::statvfs;
+use nix::sys::utsname::uname;
 use serde_json::{Map, Value, json};
 
 use crate::consul::api::ConsulApi;
+use crate::os::{self, DiskUsage, HostInfo};
 use crate::util::hostname::hostname;
 use crate::util::unix_time;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
-/// Memory figures: the API's name, and that in `/proc/meminfo` (in KiB).
+/// Memory figures: the name in the API, and the name in [`HostInfo::memory`].
 const MEMORY: [(&str, &str); 32] = [
     ("total", "MemTotal"),
     ("available", "MemAvailable"),
@@ -48,38 +48,20 @@ const MEMORY: [(&str, &str); 32] = [
     ("hugepagesfree", "HugePages_Free"),
 ];
 
-/// Reads a few files in `/proc`, which does not block.
 pub(crate) async fn host(api: &ConsulApi, _: &Request) -> Response {
-    let now = unix_time::now();
+    let (now, info) = (unix_time::now(), os::host_info());
     Response::json(json!({
-        "Memory": memory(&read("/proc/meminfo")),
-        "CPU": processors(&read("/proc/cpuinfo")),
-        "Host": system(api, now.as_secs()),
+        "Memory": memory(&info.memory),
+        "CPU": processors(&info.processors),
+        "Host": system(api, &info, now.as_secs()),
         "Disk": disk(),
         "CollectionTime": u64::try_from(now.as_nanos()).unwrap_or(u64::MAX),
         "Errors": null,
     }))
 }
 
-fn read(path: &str) -> String {
-    fs::read_to_string(path).map(|text| text.trim_end().to_owned()).unwrap_or_default()
-}
-
-/// The resident memory of this process; 0 if it is unknown.
-pub(super) fn resident_bytes() -> u64 {
-    quantity(&read("/proc/self/status"), "VmRSS")
-}
-
-/// The number in a `name: number [kB]` line, with kilobytes converted to bytes; 0 if there is no such line.
-fn quantity(text: &str, name: &str) -> u64 {
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    let mut words = line.unwrap_or_default().split_whitespace();
-    let number: u64 = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
-    if words.next() == Some("kB") { number * 1024 } else { number }
-}
-
-fn memory(text: &str) -> Value {
-    let of = |name: &str| quantity(text, name);
+fn memory(figures: &BTreeMap<String, u64>) -> Value {
+    let of = |name: &str| figures.get(name).copied().unwrap_or(0);
     let mut all: Map<String, Value> =
         MEMORY.iter().map(|(name, known)| ((*name).into(), json!(of(known)))).collect();
     let (total, available) = (of("MemTotal"), of("MemAvailable"));
@@ -94,13 +76,9 @@ fn percent(part: u64, sum: u64) -> f64 {
     if sum == 0 { 0.0 } else { part as f64 * 100.0 / sum as f64 }
 }
 
-/// Each processor is a paragraph of `name : value` lines.
-fn processors(text: &str) -> Value {
-    let each = text.split("\n\n").filter(|part| part.contains("processor")).map(|part| {
-        let of = |name: &str| {
-            let lines = part.lines().filter_map(|line| line.split_once(':'));
-            lines.into_iter().find(|(key, _)| key.trim() == name).map_or("", |(_, value)| value.trim())
-        };
+fn processors(all: &[BTreeMap<String, String>]) -> Value {
+    let each = all.iter().map(|processor| {
+        let of = |name: &str| processor.get(name).map_or("", String::as_str);
         let number =
             |name: &str| of(name).split(' ').next().and_then(|it| it.parse().ok()).unwrap_or(0.0_f64);
         let integer = |name: &str| number(name) as i64;
@@ -123,27 +101,19 @@ fn processors(text: &str) -> Value {
     each.collect()
 }
 
-fn system(api: &ConsulApi, now: u64) -> Value {
-    let uptime = read("/proc/uptime");
-    let uptime = uptime.split(['.', ' ']).next().and_then(|it| it.parse::<u64>().ok()).unwrap_or(0);
-    let release = read("/etc/os-release");
-    let of = |name: &str| {
-        let line = release.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
-        line.unwrap_or_default().trim_matches('"').to_owned()
-    };
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let processes =
-        processes.filter(|it| it.file_name().to_string_lossy().bytes().all(|b| b.is_ascii_digit()));
+fn system(api: &ConsulApi, info: &HostInfo, now: u64) -> Value {
+    let uptime = info.uptime.as_secs();
+    let of = |name: &str| info.release.get(name).map_or("", String::as_str);
     json!({
         "hostname": hostname(),
         "uptime": uptime,
         "bootTime": now.saturating_sub(uptime),
-        "procs": processes.count(),
-        "os": std::env::consts::OS,
+        "procs": info.processes,
+        "os": os::NAME,
         "platform": of("ID"),
         "platformFamily": of("ID_LIKE"),
         "platformVersion": of("VERSION_ID"),
-        "kernelVersion": read("/proc/sys/kernel/osrelease"),
+        "kernelVersion": uname().map(|names| names.release().to_string_lossy().into_owned()).unwrap_or_default(),
         "kernelArch": std::env::consts::ARCH,
         "virtualizationSystem": "",
         "virtualizationRole": "",
@@ -154,11 +124,10 @@ fn system(api: &ConsulApi, now: u64) -> Value {
 /// The file system the agent was started in.
 fn disk() -> Value {
     let path = std::env::current_dir().unwrap_or_else(|_| "/".into());
-    let Ok(found) = statvfs(&path) else { return json!({ "path": path }) };
-    let block = found.fragment_size();
-    let (total, free) = (found.blocks() * block, found.blocks_available() * block);
-    let used = (found.blocks() - found.blocks_free()) * block;
-    let inodes_used = found.files() - found.files_free();
+    let Some(DiskUsage { total, used, available: free, inodes, inodes_free }) = os::disk_usage(&path) else {
+        return json!({ "path": path });
+    };
+    let inodes_used = inodes.saturating_sub(inodes_free);
     json!({
         "path": path,
         "fstype": "",
@@ -166,10 +135,10 @@ fn disk() -> Value {
         "free": free,
         "used": used,
         "usedPercent": percent(used, used + free),
-        "inodesTotal": found.files(),
+        "inodesTotal": inodes,
         "inodesUsed": inodes_used,
-        "inodesFree": found.files_free(),
-        "inodesUsedPercent": percent(inodes_used, found.files()),
+        "inodesFree": inodes_free,
+        "inodesUsedPercent": percent(inodes_used, inodes),
     })
 }
 
@@ -178,18 +147,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn system_files_are_parsed() {
-        let all = memory(
-            "MemTotal:       1000 kB\nMemFree:  10 kB\nMemAvailable:    250 kB\nHugePages_Total:       3\n",
-        );
+    fn figures_are_converted_to_the_fields_of_the_api() {
+        let figures = [("MemTotal", 1_024_000), ("MemAvailable", 256_000), ("HugePages_Total", 3)];
+        let all = memory(&figures.map(|(name, value)| (name.into(), value)).into());
         assert_eq!((&all["total"], &all["used"]), (&json!(1_024_000), &json!(768_000)));
         assert_eq!((&all["usedPercent"], &all["hugepagestotal"]), (&json!(75.0), &json!(3)));
-        assert_eq!(memory("nonsense")["total"], json!(0));
-        let text = "processor\t: 0\nmodel name\t: A B\ncpu MHz\t\t: 2400.5\nflags : x y\n\nprocessor\t: 1\n";
-        let all = processors(text);
+        assert_eq!(memory(&BTreeMap::new())["total"], json!(0));
+        let first = [("processor", "0"), ("model name", "A B"), ("cpu MHz", "2400.5"), ("flags", "x y")];
+        let all =
+            processors(&[first.map(|(name, value)| (name.into(), value.into())).into(), BTreeMap::new()]);
         assert_eq!(all.as_array().map(Vec::len), Some(2));
         assert_eq!((&all[0]["modelName"], &all[0]["mhz"]), (&json!("A B"), &json!(2400.5)));
         assert_eq!(all[0]["flags"], json!(["x", "y"]));
-        assert_eq!(processors(""), json!([]));
+        assert_eq!(processors(&[]), json!([]));
     }
 }

@@ -6,7 +6,6 @@ use http::StatusCode;
 use tidings_core::Status;
 use tidings_core::registry::check::Health;
 
-use super::host;
 use crate::access::{Caller, Resource};
 use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
@@ -42,7 +41,7 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     let core = node.metrics().await.unwrap_or_default();
     let stats = node.stats().await.unwrap_or_default();
     let mut gauges = vec![
-        ("process.resident_memory.bytes", host::resident_bytes()),
+        ("process.resident_memory.bytes", crate::os::resident_bytes().unwrap_or(0)),
         ("memberlist.health.score", u64::from(stats.health_score)),
         ("serf.members", stats.members as u64),
         ("serf.members.failed", stats.failed as u64),

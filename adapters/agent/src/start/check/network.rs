@@ -1,6 +1,5 @@
 //! Checks the addresses that the agent listens on and connects to.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 
@@ -54,8 +53,7 @@ pub(super) fn check_host_address(config: &AgentConfig, found: &mut Findings) {
 
 /// Warns about ports that this user may not open. It is not an error, since the service may be granted the capability.
 pub(super) fn check_privileged_ports(config: &AgentConfig, found: &mut Findings) {
-    let limit = fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start");
-    let Some(limit) = limit.ok().and_then(|text| text.trim().parse::<u16>().ok()) else { return };
+    let Some(limit) = crate::os::first_unprivileged_port() else { return };
     for (key, addr) in listeners(config, found) {
         if !Uid::effective().is_root() && (1..limit).contains(&addr.port()) {
             let port = addr.port();

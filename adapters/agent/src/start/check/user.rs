@@ -50,26 +50,7 @@ impl ServiceUser {
     ///
     /// # Errors
     /// This process may not change its IDs, as in some containers.
-    #[cfg(target_os = "linux")]
     pub(super) fn run_as<T>(&self, check: impl FnOnce() -> T) -> nix::Result<T> {
-        use nix::errno::Errno;
-        use nix::unistd::{getgrouplist, getgroups, getresgid, getresuid, setgroups, setresgid, setresuid};
-
-        let User { name, uid, gid, .. } = &self.user;
-        let name = std::ffi::CString::new(name.as_str()).map_err(|_| Errno::EINVAL)?;
-        let (users, groups, supplementary) = (getresuid()?, getresgid()?, getgroups()?);
-        setgroups(&getgrouplist(&name, *gid)?)?;
-        // The saved user ID stays root, which allows switching back.
-        let switched = setresgid(*gid, *gid, groups.saved).and_then(|()| setresuid(*uid, *uid, users.real));
-        let result = switched.map(|()| check());
-        setresuid(users.real, users.effective, users.saved)?;
-        setresgid(groups.real, groups.effective, groups.saved)?;
-        setgroups(&supplementary)?;
-        result
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    pub(super) fn run_as<T>(&self, _: impl FnOnce() -> T) -> nix::Result<T> {
-        Err(nix::errno::Errno::ENOTSUP)
+        crate::os::run_as(&self.user, check)
     }
 }
