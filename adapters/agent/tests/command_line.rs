@@ -29,7 +29,7 @@ fn ack(from: &str) -> QueryRecord {
 
 #[test]
 fn our_own_variables_come_before_those_of_serf_and_after_the_flags() {
-    const NOWHERE: &str = "127.0.0.99:1";
+    const NOWHERE: &str = "127.0.0.1:1";
     /// Variables, flags, and the exit status expected.
     type Case = (&'static [(&'static str, &'static str)], &'static [&'static str], u8);
     let agent = || Agent::start(Script { auth_key: Some("k"), ..Script::default() }).addr().to_string();

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::{Process, own_ip, start_tidings};
+use crate::support::{Process, many_ips_or_skip, own_ip, start_tidings};
 
 /// The exit status, and stdout and stderr in one, as a terminal shows them.
 fn on_screen(dir: &Path, words: &str) -> (Option<i32>, String) {
@@ -67,6 +67,9 @@ fn what_was_wrong_is_the_last_line() {
 
 #[test]
 fn a_second_agent_starts_by_its_hint() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let (dir, ip) = (tempfile::tempdir().unwrap(), own_ip());
     let start = |words: &str| {
         let agent =

@@ -138,6 +138,7 @@ fn captured_output_names_the_version_and_keeps_the_lines_that_scripts_wait_for()
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the `script` of util-linux")]
 fn on_a_terminal_the_banner_names_only_tidings() {
     if !is_here("script", "--version", "bsdutils") {
         return;

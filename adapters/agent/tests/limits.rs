@@ -8,7 +8,7 @@ use tidings_client::protocol::{Event, Handshake, Message as _, Request, Response
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::{Spec, agent, is_here, start_alpha};
+use crate::support::{Spec, agent, is_here, own_addr, start_alpha};
 
 fn encoded(requests: impl IntoIterator<Item = Request>) -> Vec<u8> {
     let mut out = Vec::new();
@@ -62,7 +62,7 @@ async fn idle_clients_block_no_others() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(dir.path(), &["-rpc-addr=127.7.93.1:7373"]);
+    let agent = start_alpha(dir.path(), &[&format!("-rpc-addr={}", own_addr())]);
     let rpc: SocketAddr = agent.shown("RPC addr");
     // It may open so few files that 200 clients are too many.
     let words = [format!("--pid={}", agent.id()), "--nofile=256".to_owned()];
@@ -89,7 +89,7 @@ async fn idle_clients_block_no_others() {
 #[test]
 fn an_agent_that_left_for_a_client_ends_though_the_client_has_disconnected() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(dir.path(), &["-rpc-addr=127.7.92.1:7373"]);
+    let agent = start_alpha(dir.path(), &[&format!("-rpc-addr={}", own_addr())]);
     let rpc: SocketAddr = agent.shown("RPC addr");
     // Closed with an answer unread, the connection is reset.
     let mut socket = std::net::TcpStream::connect(rpc).unwrap();

@@ -198,10 +198,9 @@ async fn the_process_reports_its_version_and_its_memory() {
         "{text}"
     );
     let reported = value(addr, "process_resident_memory_bytes").await.unwrap();
-    let pages = std::fs::read_to_string(format!("/proc/{}/statm", agent.id())).unwrap();
-    let pages: f64 = pages.split(' ').nth(1).unwrap().parse().unwrap();
-    // Pages have 4 to 64 KiB, and the agent may have grown in between.
-    assert!((2048.0..131_072.0).contains(&(reported / pages)), "{reported} bytes, {pages} pages");
+    let kilobytes: f64 = crate::support::ps_column(agent.id(), "rss").parse().unwrap();
+    // The agent may have grown in between.
+    assert!((512.0..2048.0).contains(&(reported / kilobytes)), "{reported} bytes, {kilobytes} KiB");
 }
 
 #[tokio::test]

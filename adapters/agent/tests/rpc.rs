@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Cluster, Spec, Talk, VERSIONS, agent, cluster};
+use crate::support::{Cluster, Spec, Talk, VERSIONS, agent, cluster, many_ips_or_skip};
 
 const GREET: &str = "-event-handler=query:greet=echo \"hello from $SERF_SELF_NAME: $(cat)\"";
 
@@ -46,6 +46,9 @@ async fn replay_all(cluster: &Cluster, names: &[&str]) {
 
 #[tokio::test]
 async fn talks_of_the_command_line_client_go_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let cluster = five(0).await;
     let names = [
         "cli-event-nopayload",

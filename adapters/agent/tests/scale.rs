@@ -12,6 +12,12 @@ use crate::support::{Process, own_addr, start_alpha};
 
 /// Processor time so far, in clock ticks. Unlike elapsed time, it hardly depends on how busy the machine is.
 fn ticks(process: &Process) -> u64 {
+    if !cfg!(target_os = "linux") {
+        // The format is `MINUTES:SECONDS.HUNDREDTHS`.
+        let time = crate::support::ps_column(process.id(), "time");
+        let (minutes, seconds) = time.split_once(':').unwrap();
+        return 6000 * minutes.parse::<u64>().unwrap() + seconds.replace('.', "").parse::<u64>().unwrap();
+    }
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.id())).unwrap();
     let fields = stat.rsplit_once(") ").unwrap().1.split(' ');
     fields.skip(11).take(2).map(|field| field.parse::<u64>().unwrap()).sum()

@@ -5,7 +5,9 @@ mod cluster_name;
 mod host;
 mod ipv6;
 mod secrets;
+mod seeds;
 mod templates;
+mod watchdog;
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -14,7 +16,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{Process, own_ip, start_tidings};
+use crate::support::{Process, many_ips_or_skip, own_ip, start_tidings};
 
 /// A recorded case, its addresses moved to unused ones.
 struct Case {
@@ -86,6 +88,9 @@ fn without_received(text: &str) -> String {
 
 #[test]
 fn a_start_that_fails_prints_why_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let names = [
         "agent-bad-bind",
         "agent-bad-config",
@@ -123,6 +128,9 @@ fn a_start_that_fails_prints_why_as_recorded() {
 
 #[test]
 fn an_unknown_flag_is_refused_with_the_usage() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let case = Case::load("agent-bad-flag");
     let (status, stdout) = case.start().end();
     assert_eq!(status, Some(1));
@@ -147,6 +155,9 @@ fn settings_of_multicast_dns_are_refused_in_the_words_of_serf() {
 
 #[test]
 fn warnings_come_first_and_the_agent_runs_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let case = Case::load("agent-warnings");
     let process = case.start();
     process.wait_for("Received event: member-join", 1);
@@ -157,6 +168,9 @@ fn warnings_come_first_and_the_agent_runs_as_recorded() {
 
 #[test]
 fn an_advertised_address_is_shown_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let mut case = Case::load("agent-advertise-stdout");
     let own = case.own;
     case.words.extend(["-node=adv", "-profile=local"].map(str::to_owned));
@@ -180,6 +194,9 @@ fn signalled(name: &str, own: Ipv4Addr, json: &str) -> (Process, tempfile::TempD
 
 #[test]
 fn signals_end_the_agent_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let cases = [
         ("agent-sigint-alone", &["INT"][..], "{}", "127.0.0.12"),
         ("agent-sigint-twice", &["INT", "INT"], "{}", "127.0.0.13"),
@@ -205,6 +222,9 @@ fn signals_end_the_agent_as_recorded() {
 
 #[test]
 fn ports_in_use_are_named_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let (own, other) = (own_ip(), own_ip());
     let (first, dir) = signalled("first", own, "{}");
     let words = |bind: Ipv4Addr, rpc: Ipv4Addr| -> Vec<String> {
@@ -250,6 +270,9 @@ fn a_start_that_fails_suggests_a_fix() {
 
 #[test]
 fn an_agent_that_loses_its_name_ends_as_one_that_failed() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let own = own_ip();
     let (first, dir) = signalled("taken", own, "{}");
     let (_third, _dir) = joined("other", own);
@@ -270,6 +293,9 @@ fn joined(name: &str, seed: Ipv4Addr) -> (Process, tempfile::TempDir) {
 
 #[test]
 fn a_reload_takes_over_what_it_can_and_survives_broken_files() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let (process, dir) = signalled("reloader", own_ip(), r#"{"tags": {"v": "1"}}"#);
     let file = dir.path().join("c.json");
     let reload = |json: &str, times: usize| {

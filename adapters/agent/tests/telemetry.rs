@@ -65,18 +65,17 @@ fn names_are_those_of_the_recorded_lines() {
     statsd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     let config = format!(r#"{{"statsd_addr": "{}"}}"#, statsd.local_addr().unwrap());
     fs::write(dir.path().join("a.json"), config).unwrap();
-    // Of an address of its own, so that the port is known.
-    let rpc = "-rpc-addr=127.7.93.1:7373";
+    let (gossip, rpc) = (own_addr(), &*format!("-rpc-addr={}", own_addr()));
+    let (bind, join) = (format!("-bind={gossip}"), format!("-join={gossip}"));
     let start = |words: &[&str]| {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
         start_tidings(dir.path(), &words)
     };
     let handler = "-event-handler=true";
-    let words = ["agent", "-node=alpha", "-bind=127.7.93.1", rpc, "-profile=local", "-config-file=a.json"];
+    let words = ["agent", "-node=alpha", &bind, rpc, "-profile=local", "-config-file=a.json"];
     let agent = start(&[&words[..], &[handler]].concat());
     agent.wait_for("Log data will now stream", 1);
-    let _other =
-        start(&["agent", "-node=beta", "-bind=127.7.93.2", "-rpc-addr=127.0.0.1:0", "-join=127.7.93.1"]);
+    let _other = start(&["agent", "-node=beta", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", &join]);
     for words in [["event", rpc, "deploy"], ["query", rpc, "q"]] {
         let (status, printed) = start(&words).end();
         assert_eq!(status, Some(0), "{printed}");

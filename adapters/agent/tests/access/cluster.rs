@@ -83,7 +83,7 @@ fn the_store_host_authorizes_and_no_secret_is_left_anywhere() {
     assert_refused(&ci, "ACL not found");
 
     for node in [&store, &beta, &forgotten] {
-        let arguments = std::fs::read(format!("/proc/{}/cmdline", node.process.id())).unwrap_or_default();
+        let arguments = crate::support::ps_column(node.process.id(), "args").into_bytes();
         let all = [
             texts.clone().into(),
             node.process.printed().into(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, Record};
 use tidings::start::Agent;
+use tidings_test_support::loopback::has_many_ips;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 
@@ -251,9 +252,11 @@ fn reversed(addr: IpAddr) -> String {
 
 /// An agent that serves HTTP and DNS, at an address of its own.
 pub(crate) fn spec(name: &'static str, ip: &str, flags: &[&str]) -> Spec {
-    let bind = format!("-bind={ip}:0");
-    let fixed = [&bind, "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"];
-    Spec::new(name, &fixed.into_iter().chain(flags.iter().copied()).collect::<Vec<_>>())
+    // The address in the agent's records. An agent that joins no other does not have to listen on it.
+    let (bind, advertise) = (format!("-bind={ip}:0"), format!("-advertise={ip}"));
+    let own: &[&str] = if has_many_ips() { &[&bind] } else { &["-bind=127.0.0.1:0", &advertise] };
+    let fixed = ["-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"];
+    Spec::new(name, &[own, &fixed, flags].concat())
 }
 
 pub(crate) fn dns(agent: &Agent) -> SocketAddr {

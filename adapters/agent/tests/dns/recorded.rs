@@ -8,7 +8,7 @@ use tidings::start::Agent;
 
 use super::client::{DnsResponse, Question, dns, put, spec};
 use crate::support::web::send;
-use crate::support::{Spec, agent, cluster, differences};
+use crate::support::{Spec, agent, cluster, differences, many_ips_or_skip};
 
 const SETUP: &str = include_str!("../vectors/consul/dns_setup.jsonl");
 const LOOKUPS: &str = include_str!("../vectors/consul/dns.jsonl");
@@ -102,6 +102,9 @@ async fn agree(one: &Agent, other: &Agent) {
 
 #[tokio::test]
 async fn names_are_looked_up_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let specs = [
         spec("alpha", "127.0.1.1", &["-node-meta=os=linux", "-node-meta=rack=r1"]),
         spec("bravo", "127.0.1.2", &["-node-meta=rack=r2"]),

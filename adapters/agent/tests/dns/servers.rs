@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tidings::start::Agent;
 
 use super::client::{Question, dns};
-use crate::support::{Spec, cluster};
+use crate::support::{Spec, cluster, many_ips_or_skip};
 
 /// The servers that an agent names, and where they are.
 async fn servers(agent: &Agent) -> (BTreeSet<String>, BTreeSet<String>) {
@@ -22,6 +22,9 @@ async fn servers(agent: &Agent) -> (BTreeSet<String>, BTreeSet<String>) {
 
 #[tokio::test]
 async fn agents_that_others_can_query_are_named_as_servers() {
+    if !many_ips_or_skip() {
+        return;
+    }
     // Each but the last answers where it gossips; that one answers elsewhere.
     let spec = |name, ip: &str, dns: &str| {
         Spec::new(name, &[&format!("-bind={ip}:0"), &format!("-dns-addr={dns}:0")])

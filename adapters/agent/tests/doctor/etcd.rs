@@ -6,21 +6,21 @@ use tidings_test_support::wait::poll;
 
 use super::Host;
 use crate::support::web::request;
-use crate::support::{Process, is_here, own_ip};
+use crate::support::{Process, is_here, own_addr};
 
 #[test]
 fn a_full_etcd_and_an_unreachable_one_are_listed_first() {
     if !is_here("etcd", "--version", "etcd-server") {
         return;
     }
-    let (dir, ip, host) = (tempfile::tempdir().unwrap(), own_ip(), Host::new());
+    let (dir, client, peer, host) = (tempfile::tempdir().unwrap(), own_addr(), own_addr(), Host::new());
     let flags = format!(
-        "--quota-backend-bytes=1000000 --listen-client-urls=http://{ip}:2379 --advertise-client-urls=http://{ip}:2379 \
-         --listen-peer-urls=http://{ip}:2380"
+        "--quota-backend-bytes=1000000 --listen-client-urls=http://{client} --advertise-client-urls=http://{client} \
+         --listen-peer-urls=http://{peer}"
     );
     let etcd =
         Process::spawn(Command::new("etcd").args(flags.split(' ')).current_dir(&dir).stderr(Stdio::null()));
-    let _agent = host.start(dir.path(), "a", &[&format!("-store=etcd://{ip}:2379")]);
+    let _agent = host.start(dir.path(), "a", &[&format!("-store=etcd://{client}")]);
     host.wait_until_healthy();
 
     // Writing an unchanged value takes no space.

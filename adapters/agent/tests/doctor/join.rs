@@ -6,7 +6,7 @@ use serde_json::json;
 use tidings_test_support::wait::poll;
 
 use super::Host;
-use crate::support::own_ip;
+use crate::support::own_addr;
 use crate::support::web::{put, request};
 
 #[track_caller]
@@ -17,7 +17,7 @@ fn assert_joining(host: Host) {
 #[test]
 fn an_agent_is_not_ready_until_it_has_reached_a_seed_and_has_its_catalog() {
     let (dir, seed, host) = (tempfile::tempdir().unwrap(), Host::new(), Host::new());
-    let consul = SocketAddr::from((own_ip(), 8301));
+    let consul = SocketAddr::from((own_addr().ip(), 8301));
     let seeds = [host.gossip, seed.gossip, consul].map(|addr| format!("-retry-join={addr}"));
     let _agent = host.start(dir.path(), "b", &[&seeds[0], &seeds[1], &seeds[2], "-retry-interval=1s"]);
     let finding = host.first_finding(&format!("Failed to join {}", seed.gossip));
@@ -44,7 +44,7 @@ fn an_agent_is_not_ready_until_it_has_reached_a_seed_and_has_its_catalog() {
 #[test]
 fn a_seed_that_does_not_respond_is_reported_before_the_join_times_out() {
     let dir = tempfile::tempdir().unwrap();
-    let silent = TcpListener::bind((own_ip(), 7946)).unwrap();
+    let silent = TcpListener::bind(own_addr()).unwrap();
     let seed = silent.local_addr().unwrap();
     for (flag, setting) in [("-retry-join", "retry_join"), ("-join", "start_join")] {
         let host = Host::new();

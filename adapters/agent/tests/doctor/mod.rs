@@ -12,10 +12,10 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tidings_test_support::wait::poll;
 
+use crate::support::Process;
 use crate::support::web::request;
-use crate::support::{Process, own_ip};
 
-/// A loopback address with the agent's default ports, so that a test knows them before the agent starts.
+/// An agent's addresses, which a test knows before the agent starts.
 #[derive(Clone, Copy)]
 struct Host {
     gossip: SocketAddr,
@@ -25,8 +25,8 @@ struct Host {
 
 impl Host {
     fn new() -> Host {
-        let ip = own_ip();
-        Host { gossip: (ip, 7946).into(), rpc: (ip, 7373).into(), http: (ip, 8500).into() }
+        let host = crate::support::Host::own();
+        Host { gossip: host.addr(7946), rpc: host.addr(7373), http: host.addr(8500) }
     }
 
     /// Starts an agent, and waits until its servers are listening. It may still be joining.

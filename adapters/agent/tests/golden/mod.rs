@@ -99,6 +99,9 @@ fn try_all(version: &str) {
     let mut tried = 0;
     let mut different = Vec::new();
     for golden in golden(version).iter().filter(|golden| !golden.is_elsewhere()) {
+        if golden.stdout.contains("dial tcp 127.0.0.99") && !crate::support::many_ips_or_skip() {
+            continue;
+        }
         let got = run(golden);
         let expected = Outcome {
             exit: golden.exit.as_i64().unwrap(),

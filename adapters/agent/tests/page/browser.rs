@@ -2,7 +2,6 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::fs::MetadataExt as _;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -62,7 +61,7 @@ impl Browser {
             "--disable-dev-shm-usage",
             "--window-size=1280,900",
         ];
-        if std::fs::metadata("/proc/self").unwrap().uid() == 0 {
+        if nix::unistd::Uid::effective().is_root() {
             // It does not start otherwise.
             args.push("--no-sandbox");
         }

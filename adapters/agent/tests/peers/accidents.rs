@@ -3,7 +3,9 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use crate::harness::{Agent, BOTH, Tidings, all_alive, all_see, serf_is_here, unused_ip, wait_until};
+use tidings_test_support::loopback::own_addr;
+
+use crate::harness::{Agent, BOTH, Tidings, all_alive, all_see, serf_is_here, wait_until};
 
 #[test]
 fn a_new_agent_that_is_joined_runs_old_events_only_with_replay() {
@@ -84,7 +86,7 @@ fn a_restarted_seed_rejoins_when_it_is_pinged() {
 
 #[test]
 fn the_retry_limit_is_not_reached_before_as_many_intervals_have_passed() {
-    let seed = format!("-retry-join={}:7946", unused_ip());
+    let seed = format!("-retry-join={}", own_addr());
     let started = Instant::now();
     let mut agent = Agent::start(Tidings, "lonely", &[&seed, "-retry-max=2", "-retry-interval=3s"]);
     let (status, printed) = agent.end();

@@ -6,7 +6,7 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
-use tidings_test_support::loopback::own_ip;
+use tidings_test_support::loopback::{many_ips_or_skip, own_ip};
 
 use crate::harness::{Agent, Outcome, Tidings};
 
@@ -28,6 +28,9 @@ fn fails(outcome: &Outcome, naming: &[&str]) {
 
 #[test]
 fn ports_in_use_are_named_whichever_process_has_them() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let ip = own_ip();
     let addr = |port| SocketAddr::from((ip, port));
     let [bind, rpc] = [format!("-bind={ip}:7946"), format!("-rpc-addr={ip}:7373")];
@@ -48,6 +51,9 @@ fn ports_in_use_are_named_whichever_process_has_them() {
 
 #[test]
 fn files_that_cannot_be_read_are_named() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
     fs::write(path("broken.json"), "{\"node_name\": ").unwrap();
@@ -101,6 +107,9 @@ fn files_that_can_no_longer_be_written_are_reported_to_the_client() {
 
 #[test]
 fn wrong_flags_of_the_agent_and_the_commands_end_with_a_reason() {
+    if !many_ips_or_skip() {
+        return;
+    }
     fails(&agent(&["-tag=zzz"]), &["zzz"]);
     fails(&agent(&["-retry-join=127.0.0.1", "-retry-interval=fast"]), &["fast"]);
     for words in [

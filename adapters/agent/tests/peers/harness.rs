@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc;
 use std::time::Duration;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 pub(crate) use tidings_test_support::loopback::own_ip as unused_ip;
-use tidings_test_support::loopback::{own_ip, own_port};
+use tidings_test_support::loopback::own_port;
 use tidings_test_support::server::{Host, Server};
 use tidings_test_support::skip::is_here;
 use tidings_test_support::wait::poll_within;
@@ -51,11 +54,23 @@ impl Program {
         }
     }
 
-    /// Runs a command to its end; `timeout` ends it if it hangs.
+    /// Runs a command to its end, or kills it after 90 seconds.
     pub(crate) fn run(self, words: &[&str]) -> Outcome {
-        let mut command = Command::new("timeout");
-        command.args(["--signal=KILL", "90", self.path()]).args(words);
-        let output = command.env("TZ", "UTC").stdin(Stdio::null()).output().unwrap();
+        let mut command = Command::new(self.path());
+        command
+            .args(words)
+            .env("TZ", "UTC")
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let child = command.spawn().unwrap();
+        let (id, (_running, ended)) = (Pid::from_raw(child.id().cast_signed()), mpsc::channel::<()>());
+        std::thread::spawn(move || {
+            if ended.recv_timeout(Duration::from_secs(90)) == Err(mpsc::RecvTimeoutError::Timeout) {
+                let _ = kill(id, Signal::SIGKILL);
+            }
+        });
+        let output = child.wait_with_output().unwrap();
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         Outcome { status: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
     }
@@ -84,9 +99,8 @@ pub(crate) struct Agent {
 impl Agent {
     /// Starts an agent at an address of its own, fast as the local profile is.
     pub(crate) fn start(program: Program, name: &str, flags: &[&str]) -> Agent {
-        let ip = own_ip();
-        let at = |port| SocketAddr::from((ip, port));
-        Agent::start_at(program, name, at(7946), at(7373), flags)
+        let host = Host::own();
+        Agent::start_at(program, name, host.addr(7946), host.addr(7373), flags)
     }
 
     /// Starts an agent at the IPv6 loopback.
@@ -196,8 +210,13 @@ impl Agent {
         members.iter().map(|member| (text(&member["name"]), text(&member["status"]))).collect()
     }
 
-    /// The most memory the process ever held, in KiB.
+    /// The most memory the process ever held, in KiB. Only Linux records that, so elsewhere it is the current amount.
     pub(crate) fn memory_peak(&self) -> u64 {
+        if !cfg!(target_os = "linux") {
+            return tidings_test_support::process::ps_column(self.server.process().id(), "rss")
+                .parse()
+                .unwrap();
+        }
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.server.process().id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
         line.trim().trim_end_matches(" kB").parse().unwrap()

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use tidings_core::wire::msgpack::{Dialect, Writer};
-use tidings_test_support::loopback::own_ip;
+use tidings_test_support::loopback::own_addr;
 
 use crate::harness::{Agent, Tidings, all_alive, wait_until};
 
@@ -83,7 +83,7 @@ impl Target {
         let witness = Agent::start(Tidings, "witness", flags);
         witness.join(&victim);
         all_alive(&[&victim, &witness]);
-        let socket = UdpSocket::bind((own_ip(), 0)).unwrap();
+        let socket = UdpSocket::bind((own_addr().ip(), 0)).unwrap();
         Target { victim, witness, socket }
     }
 

@@ -9,6 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use tidings_test_support::loopback::many_ips_or_skip;
 use tidings_test_support::loopback::own_ip;
 
 use crate::harness::{Agent, Tidings, all_alive, all_see, wait_until};
@@ -73,6 +74,9 @@ pub(crate) fn normal(text: &str, addresses: &[(&Agent, &str)]) -> Vec<String> {
 
 #[test]
 fn a_name_conflict_is_reported_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let dup = Agent::start(Tidings, "dup", &[]);
     let others = ["one", "two"].map(|name| Agent::start(Tidings, name, &[]));
     for other in &others {
@@ -101,6 +105,9 @@ fn a_name_conflict_is_reported_as_recorded() {
 
 #[test]
 fn a_join_without_the_key_fails_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let locked = Agent::start(Tidings, "enc1", &["-encrypt=T0xET0xET0xET0xET0xEIQ=="]);
     let ip = own_ip();
     let words = [
@@ -120,6 +127,9 @@ fn a_join_without_the_key_fails_as_recorded() {
 
 #[test]
 fn changes_of_keys_are_reported_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     const KEYS: [&str; 3] = [
         "QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=",
         "QkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkI=",
@@ -202,6 +212,9 @@ fn old_events_are_replayed_on_request_as_recorded() {
 
 #[test]
 fn a_slow_script_is_reported_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("slow.txt").display().to_string();
     let slow = Agent::start(Tidings, "slow", &[&format!("-event-handler=user=sleep 2; date +%s >> {log}")]);
@@ -296,6 +309,9 @@ fn files_are_written_as_recorded() {
 
 #[test]
 fn signals_that_end_nothing_end_nothing_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     for case in ["agent-sigpipe", "agent-sigusr1"] {
         let agent = Agent::start(Tidings, case, &[]);
         agent.signal(if case == "agent-sigpipe" { "PIPE" } else { "USR1" });

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde_json::Value;
 use tidings_core::Restored;
+use tidings_test_support::loopback::many_ips_or_skip;
 
 use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, unused_ip};
 use crate::recorded::{normal, recorded};
@@ -24,6 +25,9 @@ fn start(program: Program, name: &str, there: &str, dir: &tempfile::TempDir, fla
 
 #[test]
 fn a_snapshot_of_serf_is_read_as_serf_reads_it() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let clocks = |program| {
         fs::write(dir.path().join("x.snap"), recorded("file-alpha.snap")).unwrap();
@@ -41,6 +45,9 @@ fn a_snapshot_of_serf_is_read_as_serf_reads_it() {
 
 #[test]
 fn who_was_alone_starts_and_leaves_alone_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("x.snap"), recorded("file-snapshot-killed")).unwrap();
     let mut agent = start(Tidings, "snapB", "127.0.0.24", &dir, &[]);
@@ -65,6 +72,9 @@ fn who_was_alone_starts_and_leaves_alone_as_recorded() {
 
 #[test]
 fn a_member_that_left_rejoins_if_configured_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let first = Agent::start(Tidings, "snapA", &[]);
     let mut second = start(Tidings, "snapC", "127.0.0.25", &dir, &["-rejoin"]);

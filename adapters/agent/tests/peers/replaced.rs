@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
+use tidings_test_support::loopback::many_ips_or_skip;
 use tidings_test_support::server::{self, Server};
 
 use crate::harness::{Program, Serf, Tidings, serf_is_here, unused_ip, wait_until};
@@ -86,6 +87,9 @@ fn all_have(hosts: &[Host], count: usize) {
 
 #[test]
 fn a_cluster_of_serf_is_replaced_agent_by_agent() {
+    if !many_ips_or_skip() {
+        return;
+    }
     if !serf_is_here() {
         return;
     }

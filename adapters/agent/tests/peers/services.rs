@@ -1,6 +1,6 @@
 //! Services come and go in a cluster that real Serf agents share: these receive nothing of it.
 
-use tidings_test_support::loopback::own_ip;
+use tidings_test_support::loopback::own_addr;
 
 use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
 
@@ -9,7 +9,7 @@ struct Site(String);
 
 impl Site {
     fn new() -> Site {
-        Site(format!("-http-addr={}:8500", own_ip()))
+        Site(format!("-http-addr={}", own_addr()))
     }
 
     #[track_caller]

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use tidings_test_support::loopback::many_ips_or_skip;
 use tidings_test_support::loopback::own_ip;
 
 use crate::harness::{Agent, Program, Tidings, all_alive, wait_until};
@@ -54,5 +55,8 @@ fn walk(ip: &str, client: Program) {
 
 #[test]
 fn three_agents_share_events_and_answer_queries() {
+    if !many_ips_or_skip() {
+        return;
+    }
     walk(&own_ip().to_string(), Tidings);
 }

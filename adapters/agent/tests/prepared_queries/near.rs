@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use hickory_proto::op::Message;
 use serde_json::json;
+use tidings_test_support::loopback::many_ips_or_skip;
 use tokio::net::UdpSocket;
 
 use super::{alpha, create, nodes, register_node};
@@ -44,6 +45,9 @@ async fn the_origin_comes_before_a_node_with_a_lower_estimate() {
 
 #[tokio::test]
 async fn instances_are_sorted_by_distance_from_the_client() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let agent = alpha().await;
     let addr = http(&agent);
     for (node, address, x) in [("a", "192.0.2.1", 0.1), ("b", "127.0.0.2", 0.5), ("c", "10.7.0.3", 0.6)] {

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::replicated::Cluster;
-use crate::support::{Process, own_ip, skipped, start_alpha};
+use crate::support::{Process, many_ips_or_skip, own_ip, skipped, start_alpha};
 
 /// The value of a variable, if there is one. Reports the skip if not.
 fn given(variable: &str) -> Option<PathBuf> {
@@ -71,7 +71,9 @@ fn offline(variable: &str, script: &str, modes: &[&str]) {
 }
 
 fn python(variable: &str, script: &str) {
-    if let Some(python) = given(variable) {
+    if let Some(python) = given(variable)
+        && many_ips_or_skip()
+    {
         let mut command = Command::new(python);
         command.arg(path_of(script)).env("PYTHONDONTWRITEBYTECODE", "1");
         runs(command.env("ADDRESSES", format!("{} {}", own_ip(), own_ip())));
@@ -95,6 +97,9 @@ fn patroni_elects_a_leader_and_fails_over() {
 
 #[test]
 fn patroni_stays_primary_while_each_replica_is_killed() {
+    if !many_ips_or_skip() {
+        return;
+    }
     let Some(python) = given("TIDINGS_PATRONI") else { return };
     let mut cluster = Cluster::of_three();
     let (agent, mut command) = (cluster.client.http.to_string(), Command::new(python));

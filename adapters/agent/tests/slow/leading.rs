@@ -65,7 +65,7 @@ fn ctrl_z_suspends_a_command_with_its_lock() {
     let lock = Process::spawn(&mut store.command(&["lock", "-shell=false", "job", "sh", "-c", script]));
     until("it runs", || store.file("id").ends_with('\n'));
     let ids = [lock.id(), store.file("id").trim().parse().unwrap()];
-    let is_stopped = |id| fs::read_to_string(format!("/proc/{id}/stat")).unwrap().contains(") T ");
+    let is_stopped = |id| crate::support::ps_column(id, "stat").starts_with('T');
     lock.signal("TSTP");
     until("both are stopped", || ids.into_iter().all(is_stopped));
     lock.signal("CONT");

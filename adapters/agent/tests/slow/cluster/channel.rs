@@ -11,9 +11,7 @@ use tidings_test_support::wait::until_async;
 use tokio::task::JoinSet;
 
 use super::agents::Agent;
-#[cfg(target_os = "linux")]
-use super::elsewhere::sockets;
-use super::elsewhere::{blocking_queries, finds_the_store, gauge};
+use super::elsewhere::{blocking_queries, finds_the_store, gauge, sockets};
 use super::waiting::{index, wait_for, write_keys};
 use crate::support::web::{get, put};
 use crate::support::{Host, skipped};
@@ -21,8 +19,8 @@ use crate::support::{Host, skipped};
 /// Longer than the silence after which a channel fails.
 const FREEZE: Duration = Duration::from_secs(8);
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn more_watches_than_streams_share_one_connection() {
     const KEYS: usize = 800;
     let dir = tempfile::tempdir().unwrap();
@@ -50,8 +48,8 @@ async fn more_watches_than_streams_share_one_connection() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_frozen_agent_costs_the_store_host_little_and_catches_up() {
     const WATCHES: usize = 150;
     let dir = tempfile::tempdir().unwrap();

@@ -193,8 +193,8 @@ pub(crate) fn sockets(agent: &Agent) -> usize {
     open.filter(|file| file.as_ref().is_ok_and(|file| is_socket(file.path()))).count()
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_client_that_hangs_up_ends_its_query_at_the_store() {
     const CLIENTS: usize = 100;
     let dir = tempfile::tempdir().unwrap();

@@ -9,9 +9,7 @@ use tidings_test_support::wait::until_async;
 use tokio::task::JoinHandle;
 
 use super::agents::Agent;
-use super::elsewhere::finds_the_store;
-#[cfg(target_os = "linux")]
-use super::elsewhere::sockets;
+use super::elsewhere::{finds_the_store, sockets};
 use crate::support::web::{Response, get, put, request};
 
 pub(super) async fn index(http: SocketAddr, key: &str) -> String {
@@ -31,8 +29,8 @@ pub(super) fn wait_for(http: SocketAddr, key: &str, index: &str) -> JoinHandle<R
     tokio::spawn(async move { get(http, &path).await })
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn clients_that_wait_for_the_same_share_a_request() {
     const CLIENTS: usize = 150;
     let dir = tempfile::tempdir().unwrap();

@@ -1,7 +1,6 @@
 //! `tidings lock` and `tidings elect` as processes: three of each contend for one job, and begin again when they have ended.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -136,7 +135,7 @@ impl Contender {
     fn start(&mut self, job: &Job, dir: &Path) -> Process {
         // Odd numbers are for commands that ignore the signal to end.
         let millis = self.draw.pick(&[300, 501, 1000, 1501, 3000, 5001, 20_000, 20_001]);
-        let http = SocketAddr::from((self.host.ip, 8500));
+        let http = self.host.addr(8500);
         let mut command = self.host.command(env!("CARGO_BIN_EXE_tidings"));
         let (first, flags) = job.words.split_first().expect("a command");
         command.arg(first).args(flags).arg(job.name).env("TIDINGS_HTTP_ADDR", http.to_string());

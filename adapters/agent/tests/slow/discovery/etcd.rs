@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Event, Registration, RegistrationStatus, Watch};
+use tidings_test_support::loopback::many_ips_or_skip;
 use tidings_test_support::wait::until_async;
 use tokio::time::timeout;
 
@@ -129,6 +130,9 @@ impl Place for Closed {
 
 #[tokio::test]
 async fn passwords_and_certificates_let_in_who_has_them() {
+    if !many_ips_or_skip() {
+        return;
+    }
     if !is_installed() {
         return;
     }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tidings_test_support::wait::until;
 
-use crate::support::{Host, Server, is_here, own_ip};
+use crate::support::{Host, Server, is_here};
 
 /// A member of an etcd, with its data.
 pub(crate) struct Etcd {
@@ -28,7 +28,7 @@ pub(crate) fn is_installed() -> bool {
 impl Etcd {
     /// One that is alone.
     pub(crate) fn alone(flags: &[&str]) -> Etcd {
-        Etcd::at(own_ip(), flags)
+        Etcd::cluster(vec![Host::own()], flags).remove(0)
     }
 
     /// One that is alone, at an address for which it may have a certificate.

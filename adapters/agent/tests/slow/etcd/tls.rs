@@ -6,10 +6,13 @@ use super::certificates::Certificates;
 use super::http;
 use super::server::{Etcd, is_installed};
 use crate::support::web::{get, put};
-use crate::support::{Spec, agent};
+use crate::support::{Spec, agent, many_ips_or_skip};
 
 #[tokio::test]
 async fn certificates_open_the_door_both_ways() {
+    if !many_ips_or_skip() {
+        return;
+    }
     if !is_installed() {
         return;
     }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tidings_test_support::server::{self, Host};
 use tidings_test_support::wait::poll;
 
-use crate::support::{is_here, own_ip, skipped};
+use crate::support::{is_here, many_ips_or_skip, own_ip, skipped};
 
 /// Where Debian has the classes.
 const JARS: &str = "/usr/share/java";
@@ -25,7 +25,9 @@ pub(crate) struct Server {
 
 /// Whether there is a ZooKeeper to test with. If not, the test is skipped with a message.
 pub(crate) fn is_installed() -> bool {
-    is_here("java", "-version", "default-jre-headless") && has_jar("zookeeper", "zookeeper")
+    is_here("java", "-version", "default-jre-headless")
+        && has_jar("zookeeper", "zookeeper")
+        && many_ips_or_skip()
 }
 
 pub(crate) fn has_jar(jar: &str, package: &str) -> bool {
