@@ -1,0 +1,121 @@
+# Three replicas of the KV store. They are also the seeds that every agent joins.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tidings-store
+  namespace: tidings
+spec:
+  clusterIP: None
+  # A pod becomes ready only after it has joined, so the pods must be able to find each other before that.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: tidings
+    app.kubernetes.io/component: store
+  ports:
+    - { name: gossip, port: 7946 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: tidings-store
+  namespace: tidings
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: tidings
+      app.kubernetes.io/component: store
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: tidings-store
+  namespace: tidings
+spec:
+  serviceName: tidings-store
+  replicas: 3
+  podManagementPolicy: Parallel
+  # Gives a restarted replica time to catch up before a rolling update stops the next one.
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: tidings
+      app.kubernetes.io/component: store
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: tidings
+        app.kubernetes.io/component: store
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65534
+        runAsGroup: 65534
+        fsGroup: 65534
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: tidings
+          image: tidings:0.3.0
+          args:
+            - agent
+            - -node=$(NODE_NAME)
+            - -advertise=$(POD_IP)
+            - -data-dir=/var/lib/tidings
+            - -config-file=/etc/tidings/config/tidings.hcl
+            - -config-file=/etc/tidings/secrets/tokens.hcl
+            - -config-file=/etc/tidings/store/store.hcl
+            - -store=3
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: POD_IP
+              valueFrom:
+                fieldRef: { fieldPath: status.podIP }
+          ports:
+            - { name: gossip, containerPort: 7946 }
+            - { name: gossip-udp, containerPort: 7946, protocol: UDP }
+            - { name: http, containerPort: 8500 }
+            - { name: dns, containerPort: 8600 }
+            - { name: dns-udp, containerPort: 8600, protocol: UDP }
+          readinessProbe:
+            httpGet: { path: /v1/status/ready, port: http }
+            periodSeconds: 5
+          # There is no CPU limit, because a throttled agent responds late and can be marked as failed.
+          resources:
+            requests: { cpu: 50m, memory: 256Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/tidings }
+            - { name: config, mountPath: /etc/tidings/config, readOnly: true }
+            - { name: secrets, mountPath: /etc/tidings/secrets, readOnly: true }
+            - { name: store-key, mountPath: /etc/tidings/store, readOnly: true }
+      volumes:
+        - name: config
+          configMap: { name: tidings }
+        - name: secrets
+          secret: { secretName: tidings, defaultMode: 0440 }
+        - name: store-key
+          secret: { secretName: tidings-store, defaultMode: 0440 }
+      # Two replicas on one node would fail together. Remove this to try the manifests with fewer than three nodes.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: tidings
+                  app.kubernetes.io/component: store
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 2Gi }
