@@ -27,6 +27,12 @@ impl FileError {
 /// The reason alone, in lower case and without its number: `no such file or directory`.
 #[must_use]
 pub fn reason(error: &io::Error) -> String {
+    // Windows has long, localized sentences for these.
+    match error.raw_os_error().map(|_| error.kind()) {
+        Some(io::ErrorKind::NotFound) => return "no such file or directory".into(),
+        Some(io::ErrorKind::ConnectionRefused) => return "connection refused".into(),
+        _ => {}
+    }
     let text = error.to_string();
     let text = text.split(" (os error ").next().unwrap_or_default();
     let mut chars = text.chars();

@@ -71,7 +71,7 @@ fn open(addr: SocketAddr, kind: Type) -> io::Result<Socket> {
     if kind == Type::STREAM && cfg!(unix) {
         socket.set_reuse_address(true)?;
     }
-    socket.bind(&addr.into())?;
+    os::bind(&socket, addr)?;
     Ok(socket)
 }
 

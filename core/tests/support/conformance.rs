@@ -17,7 +17,7 @@ use tidings_core::{
 };
 
 use crate::loopback;
-use crate::wait::{self};
+use crate::wait;
 
 /// A node that runs, as a thread that may wait sees it.
 pub trait Peer: Sized {
@@ -255,8 +255,14 @@ pub fn after_a_stop_the_port_is_free<P: Peer>() {
     let peer = peer::<P>("a");
     let addr = peer.addr();
     peer.stop();
-    TcpListener::bind(addr).unwrap();
-    UdpSocket::bind(addr).unwrap();
+    let bind =
+        || TcpListener::bind(addr).and_then(|_| UdpSocket::bind(addr)).map_err(|error| error.to_string());
+    // Windows releases the port only when the socket's pending I/O has been canceled.
+    if cfg!(windows) {
+        wait::poll(bind);
+    } else {
+        bind().unwrap();
+    }
 }
 
 /// A test of each for a driver.

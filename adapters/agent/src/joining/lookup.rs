@@ -70,17 +70,18 @@ impl CustomLookup for SeedLookup {
         let script = self.commands.iter().find(|command| command.label == name)?.script.clone();
         Some(Box::pin(async move {
             let finished = command::run(&script, command::TIMEOUT).await;
+            let hosts =
+                finished.stdout.map_err(|error| error.to_string()).and_then(|text| parse_output(&text, port));
             // The error output goes only to the log. Failures are also sent to clients.
             if !finished.stderr.is_empty() {
-                let write = if finished.stdout.is_ok() { Log::debug } else { Log::warn };
+                let write = if hosts.is_ok() { Log::debug } else { Log::warn };
                 write(
                     &log,
                     "agent",
                     format_args!("Error output of {seed}: {}", EscapedText(&finished.stderr)),
                 );
             }
-            let hosts = parse_output(&finished.stdout.map_err(|error| error.to_string())?, port)?;
-            resolve(&seed, hosts, &log).await
+            resolve(&seed, hosts?, &log).await
         }))
     }
 }

@@ -196,6 +196,10 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
                 console.detail("No other agents found yet; this agent is the first member of the cluster");
             }
             Err(error) => {
+                // The log is still being held back, and has the commands' error output.
+                if !config.seed_commands.is_empty() {
+                    log.release();
+                }
                 agent.shutdown(false).await;
                 return Err(StartError::Join(error));
             }

@@ -59,6 +59,16 @@ fn a_command_runs_again_on_each_retry_and_is_never_shown() {
 }
 
 #[test]
+fn the_error_of_a_command_in_a_pipeline_is_logged() {
+    let dir = tempfile::tempdir().unwrap();
+    let (status, printed) = agent(dir.path(), "a", &["-join=exec=cat seeds | sort"]).end();
+    assert!(
+        status == Some(1) && printed.contains("[WARN] agent: Error output of exec=start_join#1"),
+        "{printed}"
+    );
+}
+
+#[test]
 fn a_command_may_take_longer_than_a_dns_lookup() {
     let dir = tempfile::tempdir().unwrap();
     let (_seed, addr) = seed(dir.path());

@@ -6,11 +6,11 @@ mod unix;
 mod windows;
 
 #[cfg(unix)]
-pub(crate) use unix::{Lock, create_private, lock};
+pub(crate) use unix::{Lock, bind, create_private, lock};
 #[cfg(windows)]
 pub use windows::connect;
 #[cfg(windows)]
-pub(crate) use windows::{Lock, create_private, lock};
+pub(crate) use windows::{Lock, bind, create_private, lock};
 
 /// Whether an interface is down, or is a bridge to this host's containers or virtual machines.
 pub(crate) fn is_bridge_or_down(interface: &if_addrs::Interface) -> bool {

@@ -1,11 +1,13 @@
-//! Private files and file locks on Unix.
+//! Private files, file locks and sockets on Unix.
 
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use nix::fcntl::{Flock, FlockArg};
+use socket2::Socket;
 
 /// A file lock that is released on drop, or when the process exits.
 pub(crate) type Lock = Flock<File>;
@@ -19,4 +21,8 @@ pub(crate) fn create_private(path: &Path) -> io::Result<File> {
 pub(crate) fn lock(path: &Path) -> io::Result<Lock> {
     let file = OpenOptions::new().append(true).create(true).open(path)?;
     Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| errno.into())
+}
+
+pub(crate) fn bind(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
+    socket.bind(&addr.into())
 }

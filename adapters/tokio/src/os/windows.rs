@@ -1,11 +1,12 @@
-//! Private files, file locks and outgoing connections on Windows.
+//! Private files, file locks and sockets on Windows.
 
 use std::fs::{File, OpenOptions};
 use std::net::SocketAddr;
 use std::os::windows::fs::OpenOptionsExt as _;
 use std::os::windows::io::{AsRawHandle as _, AsRawSocket as _};
 use std::path::Path;
-use std::{io, ptr};
+use std::time::{Duration, Instant};
+use std::{io, ptr, thread};
 
 use socket2::{Domain, Socket, Type};
 use windows_sys::Win32::Foundation::{ERROR_SHARING_VIOLATION, GENERIC_WRITE, LocalFree};
@@ -21,6 +22,9 @@ use windows_sys::core::w;
 
 /// Connection attempts before a timeout is reported. Each takes about a second.
 const ATTEMPTS_MAX: usize = 120;
+
+/// How long to wait for the port of a node that has just stopped.
+const RELEASE_TIME: Duration = Duration::from_millis(250);
 
 /// A file lock that is released on drop, or when the process exits.
 pub(crate) type Lock = File;
@@ -60,6 +64,20 @@ pub(crate) fn lock(path: &Path) -> io::Result<Lock> {
         let is_locked = error.raw_os_error() == Some(ERROR_SHARING_VIOLATION.cast_signed());
         if is_locked { io::ErrorKind::WouldBlock.into() } else { error }
     })
+}
+
+/// Binds a socket. A closed socket can keep its port until its pending I/O has been canceled, which happens
+/// asynchronously. A node that restarts at once must not fail because of that.
+pub(crate) fn bind(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
+    let deadline = Instant::now() + RELEASE_TIME;
+    loop {
+        match socket.bind(&addr.into()) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
+                thread::sleep(RELEASE_TIME / 25);
+            }
+            result => return result,
+        }
+    }
 }
 
 /// Opens a connection that fails at once if the port is closed. `attempt` connects a nonblocking socket to `to`.
