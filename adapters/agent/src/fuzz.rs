@@ -3,12 +3,18 @@
 //!
 //! Not a stable API: only for this project's `fuzz/` and tests.
 
-pub use crate::config::fuzz::{access_rules, configuration};
+pub use crate::config::fuzz::access_rules;
 pub use crate::consul::fuzz::query as http_query;
 pub use crate::dns::fuzz::question as dns;
 pub use crate::store::backup::archive::fuzz as backup;
 pub use crate::store::forward::frames::fuzz as store_channel;
-use crate::{blued, consul};
+use crate::{blued, config, consul, joining};
+
+/// Fuzzes a configuration file. The same bytes also serve as the output of a seed command.
+pub fn configuration(bytes: &[u8]) {
+    config::fuzz::configuration(bytes);
+    drop(joining::lookup::parse_output(&String::from_utf8_lossy(bytes), 7946));
+}
 
 /// Fuzzes a request body. The low three bits of the first byte select the endpoint.
 pub fn http_body(bytes: &[u8]) {

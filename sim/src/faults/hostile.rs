@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use tidings_core::wire::Keyring;
 use tidings_core::wire::frame::{self, Side};
-use tidings_core::wire::message::{Ack, Alive, Dead, Message, PushNode, PushPullHeader, Suspect};
+use tidings_core::wire::message::{Ack, Alive, Dead, Message, MessageType, PushNode, Suspect};
+use tidings_core::wire::msgpack::{Dialect, Writer};
 use tidings_core::wire::packet::Closer;
 use tidings_core::wire::serf_message::{Join, Leave, UserEvent};
 use tidings_core::{LamportTime, Member, State, StreamId};
@@ -238,10 +239,18 @@ impl<R> Injector<'_, R> {
         let (mut message, mut out) = (Vec::new(), BytesMut::new());
         let join = rng.chance(0.3);
         if forgery == ForgedMessage::Counts {
-            let absurd =
-                |rng: &mut SeededRng| nodes.len() + [1, 1 << 20, 1 << 40, usize::MAX >> 1][rng.index(4)];
-            let header = PushPullHeader { nodes: absurd(rng), user_state_len: absurd(rng), join };
-            header.encode(&mut message);
+            // `PushPullHeader` cannot hold these counts on a 32-bit target.
+            let mut absurd = || nodes.len() as u64 + [1, 1 << 20, 1 << 40, u64::MAX >> 1][rng.index(4)];
+            message.push(MessageType::PushPull as u8);
+            let mut header = Writer::new(&mut message, Dialect::Gossip);
+            header
+                .map(3)
+                .str("Join")
+                .bool(join)
+                .str("Nodes")
+                .uint(absurd())
+                .str("UserStateLen")
+                .uint(absurd());
             nodes.iter().for_each(|node| node.encode(&mut message));
         } else {
             frame::encode_push_pull(join, nodes.iter().copied(), &[], &mut message);

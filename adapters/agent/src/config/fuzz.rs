@@ -15,7 +15,7 @@ use crate::catalog::Allowed;
 use crate::util::{duration, text};
 
 /// Decodes a configuration file, and round-trips its stanzas. Resolves no names and opens no files.
-pub fn configuration(bytes: &[u8]) {
+pub(crate) fn configuration(bytes: &[u8]) {
     let Ok(text) = text::decode(bytes) else { return };
     let text = &*text;
     if let Ok(nanos) = duration::parse(text) {

@@ -88,7 +88,7 @@ impl CustomLookup for SeedLookup {
 
 /// Reads `HOST[:PORT]` words. Any other word suggests that the output is not a list of addresses at all, and it may be a
 /// secret, so then no word is quoted or looked up.
-fn parse_output(output: &str, default_port: u16) -> Result<Hosts, String> {
+pub(crate) fn parse_output(output: &str, default_port: u16) -> Result<Hosts, String> {
     let parse = |(number, word)| match host_and_port(word) {
         Some((host, port)) => Ok((host.to_owned(), port.unwrap_or(default_port))),
         None => Err(format!(
