@@ -52,11 +52,10 @@ impl Agent {
             self.server.set_key(rpc_auth);
         } else if self.server.has_key() {
             // Without ACLs the key is all that protects RPC, and a lost file must not open it.
-            let line = format_args!(
+            self.control.log().warn("access", format_args!(
                 "'rpc_auth' is no longer configured; the previous RPC key stays in effect until the agent \
                     restarts"
-            );
-            self.control.log().warn("access", line);
+            ));
         }
         announce(&self.control).await;
         if gate.mode() != before {

@@ -154,11 +154,10 @@ impl LoopDetector {
             state.loops.insert(key.clone(), now + SKIP_TIME);
         }
         let (recursor, _) = key;
-        let line = format_args!(
+        self.log.write(Level::Warn, format_args!(
             "Stopped a forwarding loop: recursor {recursor} sends queries for {name:?} back to this agent. Remove it \
              from 'recursors', or configure it not to forward such names to this agent"
-        );
-        self.log.write(Level::Warn, line);
+        ));
     }
 
     /// Whether a client's query is a probe, which must not be forwarded: a late one would start another loop. If

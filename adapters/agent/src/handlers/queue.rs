@@ -143,11 +143,13 @@ impl Queue {
         let is_first = oldest.is_some() && state.dropped == 1;
         drop(state);
         if is_first {
-            let text = format_args!(
-                "Queue for handler '{}' is full ({most} events), dropping the oldest event",
-                self.plan.action
+            self.context.log.warn(
+                "agent",
+                format_args!(
+                    "Queue for handler '{}' is full ({most} events), dropping the oldest event",
+                    self.plan.action
+                ),
             );
-            self.context.log.warn("agent", text);
         }
     }
 
@@ -160,8 +162,10 @@ impl Queue {
         };
         if !forgotten.is_empty() {
             let (count, action) = (forgotten.len(), &self.plan.action);
-            let text = format_args!("Handler '{action}' was removed, dropping its queued events ({count})");
-            self.context.log.warn("agent", text);
+            self.context.log.warn(
+                "agent",
+                format_args!("Handler '{action}' was removed, dropping its queued events ({count})"),
+            );
         }
     }
 
@@ -182,9 +186,10 @@ impl Queue {
             let dropped = std::mem::take(&mut state.dropped);
             drop(state);
             if dropped > 0 {
-                let text =
-                    format_args!("Handler '{}' caught up; events dropped: {dropped}", self.plan.action);
-                self.context.log.warn("agent", text);
+                self.context.log.warn(
+                    "agent",
+                    format_args!("Handler '{}' caught up; events dropped: {dropped}", self.plan.action),
+                );
             }
         }
         next
@@ -260,9 +265,10 @@ impl Queue {
         let (kind, output) = (action.kind(), &outcome.output);
         if output.is_cut() {
             let (total, kept) = (output.total, output.bytes.len());
-            let text =
-                format_args!("{kind} '{action}' generated {total} bytes of output, truncated to {kept}");
-            log.warn("agent", text);
+            log.warn(
+                "agent",
+                format_args!("{kind} '{action}' generated {total} bytes of output, truncated to {kept}"),
+            );
         }
         let (kind, word) = (kind.to_ascii_lowercase(), input::event_word(trigger));
         let text = String::from_utf8_lossy(&output.bytes);
@@ -281,9 +287,10 @@ impl Queue {
         let Some(reply) = queued.reply.filter(|_| outcome.output.total > 0) else { return };
         if outcome.output.is_cut() {
             let action = &self.plan.action;
-            let text =
-                format_args!("Query response from '{action}' exceeds {ANSWER_MAX} bytes and was not sent");
-            return self.context.log.warn("agent", text);
+            return self.context.log.warn(
+                "agent",
+                format_args!("Query response from '{action}' exceeds {ANSWER_MAX} bytes and was not sent"),
+            );
         }
         reply.answer(outcome.output.bytes);
     }

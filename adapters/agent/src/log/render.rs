@@ -188,10 +188,12 @@ impl Renderer {
                 let before = self.own_addr.replace(member.addr());
                 if let Some(before) = before.filter(|before| *before != member.addr()) {
                     let addr = member.addr();
-                    let text = format_args!(
-                        "The address of this host has changed: now advertising {addr} instead of {before}"
+                    self.log.warn(
+                        "agent",
+                        format_args!(
+                            "The address of this host has changed: now advertising {addr} instead of {before}"
+                        ),
                     );
-                    self.log.warn("agent", text);
                 }
             }
         }

@@ -88,10 +88,12 @@ impl DataDir {
         }
         if let Some(before) = before.filter(|_| self.path.join(disk::LOG).exists()) {
             let path = self.path.display();
-            let text = format_args!(
-                "The store in {path} is from datacenter {before:?}, but this agent is in {datacenter:?}"
+            log.warn(
+                "store",
+                format_args!(
+                    "The store in {path} is from datacenter {before:?}, but this agent is in {datacenter:?}"
+                ),
             );
-            log.warn("store", text);
         }
         if let Err(error) = files::replace_now(&self.path.join(DATACENTER), datacenter.as_bytes()) {
             log.warn(

@@ -157,8 +157,10 @@ impl Connection<'_> {
                 self.admission = Admission::Key(current);
             }
             Admission::Open | Admission::Key(_) | Admission::NextKey(_) => {
-                let line = format_args!("Closing connection because 'rpc_auth' has changed: {}", self.from);
-                self.shared.client_log.write(Level::Warn, line);
+                self.shared.client_log.write(
+                    Level::Warn,
+                    format_args!("Closing connection because 'rpc_auth' has changed: {}", self.from),
+                );
                 (self.admission, self.credentials.identity) = (Admission::None, Identity::Anonymous);
                 self.end();
             }

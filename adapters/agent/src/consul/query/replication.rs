@@ -207,8 +207,10 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
         for PreparedQuery { id, name, .. } in left {
             let why = "the store is full or already has a query with that name";
             let advice = "To use the store's version instead, delete the query on this agent";
-            let line = format_args!("Prepared query {name:?} ({id}) was not replicated: {why}. {advice}");
-            api.control.log().warn("store", line);
+            api.control.log().warn(
+                "store",
+                format_args!("Prepared query {name:?} ({id}) was not replicated: {why}. {advice}"),
+            );
         }
         let own = queries.own();
         offered.extend(batch.into_iter().map(|query| query.id).filter(|id| own.contains(id)));

@@ -228,8 +228,12 @@ impl Forwarder {
         if request.params.max_stale().is_some_and(|max| age > max) || !may_read(&caller, request, &response) {
             return None;
         }
-        let what = format_args!("GET {}", request.path);
-        caller.record(what, format_args!(" (stale)"), false, &response.status.as_u16());
+        caller.record(
+            format_args!("GET {}", request.path),
+            format_args!(" (stale)"),
+            false,
+            &response.status.as_u16(),
+        );
         Some(response.stale(age))
     }
 }
