@@ -241,8 +241,6 @@ pub struct Stream {
     pub decompressed_max: usize,
     /// Join addresses dialled at the same time, default 8.
     pub joins_max: usize,
-    /// Time that resolving one join address may take. `None` (default): the same as [`timeout`](Self::timeout).
-    pub resolve_timeout: Option<Duration>,
 }
 
 /// Packets (`core/docs/gossip.md#datagrams`).

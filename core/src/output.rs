@@ -42,6 +42,9 @@ pub enum Output {
     /// An event for the application.
     Event(Event),
     /// Look up a host name and hand back [`Input::Resolved`](crate::Input::Resolved).
+    ///
+    /// The node waits for [`Stream::timeout`](crate::config::Stream::timeout). A driver may give its own meaning to names
+    /// of the form `KIND=VALUE`, for which the node waits at least a minute.
     Resolve {
         /// Names this request.
         id: ResolveId,

@@ -72,7 +72,6 @@ impl Config {
                 buffered_max: 32 << 20,
                 decompressed_max: 40 << 20,
                 joins_max: 8,
-                resolve_timeout: None,
             },
             packet: Packet {
                 size: 1400,

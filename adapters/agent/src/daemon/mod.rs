@@ -88,7 +88,7 @@ impl Agent {
         let mut options = Options::default();
         options.bind = Some(config.bind);
         options.interface = interface;
-        SeedLookup::install(config, &mut core, &mut options, &log);
+        options.custom_lookup = Some(Arc::new(SeedLookup::new(config, &log)));
         let (parts, members) = BoundParts::build(config, &mut core, &mut options, &log)?;
         let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
         match Agent::serve(config, log, parts, members, node.clone(), events, is_embedded).await {

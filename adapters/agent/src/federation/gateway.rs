@@ -59,9 +59,7 @@ impl Gateway {
         options.bind = Some(config.bind);
         options.requests = Some(sender);
         options.custom_lookup.clone_from(&lan_options.custom_lookup);
-        let mut core = config.core(lan, datacenter);
-        core.stream.resolve_timeout = lan.stream.resolve_timeout;
-        let node = tidings_tokio::spawn(core, options)?;
+        let node = tidings_tokio::spawn(config.core(lan, datacenter), options)?;
         let (seeds, join_failures) = (config.seeds.clone(), Mutex::default());
         let control = Control::new(node.clone(), log.clone(), BTreeMap::new(), None);
         Ok((Gateway { node, control, seeds, log: log.clone(), join_failures }, requests))

@@ -24,7 +24,7 @@ const STDERR_MAX: usize = 1024;
 pub(super) enum CommandFailure {
     #[error("cannot run the command with /bin/sh: {}", reason(.0))]
     Io(#[from] io::Error),
-    #[error("the command failed ({0}); the agent's log has its error output")]
+    #[error("the command failed ({0})")]
     Status(ExitStatus),
     #[error("the command did not finish within {}, and was killed", duration::format(*.0))]
     Timeout(Duration),

@@ -1,17 +1,15 @@
 //! Resolves the join addresses `srv=NAME` and `exec=COMMAND` (`adapters/agent/docs/configuration.md#join-addresses`).
 //!
-//! To the node, both are hostnames. It therefore resolves them again in every round, and reports their failures like
-//! those of any other seed.
+//! The node treats both like hostnames. It therefore resolves them again in every round, and reports their failures like
+//! those of any other seed. It waits a minute for the result, so the limits here must add up to less than that.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::Config;
-use tidings_tokio::{CustomLookup, Options, PendingLookup};
+use tidings_tokio::{CustomLookup, PendingLookup};
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -45,15 +43,8 @@ impl fmt::Debug for SeedLookup {
 }
 
 impl SeedLookup {
-    /// Lets the node resolve SRV names and the configured commands.
-    pub(crate) fn install(config: &AgentConfig, core: &mut Config, options: &mut Options, log: &Log) {
-        let commands = config.seed_commands.clone();
-        if !commands.is_empty() {
-            // Longer than our own timeouts, whose messages are more specific.
-            let needed = command::TIMEOUT + HOSTS_TIMEOUT + Duration::from_secs(1);
-            core.stream.resolve_timeout = Some(needed.max(core.stream.timeout));
-        }
-        options.custom_lookup = Some(Arc::new(SeedLookup { commands, log: AssertUnwindSafe(log.clone()) }));
+    pub(crate) fn new(config: &AgentConfig, log: &Log) -> SeedLookup {
+        SeedLookup { commands: config.seed_commands.clone(), log: AssertUnwindSafe(log.clone()) }
     }
 }
 
@@ -70,7 +61,7 @@ impl CustomLookup for SeedLookup {
         let script = self.commands.iter().find(|command| command.label == name)?.script.clone();
         Some(Box::pin(async move {
             let finished = command::run(&script, command::TIMEOUT).await;
-            let hosts =
+            let mut hosts =
                 finished.stdout.map_err(|error| error.to_string()).and_then(|text| parse_output(&text, port));
             // The error output goes only to the log. Failures are also sent to clients.
             if !finished.stderr.is_empty() {
@@ -80,6 +71,7 @@ impl CustomLookup for SeedLookup {
                     "agent",
                     format_args!("Error output of {seed}: {}", EscapedText(&finished.stderr)),
                 );
+                hosts = hosts.map_err(|error| format!("{error}; the agent's log has its error output"));
             }
             resolve(&seed, hosts?, &log).await
         }))

@@ -174,6 +174,29 @@ tidings members -rpc-addr=127.0.0.4:7373
 cat a.log
 "#;
 
+/// The first name server drops every query, and the local profile gives a DNS lookup less time than that server gets.
+const SILENT_SERVER: &str = r#"
+printf 'nameserver 127.0.0.9\nnameserver 127.0.0.1\n' > /etc/resolv.conf
+nft 'add table ip t; add chain ip t input { type filter hook input priority 0; }; add rule ip t input ip daddr 127.0.0.9 drop'
+dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --listen-address=127.0.0.1 --bind-interfaces --local=/test/ \
+  --host-record=seed.test,127.0.0.2 --srv-host=_tidings._tcp.test,seed.test,7946 2> dnsmasq.log &
+await started dnsmasq.log
+tidings agent -node=seed -bind=127.0.0.2 -rpc-addr=127.0.0.2:7373 > seed.log &
+tidings agent -node=a -bind=127.0.0.3 -rpc-addr=127.0.0.3:7373 -profile=local > a.log &
+await 'Log data' seed.log
+await 'Log data' a.log
+tidings join -rpc-addr=127.0.0.3:7373 srv=_tidings._tcp.test.
+"#;
+
+#[test]
+fn a_silent_name_server_does_not_hide_the_next_one() {
+    if !is_here("dnsmasq", "-v", "dnsmasq-base") || !is_here("nft", "-v", "nftables") {
+        return;
+    }
+    let Some(output) = host::run(SILENT_SERVER) else { return };
+    assert_has(&output, &["Successfully joined cluster by contacting 1 nodes"]);
+}
+
 #[test]
 fn srv_records_are_looked_up_again_on_each_retry() {
     if !is_here("dnsmasq", "-v", "dnsmasq-base") {

@@ -6,6 +6,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use core::time::Duration;
 
 use crate::command::{CommandError, JoinFailure};
 use crate::context::Context;
@@ -21,6 +22,9 @@ use crate::timers::Key;
 
 /// Addresses one host name may stand for, at most.
 const ADDRESSES_MAX: usize = 256;
+/// The least time for resolving `KIND=VALUE`. That is not a hostname, and a driver that understands it may have to run a
+/// program or make several queries.
+const CUSTOM_LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Swim {
     /// Whether this node is still alone, and is joining without replay.
@@ -142,8 +146,8 @@ impl Swim {
         let id = ResolveId(self.joins.next_resolve);
         self.joins.next_resolve += 1;
         self.joins.resolving.insert(id, (join, host.clone()));
-        let timeout = cx.config.stream.resolve_timeout.unwrap_or(cx.config.stream.timeout);
-        cx.timers.set(Key::Resolve(id), cx.now + timeout);
+        let least = if host.contains('=') { CUSTOM_LOOKUP_TIMEOUT } else { Duration::ZERO };
+        cx.timers.set(Key::Resolve(id), cx.now + cx.config.stream.timeout.max(least));
         cx.outputs.push_back(Output::Resolve { id, host, port });
     }
 
@@ -264,9 +268,27 @@ fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
 
 #[cfg(test)]
 mod tests {
-    use std::format;
+    use core::time::Duration;
+    use std::{format, iter, vec};
 
     use super::parse;
+    use crate::{Command, Config, Input, Node, Output, Time, Token};
+
+    #[test]
+    fn a_custom_lookup_has_more_time_than_a_hostname() {
+        for (address, seconds) in [("db.example", 10), ("srv=db.example", 60)] {
+            let config = Config::lan("a", ([10, 0, 0, 1], 7946).into());
+            let mut node = Node::new(config, [0; 32], Time::ZERO).unwrap();
+            let command = Command::Join { addresses: vec![address.into()], replay: false };
+            let mut now = Time::ZERO;
+            node.handle_input(now, Input::Command { token: Token(1), command }).unwrap();
+            while !iter::from_fn(|| node.poll_output()).any(|output| matches!(output, Output::Reply { .. })) {
+                now = node.poll_timeout().unwrap();
+                node.handle_input(now, Input::Timeout).unwrap();
+            }
+            assert_eq!(now, Time::ZERO + Duration::from_secs(seconds), "{address}");
+        }
+    }
 
     #[test]
     fn addresses_in_all_their_forms() {
