@@ -109,23 +109,19 @@ impl Control {
     /// # Errors
     /// The join failed at every address.
     pub async fn join(&self, addresses: Vec<String>, replay: bool) -> Result<Joined, Error> {
-        self.join_by(JoinMethod::Command, addresses, replay).await
+        self.join_by(JoinMethod::Command, SeedList::of_command(&addresses), replay).await
     }
 
     /// As [`join`](Self::join), and records the attempt under this method.
     pub(crate) async fn join_by(
         &self,
         method: JoinMethod,
-        addresses: Vec<String>,
+        seeds: SeedList,
         replay: bool,
     ) -> Result<Joined, Error> {
         let log = &self.0.log;
-        let seeds = match method {
-            JoinMethod::StartJoin => SeedList::validated(addresses.clone()),
-            _ => SeedList::of_command(&addresses),
-        };
         log.info("agent", format_args!("joining: [{}] replay: {replay}", seeds.valid.join(" ")));
-        if addresses.is_empty() {
+        if seeds.valid.is_empty() && seeds.invalid.is_empty() {
             return Ok(Joined::default());
         }
         self.0.join_state.begin(method, seeds.valid.iter().cloned());

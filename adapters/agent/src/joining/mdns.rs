@@ -18,6 +18,7 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use crate::config::SeedList;
 use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
 use crate::control::join_state::JoinMethod;
@@ -264,8 +265,8 @@ impl Search<'_> {
             *times = (*times + 1).min(6);
         }
         let (control, replay) = (self.control.clone(), self.replay);
-        let addresses = candidates.iter().map(SocketAddr::to_string).collect();
-        self.joining.spawn(async move { control.join_by(JoinMethod::Mdns, addresses, replay).await });
+        let seeds = SeedList::of_command(&candidates.iter().map(SocketAddr::to_string).collect::<Vec<_>>());
+        self.joining.spawn(async move { control.join_by(JoinMethod::Mdns, seeds, replay).await });
     }
 
     fn log_join(&self, joined: Result<Joined, Error>) {

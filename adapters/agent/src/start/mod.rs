@@ -180,8 +180,9 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     if !config.start_join.is_empty() {
         let replay = config.replay_on_join;
         console.headline(&format!("Joining cluster...(replay: {replay})"));
+        let seeds = SeedList::validated(config.start_join.clone());
         let joined = tokio::select! {
-            joined = agent.control().join_by(JoinMethod::StartJoin, config.start_join.clone(), replay) => joined,
+            joined = agent.control().join_by(JoinMethod::StartJoin, seeds, replay) => joined,
             () = termination(&mut signals) => {
                 agent.shutdown(false).await;
                 return Ok(signals::exit_status());
