@@ -10,7 +10,9 @@ use std::{io, ptr, thread};
 
 use socket2::{Domain, Socket, Type};
 use windows_sys::Win32::Foundation::{ERROR_SHARING_VIOLATION, GENERIC_WRITE, LocalFree};
-use windows_sys::Win32::Networking::WinSock::{SOCKET, WSAIoctl};
+use windows_sys::Win32::Networking::WinSock::{
+    SIO_TCP_INITIAL_RTO, SOCKET, TCP_INITIAL_RTO_NO_SYN_RETRANSMISSIONS, TCP_INITIAL_RTO_PARAMETERS, WSAIoctl,
+};
 use windows_sys::Win32::Security::Authorization::{
     ConvertStringSecurityDescriptorToSecurityDescriptorW, SDDL_REVISION_1,
 };
@@ -106,18 +108,12 @@ where
 /// Has no effect before Windows 10 version 1709, where a closed port is then only reported later.
 #[expect(unsafe_code, reason = "`socket2` does not offer this option")]
 fn disable_syn_retransmissions(socket: &Socket) {
-    /// `TCP_INITIAL_RTO_PARAMETERS` in `mstcpip.h`, which `windows-sys` lacks.
-    #[repr(C)]
-    struct Parameters {
-        rtt: u16,
-        max_syn_retransmissions: u8,
-    }
-    const SIO_TCP_INITIAL_RTO: u32 = 0x9800_0011;
-    const UNSPECIFIED_RTT: u16 = 0xffff;
-    const NO_SYN_RETRANSMISSIONS: u8 = 0xfe;
-
-    let parameters = Parameters { rtt: UNSPECIFIED_RTT, max_syn_retransmissions: NO_SYN_RETRANSMISSIONS };
-    let (input, size, mut written) = ((&raw const parameters).cast(), size_of::<Parameters>() as u32, 0);
+    const UNSPECIFIED_RTT: u16 = u16::MAX;
+    // The constant is -2 in 16 bits, but the field has 8.
+    const NO_SYN_RETRANSMISSIONS: u8 = TCP_INITIAL_RTO_NO_SYN_RETRANSMISSIONS as u8;
+    let parameters =
+        TCP_INITIAL_RTO_PARAMETERS { Rtt: UNSPECIFIED_RTT, MaxSynRetransmissions: NO_SYN_RETRANSMISSIONS };
+    let (input, size, mut written) = ((&raw const parameters).cast(), size_of_val(&parameters) as u32, 0);
     // SAFETY: The socket stays open. The call is synchronous, reads `size` bytes of `input`, and writes only `written`.
     unsafe {
         let socket = socket.as_raw_socket() as SOCKET;
