@@ -45,7 +45,7 @@ impl AgentConfig {
             self.core.security.keys = loaded.value;
             let count = self.core.security.keys.len();
             log(Level::Info, format!("Restored keyring with {count} keys from {}", path.display()));
-            if let Some(warning) = self.shared_key_warning() {
+            for warning in self.shared_key_warnings() {
                 log(Level::Warn, warning.to_owned());
             }
         }
@@ -81,9 +81,11 @@ impl AgentConfig {
         problems
     }
 
-    /// A warning if the loaded keyring contains a key of the WAN pool.
-    pub(crate) fn shared_key_warning(&self) -> Option<&'static str> {
-        self.registry.wan.gateway.as_ref()?.shared_key_warning(&self.core.security.keys)
+    /// Warnings for a loaded keyring that contains a key of the WAN pool or the store key.
+    pub(crate) fn shared_key_warnings(&self) -> impl Iterator<Item = &'static str> {
+        let keyring = &self.core.security.keys;
+        let wan = self.registry.wan.gateway.as_ref().and_then(|gateway| gateway.shared_key_warning(keyring));
+        wan.into_iter().chain(self.registry.shared_store_key_warning(keyring))
     }
 
     fn check_tags_alone(&self) -> Result<(), ConfigError> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use tidings_core::Config;
 use tidings_core::registry::node::NodeInfo;
 
@@ -135,6 +136,16 @@ impl RegistryConfig {
             }
             _ => Ok(()),
         }
+    }
+
+    /// A warning if the store key is in the cluster's keyring. It is not an error, because `tidings keys` can add a key
+    /// at any time, and that must not prevent the next start.
+    pub(super) fn shared_store_key_warning(&self, keyring: &[Bytes]) -> Option<&'static str> {
+        let Some(StoreConfig::Replicated(replica)) = &self.store else { return None };
+        keyring.iter().any(|key| replica.uses_key(key)).then_some(
+            "'store_key' is also in 'keyring_file', so any member could pose as a replica and read the whole store. \
+             Create a separate key with `tidings keygen`",
+        )
     }
 
     /// Warns of settings that have no effect because their server is off.

@@ -73,6 +73,8 @@ fn what_cannot_start_is_an_error_and_what_can_is_a_warning() {
     let gateway = "datacenter = \"x\" wan_bind = \"127.0.0.1\"";
     let long_name = format!("{gateway} node_name = \"{}\"", "n".repeat(255));
     let shared_key = format!("{gateway} wan_encrypt = [{KEY:?}] keyring_file = \"conf/.keyring\"");
+    let shared_store_key =
+        format!(r#"store = 3 data_dir = "d" store_key = {KEY:?} keyring_file = "conf/.keyring""#);
     for (text, status, expected) in [
         (
             r#"datacenter = "x" wan_bind = "127.0.0.1:7946""#,
@@ -92,6 +94,7 @@ fn what_cannot_start_is_an_error_and_what_can_is_a_warning() {
         (r#"rpc_addr = "unix:///dev/null""#, 1, "not a socket"),
         (r#"cluster_name = "a b""#, 1, "Invalid cluster_name"),
         (&long_name, 1, "The gateway cannot join the WAN pool"),
+        (&shared_store_key, 0, "Warning: 'store_key' is also in 'keyring_file'"),
         (&shared_key, 0, "Warning: 'wan_encrypt' has a key that is also in 'keyring_file'"),
         (&format!(r#"{gateway} wan_join = ["a,b"]"#), 0, "Warning: Cannot join address 1 of 'wan_join'"),
         (r#"retry_join = ["127.0.0.2", "a,b"]"#, 0, "Warning: Cannot join address 2 of 'retry_join'"),

@@ -156,7 +156,7 @@ fn check_gateway(config: &AgentConfig, found: &mut Findings) {
             None,
         );
     }
-    if let Some(warning) = config.shared_key_warning() {
+    for warning in config.shared_key_warnings() {
         found.warn(&format!("Warning: {warning}"));
     }
 }

@@ -24,4 +24,8 @@ impl ReplicaConfig {
     pub(crate) const fn has_key(&self) -> bool {
         self.seal.has_key()
     }
+
+    pub(crate) fn uses_key(&self, key: &[u8]) -> bool {
+        self.seal == Seal::new(Some(key))
+    }
 }
