@@ -53,3 +53,9 @@ fn rules_are_taken_or_refused() {
 fn frames_of_a_store_channel_are_taken_or_refused() {
     replay("store_channel", fuzz::store_channel);
 }
+
+#[test]
+fn files_and_messages_of_replicas_are_accepted_or_rejected() {
+    replay("replica_files", tidings_replica::fuzz_files);
+    replay("replica_message", tidings_replica::fuzz_message);
+}

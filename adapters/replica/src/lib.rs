@@ -23,6 +23,7 @@
 //! | `snapshot`, `journal` | the formats of `store.log` and `replica.log` |
 //! | `message`, `codec`, `network`, `server` | the protocol between replicas |
 //! | `types`, `runtime` | the types and the runtime that the library is built with |
+#![forbid(unsafe_code)]
 
 mod codec;
 mod files;
