@@ -146,7 +146,7 @@ complete -c tidings -n '__tidings_is agent' -o ui -d 'Serve the web UI at /ui/ o
 complete -c tidings -n '__tidings_is agent' -o wan-advertise -x -d 'Address that other datacenters use to reach this host'
 complete -c tidings -n '__tidings_is agent' -o wan-bind -x -d 'Make this agent a gateway to other datacenters, listening on this address; the port defaults to 8302'
 complete -c tidings -n '__tidings_is agent' -o wan-encrypt -x -d 'Base64-encoded key that all gateways share for WAN traffic; if you give several keys, the first is used to encrypt; repeatable'
-complete -c tidings -n '__tidings_is agent' -o wan-join -x -d 'Address of a gateway in another datacenter to join; the agent retries if the join fails; repeatable'
+complete -c tidings -n '__tidings_is agent' -o wan-join -x -d 'Address of a gateway in another datacenter to join, or srv=NAME or exec=COMMAND; the agent retries if the join fails; repeatable'
 complete -c tidings -n '__tidings_is agent' -o help -d 'Show help for this command'
 
 # apps
@@ -649,7 +649,7 @@ complete -c tidings -n '__tidings_is session renew' -o help -d 'Show help for th
 
 # store recover
 complete -c tidings -n '__tidings_is store recover' -o data-dir -x -a '(__fish_complete_directories)' -d 'The data directory of the replica'
-complete -c tidings -n '__tidings_is store recover' -o from -x -a '(__fish_complete_directories)' -d 'Read the replica from this directory below DIR/set-aside instead'
+complete -c tidings -n '__tidings_is store recover' -o from -x -a '(__fish_complete_directories)' -d 'Read the replica from this directory instead, such as one under set-aside in the data directory'
 complete -c tidings -n '__tidings_is store recover' -o yes -d 'Confirm that all other replicas are stopped and will stay off, instead of being asked [default: false]'
 complete -c tidings -n '__tidings_is store recover' -o help -d 'Show help for this command'
 

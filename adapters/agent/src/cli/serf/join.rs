@@ -12,7 +12,8 @@ use crate::config::SeedList;
 #[derive(Debug, Parser)]
 #[command(
     about = "Tells a running agent to join a cluster by contacting one or more existing members. An address\n  \
-             is HOST, HOST:PORT or NODE-NAME/HOST:PORT. The port defaults to the agent's own gossip port.",
+             is HOST, HOST:PORT, NODE-NAME/HOST:PORT or srv=NAME. The port defaults to the agent's own\n  \
+             gossip port.",
     override_usage = "tidings join [options] address ..."
 )]
 pub(crate) struct Flags {

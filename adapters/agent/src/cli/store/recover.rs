@@ -27,7 +27,7 @@ pub(crate) struct Flags {
     /// The data directory of the replica
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Read the replica from this directory below DIR/set-aside instead
+    /// Read the replica from this directory instead, such as one under set-aside in the data directory
     #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
     /// Confirm that all other replicas are stopped and will stay off, instead of being asked

@@ -282,7 +282,8 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "wan_advertise" => Text(wan.advertise), "Address that other datacenters use to reach this host",
             flag("wan-advertise", "addr");
         "wan_join" => Texts(wan.join),
-            "Address of a gateway in another datacenter to join; the agent retries if the join fails",
+            "Address of a gateway in another datacenter to join, or srv=NAME or exec=COMMAND; the agent retries if \
+             the join fails",
             flag("wan-join", "addr");
         "wan_encrypt" => Texts(wan.keys),
             "Base64-encoded key that all gateways share for WAN traffic; if you give several keys, the first is used \
