@@ -346,9 +346,11 @@ fn after_a_session_both_hold_the_same(held: [Vec<(u8, u8)>; 2], keys: (u32, u32)
     let [a, b] = &mut tables;
     synchronise(a, b, keys.0);
     assert_eq!(holds(a), holds(b));
-    assert_eq!(synchronise(a, b, SHARED_KEY).count, 0);
+    // A table without records always asks for everything, which includes the tombstones.
+    let second = synchronise(a, b, SHARED_KEY);
+    assert!(a.records().is_empty() || second.count == 0, "{second:?}");
     let stands = newest.values().filter(|version| !is_deleted(**version)).count();
     assert_eq!(holds(a).len(), stands);
-    let again = synchronise(b, a, keys.1);
-    assert!(a.records().is_empty() || again.count == 0, "{again:?}");
+    let resent = if stands == 0 { 2 * a.deletions().count() } else { 0 };
+    assert_eq!(synchronise(b, a, keys.1).count, resent);
 }
