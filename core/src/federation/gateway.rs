@@ -1,5 +1,6 @@
 //! What a gateway publishes: its tag and seeds in the WAN pool, and its routes in the local cluster.
 
+use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -10,9 +11,12 @@ use super::pool::{PEERS_TAG, peers_tag};
 use super::routes::{GATEWAY_SERVICE, Routes};
 use crate::registry::catalog::Catalog;
 use crate::registry::command::RegistryCommand;
-use crate::registry::service::Service;
+use crate::registry::service::{Service, Text};
 use crate::view::View;
-use crate::{Command, Seeds, Status};
+use crate::{Command, Seeds, Status, Time};
+
+/// How long a disputed route keeps its previous gateways. A new tag needs only a few rounds of WAN gossip.
+const DISPUTE_GRACE: Duration = Duration::from_secs(10);
 
 /// Decides which commands a gateway gives its two nodes. The agent and the simulator both run it.
 #[doc(hidden)]
@@ -24,6 +28,8 @@ pub struct GatewayPolicy {
     tag: String,
     seeds: Vec<String>,
     announced: Option<Routes>,
+    /// For each datacenter, when its gateways last had a majority, and their names.
+    confirmed: BTreeMap<Text, (Time, Vec<Text>)>,
 }
 
 impl GatewayPolicy {
@@ -35,7 +41,35 @@ impl GatewayPolicy {
     #[must_use]
     pub fn new(datacenter: &str, configured_seeds: Vec<String>) -> GatewayPolicy {
         let (tag, seeds) = (String::new(), Vec::new());
-        GatewayPolicy { datacenter: datacenter.into(), configured_seeds, tag, seeds, announced: None }
+        GatewayPolicy {
+            datacenter: datacenter.into(),
+            configured_seeds,
+            tag,
+            seeds,
+            announced: None,
+            confirmed: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the routes to use, given those of the pool. A route that has only just become disputed keeps its
+    /// previous gateways.
+    ///
+    /// A gateway that starts can reach the pool before it and its peers list each other. Until their new tags arrive,
+    /// they look like two clusters with the same name.
+    pub fn stable_routes(&mut self, now: Time, mut routes: Routes) -> Routes {
+        let mut previous = core::mem::take(&mut self.confirmed);
+        for (name, route) in routes.iter_mut() {
+            if !route.gateways.is_empty() {
+                self.confirmed.insert(name.clone(), (now, route.gateways.clone()));
+            } else if route.is_disputed
+                && let Some((at, gateways)) = previous.remove(name)
+                && now.since(at) < DISPUTE_GRACE
+            {
+                (route.gateways, route.is_disputed) = (gateways.clone(), false);
+                self.confirmed.insert(name.clone(), (at, gateways));
+            }
+        }
+        routes
     }
 
     /// Returns the commands that bring the WAN node up to date with the local cluster.

@@ -151,6 +151,10 @@ impl Routes {
         self.0.get(datacenter)
     }
 
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&Text, &mut Route)> {
+        self.0.iter_mut()
+    }
+
     /// The gateways to query for a datacenter. Empty if the datacenter is unknown.
     pub(super) fn gateways(&self, datacenter: &str) -> &[Text] {
         self.get(datacenter).map_or(&[], |route| &route.gateways)

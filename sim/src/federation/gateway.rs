@@ -99,7 +99,7 @@ impl Gateway {
             self.tag_by_names(wan, commands);
         }
         self.answer_watches(commands);
-        let routes = Routes::of_pool(wan);
+        let routes = self.policy.stable_routes(now, Routes::of_pool(wan));
         if let Some(announcement) = self.policy.announcement(wan.advertised(), &routes) {
             commands.push(Pool::Lan, Command::Registry(Box::new(announcement)));
         }

@@ -52,6 +52,12 @@ fn questions_get_past_gateways_that_are_killed_and_return() {
     holds("restarts", &[Figure::FirstWithGatewaysDown, Figure::KnownAfterReturn], &[]);
 }
 
+/// With this seed, a query arrives while a restarted gateway and the survivor do not list each other yet.
+#[test]
+fn a_restarted_gateway_is_not_mistaken_for_another_cluster() {
+    assert!(figures(&text("killed"), 9).max(Figure::FirstWithGatewaysDown).is_some());
+}
+
 #[test]
 fn questions_and_changes_take_their_round_trips() {
     let measured = [Figure::FirstQuestion, Figure::LaterQuestion, Figure::Change, Figure::CloseChange];

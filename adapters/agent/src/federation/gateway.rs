@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings_core::federation::{GATEWAY_SERVICE, GatewayPolicy, Routes, strangers};
 use tidings_core::registry::command::RegistryCommand;
-use tidings_core::{Config, Event, JoinFailure, MemberEventKind, SeedsTried, Status};
+use tidings_core::{Config, Event, JoinFailure, MemberEventKind, SeedsTried, Status, Time};
 use tidings_tokio::{Handle, MemberRequest, Notice, Options, SpawnError};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
@@ -100,7 +100,8 @@ impl Gateway {
         let mut ticks = interval(GatewayPolicy::REFRESH_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            if self.refresh(federation, catalog, &mut policy, &mut logged).await.is_err() {
+            let now = Time::ZERO + began.elapsed();
+            if self.refresh(now, federation, catalog, &mut policy, &mut logged).await.is_err() {
                 return federation.settle();
             }
             if is_joined || !policy.has_seeds() || began.elapsed() >= JOIN_TIME {
@@ -122,12 +123,13 @@ impl Gateway {
     /// The node in the pool has stopped.
     async fn refresh(
         &self,
+        now: Time,
         federation: &Federation,
         catalog: &LiveCatalog,
         policy: &mut GatewayPolicy,
         logged: &mut Logged,
     ) -> Result<(), tidings_tokio::Error> {
-        let routes = self.node.inspect(Routes::of_pool).await?;
+        let routes = policy.stable_routes(now, self.node.inspect(Routes::of_pool).await?);
         federation.0.driver.set_routes(routes.clone());
         federation.update_local_gateways(catalog);
         let commands = policy.wan_commands(&catalog.node().view(), &catalog.catalog());

@@ -8,7 +8,7 @@ use quickcheck_macros::quickcheck;
 use super::ms;
 use crate::config::Config;
 use crate::federation::{
-    DATACENTERS_MAX, PEERS_TAG, Routes, datacenter_of, peers_tag, strangers, wan_config,
+    DATACENTERS_MAX, GatewayPolicy, PEERS_TAG, Routes, datacenter_of, peers_tag, strangers, wan_config,
 };
 use crate::node::Node;
 use crate::registry::service::{Meta, Text};
@@ -41,9 +41,17 @@ fn summary(routes: &Routes) -> Vec<String> {
         .collect()
 }
 
+/// Each gateway is a letter, followed by the gateways that its tag lists.
+fn routes_of(lists: &str) -> Routes {
+    let member = |text: &str| {
+        let (name, listed) = text.split_once(':').unwrap();
+        (format!("{name}.dc"), peers_tag("dc", listed.split("").filter(|it| !it.is_empty())))
+    };
+    Routes::of_pool(&pool(lists.split(' ').map(member)))
+}
+
 #[test]
 fn a_gateway_is_asked_only_if_most_of_its_name_list_it() {
-    // Each gateway is a letter, followed by the gateways that its tag lists.
     for (lists, expected) in [
         ("a:", "dc up a.dc"),
         ("a:abc b:abc c:abc", "dc up a.dc b.dc c.dc"),
@@ -53,11 +61,24 @@ fn a_gateway_is_asked_only_if_most_of_its_name_list_it() {
         ("a:a x:x", "dc disputed"),
         ("a:ab b:ab x:xy y:xy", "dc disputed"),
     ] {
-        let member = |text: &str| {
-            let (name, listed) = text.split_once(':').unwrap();
-            (format!("{name}.dc"), peers_tag("dc", listed.split("").filter(|it| !it.is_empty())))
-        };
-        assert_eq!(summary(&Routes::of_pool(&pool(lists.split(' ').map(member)))), [expected], "{lists}");
+        assert_eq!(summary(&routes_of(lists)), [expected], "{lists}");
+    }
+}
+
+#[test]
+fn a_disputed_route_keeps_its_gateways_for_ten_seconds() {
+    let mut policy = GatewayPolicy::new("home", Vec::new());
+    for (millis, lists, expected) in [
+        (0, "a:a b:b", "dc disputed"),
+        (1_000, "a:a", "dc up a.dc"),
+        (2_000, "a:a b:b", "dc up a.dc"),
+        (3_000, "a:ab b:ab", "dc up a.dc b.dc"),
+        (4_000, "a:ab b:ab x:xy y:xy", "dc up a.dc b.dc"),
+        (12_999, "a:ab b:ab x:xy y:xy", "dc up a.dc b.dc"),
+        (13_000, "a:ab b:ab x:xy y:xy", "dc disputed"),
+    ] {
+        let routes = policy.stable_routes(Time::ZERO + ms(millis), routes_of(lists));
+        assert_eq!(summary(&routes), [expected], "after {millis} ms");
     }
 }
 
