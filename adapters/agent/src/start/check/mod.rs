@@ -51,6 +51,9 @@ fn examine(flags: &Flags) -> Findings {
         found.add_setting(&error);
     }
     check_gateway(&config, &mut found);
+    for warning in config.shared_key_warnings() {
+        found.warn(&format!("Warning: {warning}"));
+    }
     check_definitions(&config, &mut found);
     network::check_listeners(&config, &mut found);
     network::check_privileged_ports(&config, &mut found);
@@ -155,8 +158,5 @@ fn check_gateway(config: &AgentConfig, found: &mut Findings) {
             ),
             None,
         );
-    }
-    for warning in config.shared_key_warnings() {
-        found.warn(&format!("Warning: {warning}"));
     }
 }
