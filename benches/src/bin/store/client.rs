@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::clusters::Endpoint;
 
-/// Requests per second. It fails if any request does.
+/// Requests per second. It stops at the first request that fails.
 pub(crate) async fn rate(
     endpoint: Endpoint,
     clients: usize,
@@ -35,7 +35,11 @@ pub(crate) async fn rate(
             Ok::<u64, Failure>(count)
         });
     }
-    let count: u64 = running.join_all().await.into_iter().sum::<Result<_, _>>()?;
+    let mut count = 0;
+    while let Some(finished) = running.join_next().await {
+        let result = finished.map_err(|error| error.to_string())?;
+        count += result.map_err(|error| format!("after {:.1?}: {error}", start.elapsed()))?;
+    }
     Ok((count as f64 / start.elapsed().as_secs_f64()) as u64)
 }
 
@@ -97,6 +101,6 @@ pub(crate) async fn call(
 ) -> Result<(), Failure> {
     match connection.call(method, path, body).await.map_err(|error| error.to_string())?.status {
         200 => Ok(()),
-        status => Err(format!("{method} {path} failed with status {status}")),
+        _ => Err(format!("{method} {path} failed: {}", String::from_utf8_lossy(connection.last()))),
     }
 }

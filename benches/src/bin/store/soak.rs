@@ -38,8 +38,15 @@ pub(crate) async fn run(options: &Options, dir: &Path, span: Duration) -> Result
             }
         });
     }
-    let writes = rate(follower, 16, true, span).await?;
+    let writes = rate(follower, 16, true, span).await;
     IS_BUSY.store(false, Ordering::Relaxed);
+    let writes = match writes {
+        Ok(writes) => writes,
+        Err(error) => {
+            let election = report("When the write failed".to_owned()).await.err().unwrap_or_default();
+            return Err(format!("{error}\n{election}"));
+        }
+    };
     report(format!("{writes} writes per second for {span:?} on busy cores")).await?;
 
     let mut connection = Connection::open(addr, 0).await.map_err(|error| error.to_string())?;
