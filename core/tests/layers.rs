@@ -259,7 +259,6 @@ fn no_folder_has_more_than_25_source_files() {
     }
 }
 
-/// The layers allow it, since `web` is below `lookup`. But DNS must get its results as types, not as HTTP responses.
 #[test]
 fn only_one_module_of_the_agent_depends_on_the_operating_system() {
     let mut sources = Sources::new();
@@ -274,6 +273,7 @@ fn only_one_module_of_the_agent_depends_on_the_operating_system() {
     );
 }
 
+/// The layers allow it, since `web` is below `lookup`. But DNS must get its results as types, not as HTTP responses.
 #[test]
 fn dns_imports_nothing_from_the_http_layer() {
     let mut sources = Sources::new();
