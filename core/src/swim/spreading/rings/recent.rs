@@ -184,6 +184,9 @@ impl RecentUpdates {
         let len = bytes.len();
         let waits = update.priority != Priority::DigestOnly;
         let entry = Entry { class, bytes, topic, learned: now, origin, waits, advertised: 0 };
+        if self.entries.len() > STORED_MAX / 2 && self.entries.len() == self.entries.capacity() {
+            self.rebuild_entries();
+        }
         let waited = match self.entries.entry(id) {
             hash_map::Entry::Occupied(known) => {
                 let known = known.into_mut();
@@ -211,6 +214,15 @@ impl RecentUpdates {
             self.drop_oldest();
         }
         !waited
+    }
+
+    /// Moves the entries to a table that is just large enough for the limit. Removals leave tombstones in a hash table,
+    /// and once those fill it, it would double in size even though the number of entries cannot grow.
+    #[cold]
+    fn rebuild_entries(&mut self) {
+        let mut table = HashMap::with_capacity_and_hasher(STORED_MAX + 1, self.entries.hasher().clone());
+        table.extend(self.entries.drain());
+        self.entries = table;
     }
 
     /// Records an update's ID without its content.
@@ -383,6 +395,20 @@ mod tests {
             store.has(MemberIds::new("n2").suspicion(1, "c"))
                 && !store.has(MemberIds::new("n2").suspicion(2, "c"))
         );
+    }
+
+    #[test]
+    fn a_long_flood_takes_no_more_memory_than_a_short_one() {
+        let mut store = RecentUpdates::new(1);
+        let id = |i: usize| id_of_message(&i.to_le_bytes());
+        let [short, long] = [0..2 * STORED_MAX, 2 * STORED_MAX..40 * STORED_MAX].map(|flood| {
+            for i in flood {
+                add(&mut store, at(0), &update(id(i), None, 1));
+                assert!(store.get(id(i.saturating_sub(STORED_MAX - 1))).is_some(), "the oldest is kept");
+            }
+            store.entries.allocation_size()
+        });
+        assert_eq!(short, long);
     }
 
     #[test]
