@@ -12,4 +12,5 @@ mod names;
 mod programs;
 mod unchanged;
 mod v04f554d;
+mod v442c6c57;
 mod v915e74c;

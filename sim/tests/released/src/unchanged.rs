@@ -12,6 +12,8 @@ const EXAMPLES: &[(&str, &str, u32)] = &[
     ("915e74c", "adapters/client/examples/cron.rs", 0x7729_713b),
     ("915e74c", "adapters/client/examples/grpc/greeter.rs", 0xc955_bc31),
     ("915e74c", "adapters/client/examples/grpc/main.rs", 0xa865_5eba),
+    ("442c6c57", "adapters/client/examples/http.rs", 0xa77f_9534),
+    ("442c6c57", "sim/examples/lease.rs", 0xe02c_32a8),
 ];
 
 /// CRC-32 of the code, without comment lines and the visibility of `main`.

@@ -120,10 +120,10 @@ async fn the_store_survives_a_restart_of_all_agents_at_new_addresses() {
 }
 
 #[tokio::test]
-#[ignore = "needs the agent of the last release: `.ci/long mixed` builds it"]
-async fn the_last_release_hands_over_its_store_and_never_serves_a_second_one() {
+#[ignore = "needs the agent of 0.2.0: `.ci/long mixed` builds it"]
+async fn a_release_without_replicas_hands_over_its_store_and_never_serves_a_second_one() {
     let Ok(released) = std::env::var("TIDINGS_RELEASED") else {
-        return skipped("released-agent", "TIDINGS_RELEASED does not name the agent of the last release");
+        return skipped("released-agent", "TIDINGS_RELEASED does not name the agent of 0.2.0");
     };
     let mut cluster = Cluster::new(tempfile::tempdir().unwrap(), &[], "");
     let (dir, join) = (cluster.path().to_owned(), format!("-join={}", cluster.client.gossip));

@@ -4,6 +4,7 @@ mod failover;
 mod membership;
 mod outage;
 mod startup;
+mod stored;
 
 use std::fs;
 use std::path::Path;
