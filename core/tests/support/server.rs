@@ -62,8 +62,8 @@ pub struct Server {
     dir: PathBuf,
     pub program: String,
     pub words: Vec<String>,
-    /// Seconds for which its machine seems to have been running when this one was started. Only root may set that.
-    pub uptime: Option<u32>,
+    /// Seconds to add to the uptime that the server sees. Only root may set this.
+    pub uptime: Option<i64>,
     process: Option<Process>,
     started: Instant,
     /// What those have printed that have ended.

@@ -7,6 +7,7 @@ mod cluster;
 mod commands;
 mod consistency;
 mod discovery;
+mod drill;
 mod etcd;
 mod kills;
 mod leading;

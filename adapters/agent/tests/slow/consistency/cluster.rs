@@ -18,7 +18,7 @@ use crate::etcd::server::Etcd;
 use crate::support::{Host, Server, until};
 
 /// Seconds for which machines seem to have been running at first, and after each of their reboots.
-const UPTIMES: [u32; 2] = [2_000_000, 10];
+const UPTIMES: [i64; 2] = [2_000_000, 10];
 
 /// A server that has ended by itself is not started again before this.
 const RESTART: Duration = Duration::from_millis(500);

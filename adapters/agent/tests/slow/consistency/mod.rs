@@ -18,9 +18,9 @@ mod cluster;
 mod commands;
 mod requests;
 mod revisions;
-mod sandbox;
+pub(crate) mod sandbox;
 mod schedule;
-mod worker;
+pub(crate) mod worker;
 
 use std::env;
 use std::fs;
@@ -73,7 +73,7 @@ fn keys_and_locks_in_etcd_survive_faults() {
     }
 }
 
-fn seeds() -> Range<u64> {
+pub(crate) fn seeds() -> Range<u64> {
     let Ok(text) = env::var("TIDINGS_FAULT_SEEDS") else { return SEED..SEED + 1 };
     let number = |text: &str| text.parse::<u64>().expect("TIDINGS_FAULT_SEEDS is 7 or 0..20");
     text.split_once("..").map_or_else(|| number(&text)..number(&text) + 1, |(a, b)| number(a)..number(b))
@@ -89,17 +89,7 @@ fn run(backend: Backend, test: &str) {
     let mut failed = Vec::new();
     for seed in seeds() {
         if is_allowed {
-            // Removed here, whatever becomes of the sandbox.
-            let dir = tempfile::tempdir().unwrap();
-            let variables =
-                [("TIDINGS_FAULT_SEEDS", seed.to_string()), ("TMPDIR", dir.path().display().to_string())];
-            let output = sandbox::run_inside(test, &variables);
-            println!(
-                "{}{}",
-                String::from_utf8_lossy(&output.stdout),
-                String::from_utf8_lossy(&output.stderr)
-            );
-            if !output.status.success() {
+            if !sandbox::passes_inside(test, seed) {
                 failed.push(seed);
             }
             continue;

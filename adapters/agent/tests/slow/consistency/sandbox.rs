@@ -1,6 +1,6 @@
 //! A machine of its own for a test: network, mounts and processes, all of which end with it.
 //!
-//! The test runs [once more](run_inside), in Linux' namespaces. There each host has a network of its own, all on one bridge,
+//! The test runs [once more](passes_inside), in Linux' namespaces. There each host has a network of its own, all on one bridge,
 //! and the test can drop packets, fill disks and give a process another clock. Where namespaces are not allowed, all hosts
 //! are on the loopback, and there is nothing of that.
 
@@ -9,7 +9,7 @@ use std::fs;
 use std::io::Read as _;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 use crate::support::Host;
 
@@ -18,7 +18,7 @@ const INSIDE: &str = "TIDINGS_TEST_INSIDE";
 /// Where `ip` keeps the names of networks.
 const NETWORKS: &str = "/run/netns";
 /// The test itself is behind all hosts.
-const TEST: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
+pub(crate) const TEST: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 const HOSTS: &str = "10.77.0.0/25";
 
 /// Runs a command that has to succeed.
@@ -46,16 +46,20 @@ pub(crate) fn is_allowed() -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
-/// Runs a test of this program again, within namespaces.
-pub(crate) fn run_inside(test: &str, variables: &[(&str, String)]) -> Output {
+/// Runs a test of this program again, within namespaces and with one seed, and prints its output.
+pub(crate) fn passes_inside(test: &str, seed: u64) -> bool {
+    // Removed here, whatever becomes of the sandbox.
+    let dir = tempfile::tempdir().unwrap();
     let mut command = unshare();
     command.arg(env::current_exe().unwrap()).args(["--exact", test, "--nocapture"]);
-    command.env(INSIDE, "").envs(variables.iter().cloned());
+    command.env(INSIDE, "").env("TIDINGS_FAULT_SEEDS", seed.to_string()).env("TMPDIR", dir.path());
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // Closed with this process, however that ends.
     let _alive = child.stdin.take();
-    child.wait_with_output().unwrap()
+    let output = child.wait_with_output().unwrap();
+    println!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    output.status.success()
 }
 
 /// Builds the hosts with these names.
