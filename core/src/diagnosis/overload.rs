@@ -66,8 +66,29 @@ fn slow(analysis: &mut Analysis<'_>) {
         if by.is_empty() {
             by.push(who);
         }
-        let advice = "Check the host's CPU, memory and disk load, and any container resource limits.";
-        analysis.note(ProblemKind::Slow, &[who], &by, seen.join(" "), advice.into(), past);
+        // Missed messages and false accusations are also what a host shows after it was unplugged.
+        let is_network =
+            !late.contains(&who) && analysis.by_member.get(&who).is_some_and(|it| it.stalls == 0);
+        let (kind, advice) = if !is_network {
+            (
+                ProblemKind::Slow,
+                "Check the host's CPU, memory and disk load, and any container resource limits.",
+            )
+        } else if past {
+            // A member that merges the state of a returning host raises that host's suspicions in its own name.
+            seen.push(
+                "Either it was cut off from the network, or it passed on the reports of a host that was."
+                    .into(),
+            );
+            (
+                ProblemKind::Unsteady,
+                "Look for `EventMemberFailed` in another agent's log to find the host, and check its network.",
+            )
+        } else {
+            seen.push("Its agent did not stall, so it was probably cut off from the network.".into());
+            (ProblemKind::Isolated, "Check this host's network cable, interface, routes and firewall.")
+        };
+        analysis.note(kind, &[who], &by, seen.join(" "), advice.into(), past);
     }
 }
 

@@ -257,15 +257,18 @@ fn slow_members() {
             }
         })
         .assert_findings(&[("slow", "c")]);
-    Scenario::of(5).edit_report(2, |said| said.health = 5).assert_findings(&[("slow", "c")]);
+    Scenario::of(5)
+        .edit_report(2, |said| (said.health, said.stalls) = (5, 1))
+        .assert_findings(&[("slow", "c")]);
+    Scenario::of(5).edit_report(2, |said| said.health = 5).assert_findings(&[("isolated", "c")]);
     Scenario::of(5)
         .edit_report(2, |said| (said.stalled, said.stalls) = (ms(3000), 1))
         .assert_findings(&[("slow", "c")]);
     Scenario::of(5).edit_report(2, |said| (said.stalled, said.stalls) = (ms(600), 1)).assert_findings(&[]);
     // It accused live members that are reachable now.
-    Scenario::of(5)
-        .reports(|_, b, peer| peer.accusations = u8::from(b == 2))
-        .assert_findings(&[("slow!", "c")]);
+    let accuses = || Scenario::of(5).reports(|_, b, peer| peer.accusations = u8::from(b == 2));
+    accuses().edit_report(2, |said| said.stalls = 1).assert_findings(&[("slow!", "c")]);
+    accuses().assert_findings(&[("unsteady!", "c")]);
 }
 
 #[test]

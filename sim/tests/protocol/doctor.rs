@@ -123,3 +123,20 @@ fn trouble_that_is_over_is_reported_as_such_and_forgotten() {
     cluster.run(secs(240));
     assert!(examine(&mut cluster, 0).findings.is_empty());
 }
+
+#[test]
+fn a_host_that_was_unplugged_is_not_called_slow() {
+    let mut found = std::collections::BTreeSet::new();
+    for seed in 0..10 {
+        let mut cluster = Cluster::lan(4).seed(seed).start();
+        let unplugged =
+            FaultKind::Block { datagrams: true, streams: true, links: links(Some(2), None, true) };
+        cluster.run(secs(5)).trouble(secs(20), unplugged).run(secs(20));
+        cluster.eventually(secs(120), |c| c.converged());
+        for _ in 0..4 {
+            let findings = examine(cluster.run(secs(3)), 0).findings;
+            found.extend(findings.iter().map(|it| format!("{} {}", it.trouble, it.members.concat())));
+        }
+    }
+    assert!(found.contains("unsteady n2") && found.iter().all(|it| it.starts_with("unsteady")), "{found:?}");
+}
