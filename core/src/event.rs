@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 use crate::command::JoinFailure;
 use crate::error::Refused;
 use crate::lamport::LamportTime;
+use crate::registry::check::Health;
 use crate::swim::table::member::Member;
 use crate::time::Time;
 
@@ -44,7 +45,8 @@ pub enum Event {
         /// Where the other one is.
         addr: SocketAddr,
     },
-    /// The vote about this node's own name was lost: it must stop, without leaving.
+    /// The vote about this node's own name was lost: it must stop, without leaving. If it keeps running, it does not
+    /// publish its services and properties while the other member holds the name.
     NameLost {
         /// Answers that know the name at this node's address.
         matching: usize,
@@ -111,6 +113,16 @@ pub enum Event {
         key: Arc<str>,
         /// The new value; `None`: it was deleted, or its member has restarted or was reaped.
         value: Option<Arc<str>>,
+    },
+    /// The status of a check that is registered on this node has changed.
+    #[non_exhaustive]
+    CheckChanged {
+        /// The check's ID.
+        check: Arc<str>,
+        /// The new status.
+        status: Health,
+        /// The output of the probe or report that changed the status.
+        output: Arc<str>,
     },
 }
 

@@ -117,6 +117,8 @@ pub(crate) enum Key {
     Output(u64),
     /// An instance has been critical for too long, by this check.
     Deregister(u64),
+    /// The registration log records that the results of probes are current.
+    Heartbeat,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

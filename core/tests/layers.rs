@@ -35,6 +35,7 @@ const CORE: Rules = Rules {
         ("config", "swim::table::tags::Tags", DATA),
         ("config/registry.rs", "registry::node::NodeInfo", DATA),
         ("config/registry.rs", "registry::service::Text", DATA),
+        ("event.rs", "registry::check::Health", DATA),
         ("event.rs", "swim::table::member::Member", DATA),
         ("input.rs", "registry::check::Health", DATA),
         ("output.rs", "registry::check::CheckSpec", DATA),

@@ -73,11 +73,14 @@ fn an_agent_serves_what_a_released_one_stored() {
             },
         })
     );
-    // A check without stored output is probed soon after the start. Nothing listens at the stored addresses.
+    // Every check is probed soon after the start. Nothing listens at the stored addresses.
     let checks = || serde_json::from_value::<BTreeMap<String, Value>>(get("/v1/agent/checks")).unwrap();
-    let is_probed = |id: &&str| checks()[*id]["Output"] != "";
+    let is_probed = |id: &&str| {
+        checks()[*id]["Output"].as_str().is_some_and(|it| !it.is_empty() && !it.starts_with("Waiting"))
+    };
     until("the first probes have run", || {
         ["db-alias", "db-grpc", "web-http", "web-tcp"].iter().all(is_probed)
+            && checks()["db-script"]["Status"] == "passing"
     });
     let checks = checks();
     let shown = checks.iter().map(|(id, check)| {
@@ -93,7 +96,7 @@ fn an_agent_serves_what_a_released_one_stored() {
         ("db-script", ["Replication", "db", "passing", "", "script"]),
         ("disk", ["Disk", "", "passing", "of the node", "ttl"]),
         ("service:msd:aHR0cDovLzEwLjAuMC4xOjgw:shop", ["Service 'shop' check", shop, "passing", "", "ttl"]),
-        // The first result after a start counts at once, whatever `failures_before_critical` says.
+        // The first result after an unknown downtime counts at once, whatever `failures_before_critical` says.
         ("web-http", ["Front page", "web-1", "critical", "", "http"]),
         ("web-tcp", ["Port", "web-1", "critical", "", "tcp"]),
         ("web-ttl", ["Heartbeat", "web-1", "warning", "said by the program", "ttl"]),

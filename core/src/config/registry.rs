@@ -18,6 +18,10 @@ pub struct Registry {
     /// Number of this run, greater than that of any earlier run; default 0. Use the wall-clock start time in
     /// milliseconds, as `tidings-tokio` does instead of 0: then TTL checks count the agent's downtime.
     pub generation: u64,
+    /// Seconds for which the host had been running when this node started. The default, `u32::MAX`, stands for unknown. If
+    /// the host has rebooted since the last run, restored checks are critical until they are probed, however short the
+    /// downtime was.
+    pub host_uptime_secs: u32,
     /// Persist each registration (as [`Persist::Registry`](crate::Persist::Registry)) before confirming it, default
     /// off: registrations end with the process.
     pub durable: bool,
@@ -48,6 +52,7 @@ impl Default for Registry {
         Registry {
             enabled: false,
             generation: 0,
+            host_uptime_secs: u32::MAX,
             durable: false,
             node: None,
             reserved: Vec::new(),

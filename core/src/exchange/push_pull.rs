@@ -77,7 +77,12 @@ impl Node {
         let first = stream.decoder.is_unused() && !matches!(stream.purpose, Purpose::Ping { .. });
         let plain = self.swim.packets.keyring().is_empty();
         let view = self.swim.members.view();
-        if !first || !plain || !sent.is_compatible(side, &self.cx.config, view) {
+        // A node whose name is in doubt needs its own entry even if that is unchanged.
+        if !first
+            || !plain
+            || self.swim.own_name.is_in_doubt()
+            || !sent.is_compatible(side, &self.cx.config, view)
+        {
             return false;
         }
         let relevant = sent.relevant_members(view, self.swim.suspects());

@@ -9,6 +9,7 @@ use crate::registry::command::RegistryError;
 use crate::requests::RequestError;
 use crate::swim::joining::join_table::JoinRequest;
 use crate::swim::spreading::gossip::Class;
+use crate::timers::Key;
 use crate::trace::Cause;
 
 impl Node {
@@ -35,6 +36,10 @@ impl Node {
             Command::Leave => return serf.leave(cx, swim, token),
             Command::AnnounceRestart => {
                 swim.announce_restart(cx);
+                if cx.timers.is_set(&Key::Heartbeat) {
+                    // The next run then knows its exact downtime.
+                    cx.timers.set(Key::Heartbeat, cx.now);
+                }
                 return deferred.until_sent(cx, swim, token, &[Class::Member]);
             }
             Command::ForceLeave { node, prune } => return serf.force_leave(cx, swim, token, &node, prune),

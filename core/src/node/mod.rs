@@ -221,6 +221,15 @@ impl Node {
         1 + others * answered / probes.max(1)
     }
 
+    /// How long a failed member had been missing at the last input, if its process may have crashed on a host that still
+    /// runs. `None` for other members, including those whose host has stopped responding.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time_since_crash(&self, name: &str) -> Option<Duration> {
+        self.swim.members.get(name).filter(|member| member.status == Status::Failed)?;
+        Some(self.cx.now.since(self.swim.members.departed(name)?.crashed_at?))
+    }
+
     /// The Lamport times of the member, event and query clocks.
     #[must_use]
     pub const fn clocks(&self) -> [u64; 3] {
@@ -354,6 +363,7 @@ impl Node {
             Key::StuckLeaving(name) => serf.on_stuck_leaving(cx, swim, &name),
             Key::Check(number) => registry.iter_mut().for_each(|it| it.on_check(cx, number)),
             Key::Output(number) => registry.iter_mut().for_each(|it| it.on_output(cx, number)),
+            Key::Heartbeat => registry.iter_mut().for_each(|it| it.on_heartbeat(cx)),
             Key::Deregister(number) => {
                 registry.iter_mut().for_each(|it| it.on_critical_too_long(cx, number));
             }
@@ -382,8 +392,10 @@ impl Node {
             }
         }
         if let Node { cx, swim, registry: Some(registry), .. } = self {
+            swim.establish_own_name();
             registry.publish(cx, swim);
             registry.report_properties(cx);
+            registry.report_checks(cx);
         }
     }
 
@@ -419,6 +431,10 @@ impl Node {
             Notice::OwnNameClaimed => {
                 deferred.on_name_taken(cx);
                 serf.on_own_name_claimed(cx, swim);
+            }
+            Notice::OwnNameConfirmed => registry.iter_mut().for_each(|it| it.on_own_name_confirmed(cx, swim)),
+            Notice::DuplicateFound(name) => {
+                registry.iter_mut().for_each(|it| it.on_duplicate_found(cx, &name))
             }
             Notice::ConflictResolved(name) => {
                 registry.iter_mut().for_each(|it| it.on_name_settled(cx, swim, &name))

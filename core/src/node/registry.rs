@@ -2,6 +2,7 @@
 
 use crate::node::Node;
 use crate::registry::command::RegistryCommand;
+use crate::registry::record::Kind;
 use crate::registry::service::Text;
 use crate::registry::{OwnCheck, RegistryView};
 
@@ -21,6 +22,13 @@ impl Node {
     #[must_use]
     pub fn check(&self, id: &str) -> Option<OwnCheck<'_>> {
         self.registry.as_ref()?.check(id)
+    }
+
+    /// Whether an instance or a check of this node was last registered by a client, and not by a configuration file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_registered_by_client(&self, kind: Kind, id: &str) -> bool {
+        self.registry.as_ref().is_some_and(|registry| registry.is_registered_by_client(kind, id))
     }
 
     /// The agent to which a registry command is forwarded: the one that a catalog write is about, or the owner of its

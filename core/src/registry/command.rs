@@ -1,5 +1,6 @@
 //! Commands to the registry, and their errors.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -64,6 +65,9 @@ pub enum RegistryCommand {
     Write(Write),
     /// Remove from the catalog. This is forwarded like a write, since only the owner of a record removes it.
     Erase(Erase),
+    /// Executes a registration on behalf of a configuration file, and records that no client made it.
+    #[doc(hidden)]
+    Configured(Box<RegistryCommand>),
 }
 
 /// A write to the catalog about one node.

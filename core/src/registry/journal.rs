@@ -1,18 +1,17 @@
 //! Registrations on disk: what is written when, and what a later run reads of it.
 //!
 //! Each record of this agent is an entry of the [`log`](crate::log). Its key is the record's without the owner; its
-//! value is the update, then the definition of a check or nil. The log is compacted when the agent starts, when it has
-//! doubled in size, and after a failed write.
+//! value is the update, then the definition of a check or nil, then `true` if a client registered it. The log is
+//! compacted when the agent starts, when it has doubled in size, and after a failed write.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::check::CheckSpec;
 use super::encoding::check_spec::{read_spec, write_spec};
 use super::interner::Interner;
-use super::own::{LocalRecords, Recovered};
+use super::own::{LocalRecords, Recovered, SavedRecord};
 use super::record::{Key, Kind, Update};
 use super::table::Table;
 use crate::command::Token;
@@ -29,6 +28,8 @@ const SLACK_BYTES: usize = 64 << 10;
 const RUN: &[u8] = b"run";
 /// Key of the entry that holds the time of day at which the agent was last known to run.
 const AWAKE: &[u8] = b"awake";
+/// Key of the entry that holds the time of day at which the results of probes were last known to be current.
+const HEARTBEAT: &[u8] = b"probing";
 
 /// The caller to answer once a change is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +72,8 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
             recovered.generation = reader.u64().unwrap_or(0);
         } else if key == AWAKE {
             recovered.last_running = reader.u64().ok();
+        } else if key == HEARTBEAT {
+            recovered.heartbeat = reader.u64().ok();
         } else if let Ok(record) = read_record(&mut reader, seed, texts) {
             recovered.records.push(record);
         }
@@ -97,7 +100,8 @@ impl Journal {
         let mut changed = core::mem::take(&mut own.unsaved);
         changed.retain(|key| !key.is_transient());
         let awake = core::mem::take(&mut own.awake_unsaved);
-        if changed.is_empty() && !awake && !self.rewrite {
+        let heartbeat = core::mem::take(&mut own.heartbeat_unsaved);
+        if changed.is_empty() && !awake && !heartbeat && !self.rewrite {
             // What an earlier command has changed may still be on its way to the disk.
             let Some((waiter, mut last)) = waiter.zip(self.waiting.last_entry()) else { return false };
             last.get_mut().push(waiter);
@@ -111,6 +115,9 @@ impl Journal {
         if compact || self.generation != own.generation() {
             put_number(RUN, own.generation(), &mut bytes);
             self.generation = own.generation();
+        }
+        if heartbeat || compact {
+            put_number(HEARTBEAT, own.heartbeat, &mut bytes);
         }
         if awake || compact && own.last_running > 0 {
             put_number(AWAKE, own.last_running, &mut bytes);
@@ -133,6 +140,15 @@ impl Journal {
         let persist = Persist::Registry { id, bytes: Bytes::from(bytes), replace: compact };
         cx.outputs.push_back(Output::Persist(persist));
         true
+    }
+
+    /// Whether no write is in progress.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    pub(crate) const fn has_write_failed(&self) -> bool {
+        self.rewrite
     }
 
     /// Returns the waiters of a write that has ended.
@@ -164,6 +180,9 @@ fn put_record(own: &LocalRecords, table: &Table, key: &Key, out: &mut Vec<u8>) {
             Writer::new(&mut value, Dialect::Gossip).nil();
         }
     }
+    if own.is_by_client(key) {
+        Writer::new(&mut value, Dialect::Gossip).bool(true);
+    }
     append(out, Entry::Put { key: &name, value: &value });
 }
 
@@ -178,12 +197,8 @@ fn log_key(key: &Key) -> Vec<u8> {
     out
 }
 
-fn read_record(
-    r: &mut Reader<'_>,
-    seed: u64,
-    texts: &mut Interner,
-) -> Result<(Update, Option<CheckSpec>), Malformed> {
+fn read_record(r: &mut Reader<'_>, seed: u64, texts: &mut Interner) -> Result<SavedRecord, Malformed> {
     let update = Update::decode(r, seed, texts)?;
     let spec = if r.take_nil() { None } else { Some(read_spec(r, texts)?) };
-    Ok((update, spec))
+    Ok(SavedRecord { update, spec, is_by_client: r.bool().unwrap_or(false) })
 }

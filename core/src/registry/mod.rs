@@ -64,5 +64,5 @@ pub use crate::log;
 pub use self::own::{NODE_MAINTENANCE, OwnCheck, SERVICE_MAINTENANCE};
 pub use self::properties::VERSION_PROPERTY;
 #[doc(hidden)]
-pub use self::properties::{ACCESS_PROPERTY, REPLICA_PROPERTY};
+pub use self::properties::{ACCESS_PROPERTY, ETCD_PROPERTY, REPLICA_PROPERTY};
 pub use self::view::RegistryView;

@@ -7,7 +7,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use self::checks::Checks;
-use super::check::CheckSpec;
+use super::check::{CheckSpec, Probe};
 use super::command::RegistryError;
 use super::node::NodeInfo;
 use super::properties;
@@ -23,6 +23,7 @@ mod checks;
 mod downtime;
 mod external;
 mod register;
+mod saved_results;
 mod self_writes;
 mod validate;
 
@@ -43,12 +44,22 @@ pub(crate) struct LocalRecords {
     pub(crate) last_running: u64,
     /// It is not on disk yet.
     pub(crate) awake_unsaved: bool,
+    /// The last wall-clock time at which the results of probes were known to be current.
+    pub(crate) heartbeat: u64,
+    pub(crate) heartbeat_unsaved: bool,
+    /// Checks whose saved results were discarded at startup, when there was no member to tell.
+    pub(crate) unannounced: Vec<Key>,
     /// How many records this agent owns. The table could count them, in a pass over all of them.
     records: usize,
     /// Updates that are not gossiped yet.
     pub(crate) outbox: Vec<Update>,
     /// Keys whose latest state is not on disk yet.
     pub(crate) unsaved: BTreeSet<Key>,
+    /// The instances and checks that a configuration file has registered. It includes all those from 0.3.0 and earlier,
+    /// which did not record their origin.
+    pub(crate) configured: BTreeSet<Key>,
+    /// Status changes that are not reported yet.
+    pub(crate) check_events: Vec<Event>,
 }
 
 /// What an earlier run left on disk.
@@ -58,8 +69,17 @@ pub(crate) struct Recovered {
     pub(crate) generation: u64,
     /// When it was last known to run, by the time of day in milliseconds.
     pub(crate) last_running: Option<u64>,
-    /// Its records, and of its checks the definitions.
-    pub(crate) records: Vec<(Update, Option<CheckSpec>)>,
+    /// When the results of its probes were last known to be current, in the same unit.
+    pub(crate) heartbeat: Option<u64>,
+    pub(crate) records: Vec<SavedRecord>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SavedRecord {
+    pub(crate) update: Update,
+    /// The definition, if the record is a check that this agent runs.
+    pub(crate) spec: Option<CheckSpec>,
+    pub(crate) is_by_client: bool,
 }
 
 impl LocalRecords {
@@ -72,9 +92,14 @@ impl LocalRecords {
             started: now,
             last_running: 0,
             awake_unsaved: false,
+            heartbeat: 0,
+            heartbeat_unsaved: false,
+            unannounced: Vec::new(),
             records: 0,
             outbox: Vec::new(),
             unsaved: BTreeSet::new(),
+            configured: BTreeSet::new(),
+            check_events: Vec::new(),
         }
     }
 
@@ -108,8 +133,14 @@ impl LocalRecords {
     pub(crate) fn restore(&mut self, cx: &mut Context, table: &mut Table, recovered: Recovered) {
         self.generation = self.generation.max(recovered.generation.saturating_add(1));
         let until = cx.now + cx.config.registry.tombstone_for;
+        let freshness = self.freshness(cx, &recovered);
+        self.heartbeat = recovered.heartbeat.unwrap_or_else(|| self.time_of_day(cx));
         let (mut checks, mut renamed) = (Vec::new(), None);
-        for (update, spec) in recovered.records {
+        for SavedRecord { update, spec, is_by_client } in recovered.records {
+            let key = update.key();
+            if !is_by_client && key.node == key.owner && key.kind != Kind::Node {
+                self.configured.insert(self.key(key.kind, &key.id));
+            }
             if let (Update::Put(record), Some(spec)) = (&update, spec)
                 && let Some(check) = record.check()
             {
@@ -123,6 +154,10 @@ impl LocalRecords {
             }
         }
         for (spec, output) in checks {
+            if matches!(spec.probe, Probe::Run { .. }) {
+                self.restore_probed_check(cx, table, spec, output, freshness);
+                continue;
+            }
             let (id, left) = (spec.id.clone(), self.time_left(cx, &spec, recovered.last_running));
             self.start_check(cx, spec, None, output);
             if let Some(left) = left {
@@ -188,6 +223,7 @@ impl LocalRecords {
     /// Deletes a record, if there is one.
     pub(crate) fn erase(&mut self, cx: &Context, table: &mut Table, key: Key) {
         if table.get(&key).is_some() {
+            self.configured.remove(&key);
             self.unsaved.insert(key.clone());
             let stamp = self.next_stamp();
             self.put(cx, table, Update::Delete(key, stamp));
@@ -199,6 +235,17 @@ impl LocalRecords {
         let merged = table.write(update.clone(), cx.now + cx.config.registry.tombstone_for);
         if let MergeResult::Applied(before) = merged {
             self.records = self.records + usize::from(exists) - usize::from(before.is_some());
+            if let Update::Put(record) = &update
+                && record.key().node == self.me
+                && let Some((old, new)) = before.as_ref().and_then(Record::check).zip(record.check())
+                && old.status != new.status
+            {
+                self.check_events.push(Event::CheckChanged {
+                    check: record.key().id.clone(),
+                    status: new.status,
+                    output: new.output.clone(),
+                });
+            }
             self.outbox.push(update);
         }
     }
@@ -222,17 +269,31 @@ impl LocalRecords {
         } else if received.stamp().generation > self.generation {
             Stamp { generation: self.generation, version: self.version } = received.stamp();
         }
+        self.restamp(cx, table, received.key());
+        // Peers that accepted a node record with a higher floor have dropped all of this agent's older records.
+        if let Update::Put(head) = received
+            && head.key().node == self.me
+            && let Some(info) =
+                head.node().filter(|info| info.floor > table.floor(&self.me) && info.floor <= self.generation)
+        {
+            let dropped = table.of_owner(&self.me).filter(|record| record.stamp().generation < info.floor);
+            let dropped: Vec<Key> = dropped.map(|record| record.key().clone()).collect();
+            dropped.iter().for_each(|key| self.restamp(cx, table, key));
+        }
+    }
+
+    /// Writes the current state of a key again, with the next stamp.
+    fn restamp(&mut self, cx: &Context, table: &mut Table, key: &Key) {
         let stamp = self.next_stamp();
-        let corrected = match latest {
-            Some(Update::Put(record)) => {
-                let (key, body) = (record.key().clone(), record.body().clone());
-                let time = record.registered_at();
-                Update::Put(Record::with_registration_time(table.seed(), key, stamp, body, time))
+        let update = match table.get(key) {
+            Some(record) => {
+                let (body, time) = (record.body().clone(), record.registered_at());
+                Update::Put(Record::with_registration_time(table.seed(), key.clone(), stamp, body, time))
             }
-            _ => Update::Delete(received.key().clone(), stamp),
+            None => Update::Delete(key.clone(), stamp),
         };
-        self.unsaved.insert(received.key().clone());
-        self.put(cx, table, corrected);
+        self.unsaved.insert(key.clone());
+        self.put(cx, table, update);
     }
 
     /// Gossips this agent's node record again.

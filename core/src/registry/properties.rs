@@ -32,8 +32,12 @@ pub const ACCESS_PROPERTY: &str = "tidings-access";
 #[doc(hidden)]
 pub const REPLICA_PROPERTY: &str = "tidings.replica";
 
+/// The key of the property in which an agent announces that its store is in etcd.
+#[doc(hidden)]
+pub const ETCD_PROPERTY: &str = "tidings.etcd";
+
 /// The properties that describe the running process. They are never stored, and do not count toward `own_records_max`.
-pub(super) const TRANSIENT: [&str; 3] = [VERSION_PROPERTY, ACCESS_PROPERTY, REPLICA_PROPERTY];
+pub(super) const TRANSIENT: [&str; 4] = [VERSION_PROPERTY, ACCESS_PROPERTY, REPLICA_PROPERTY, ETCD_PROPERTY];
 
 /// Bytes of a value at most.
 const VALUE_MAX: usize = 128 << 10;

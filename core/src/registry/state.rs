@@ -115,6 +115,11 @@ impl Registry {
         self.own.check(id)
     }
 
+    pub(crate) fn is_registered_by_client(&self, kind: Kind, id: &str) -> bool {
+        let key = self.own.key(kind, id);
+        self.table.get(&key).is_some() && self.own.is_by_client(&key)
+    }
+
     /// The usage of each resource that peers can make grow.
     pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 4] {
         let limits = &config.registry;
@@ -187,6 +192,11 @@ impl Registry {
             RegistryCommand::Register { id, service, checks, replace_checks } => {
                 own.register(cx, table, &id, service, checks, replace_checks)?
             }
+            RegistryCommand::Configured(command) => {
+                let keys = own.keys_defined_by(table, &command);
+                self.execute(cx, *command)?;
+                self.own.configured.extend(keys);
+            }
             RegistryCommand::RegisterCheck(spec) => own.register_check(cx, table, spec)?,
             RegistryCommand::Deregister(id) => own.deregister(cx, table, &id),
             RegistryCommand::DeregisterCheck(id) => own.deregister_check(cx, table, &id),
@@ -211,7 +221,10 @@ impl Registry {
     /// Persists changes made without a command. A failed write is not retried before something
     /// else changes, since a full disk would keep the node busy.
     pub(crate) fn save_changes(&mut self, cx: &mut Context) {
-        if !self.own.unsaved.is_empty() {
+        // Heartbeats must not pile up behind a disk that hangs.
+        let is_heartbeat_due =
+            self.own.heartbeat_unsaved && self.journal.as_ref().is_some_and(Journal::is_idle);
+        if is_heartbeat_due || !self.own.unsaved.is_empty() {
             self.save(cx, None);
         }
     }
@@ -250,6 +263,11 @@ impl Registry {
         self.own.on_result(cx, &mut self.table, id.0, status, output);
     }
 
+    /// Records in the log that the results of probes are current.
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Context) {
+        self.own.on_heartbeat(cx, self.journal.as_ref().is_some_and(Journal::has_write_failed));
+    }
+
     /// It is time to write a check's new output.
     pub(crate) fn on_output(&mut self, cx: &Context, number: u64) {
         self.own.on_output(cx, &mut self.table, number);
@@ -259,6 +277,13 @@ impl Registry {
     pub(crate) fn on_critical_too_long(&mut self, cx: &mut Context, number: u64) {
         if let Some((service, check)) = self.own.on_critical_too_long(cx, &mut self.table, number) {
             cx.event(Event::Deregistered { service, check });
+        }
+    }
+
+    /// Delivers the status changes of this node's checks to the application.
+    pub(crate) fn report_checks(&mut self, cx: &mut Context) {
+        if !self.own.check_events.is_empty() {
+            core::mem::take(&mut self.own.check_events).into_iter().for_each(|event| cx.event(event));
         }
     }
 

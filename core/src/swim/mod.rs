@@ -41,6 +41,7 @@ use crate::input::StreamId;
 use crate::lamport::LamportTime;
 use crate::swim::claims::address_conflict::AddressConflicts;
 use crate::swim::claims::own_failures::OwnFailures;
+use crate::swim::claims::own_name::OwnName;
 use crate::swim::detection::awareness::Awareness;
 use crate::swim::detection::diagnostic_probe::DiagnosticProbe;
 use crate::swim::detection::firewall::Firewalls;
@@ -90,6 +91,10 @@ pub(crate) enum Notice {
     Refuted,
     /// A live node at another address claims this node's name.
     OwnNameClaimed,
+    /// This node's name is no longer in doubt.
+    OwnNameConfirmed,
+    /// Another address claims the name of a member that is still running.
+    DuplicateFound(Name),
     /// An address conflict is decided.
     ConflictResolved(Name),
     /// A join has succeeded or failed.
@@ -137,6 +142,7 @@ pub(crate) struct Swim {
     /// This node has never merged another member's state, in this run or an earlier one.
     pub(crate) is_new: bool,
     pub(crate) name_vote_running: bool,
+    pub(crate) own_name: OwnName,
     pub(crate) notices: Vec<Notice>,
 }
 
@@ -170,6 +176,7 @@ impl Swim {
             search: None,
             is_new: true,
             name_vote_running: false,
+            own_name: OwnName::default(),
             notices: Vec::new(),
         };
         let identity = swim.own_identity(&config);

@@ -79,6 +79,12 @@ named! {
     HurriesRetries = &["L12 retry pace"],
     /// It sends updates about other members to the address of a failed member.
     GossipsToTheDead = &["M20 clusters stay apart"],
+    /// Failed probes remove an instance that has had no time to start.
+    RemovesStartingServices = &["R8 no early removal"],
+    /// Saved probe results are published however long the node was down.
+    TrustsSavedResults = &["R9 no stale health"],
+    /// It publishes its records although another member holds its name.
+    PublishesAsDuplicate = &["R10 name holder's records"],
 }
 
 /// A set of bugs.

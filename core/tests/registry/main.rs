@@ -1,6 +1,7 @@
 //! What an agent registers, and how its checks fare, in virtual time.
 
 mod disk;
+mod probes;
 
 use std::sync::Arc;
 use std::time::Duration;

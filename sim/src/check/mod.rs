@@ -55,6 +55,9 @@
 //! | R5 no resurrection | A record that was deleted comes back only in a newer version. |
 //! | R6 member death | A failed member's services remain and are shown as critical. Services are hidden if their member left, and removed if it was forgotten. |
 //! | R7 reads see own writes | A write is readable immediately on the node that made it, and after a restart if it was confirmed. Readers see exactly what is stored. |
+//! | R8 no early removal | A check that probes removes its instance only after three failures in a row, and gives an instance that has never passed a minute. |
+//! | R9 no stale health | Restored checks are probed right away. After more than 10 s of downtime, they are critical until then. |
+//! | R10 name holder's records | No host stores a record from a duplicate of a live and reachable member, unless some host has accepted the duplicate as that member. |
 //!
 //! A forged or corrupted packet exempts the members it names from the invariants that assume genuine messages
 //! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and

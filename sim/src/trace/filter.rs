@@ -26,7 +26,7 @@ const HAPPENINGS: [&str; 12] = [
 /// Kinds of lines about datagrams.
 const DATAGRAMS: [&str; 3] = ["sent", "received", "lost"];
 /// For each invariant, the kinds of lines and the kinds of messages that are relevant to it.
-const INVARIANTS: [(&str, &[&str], &[&str]); 31] = [
+const INVARIANTS: [(&str, &[&str], &[&str]); 34] = [
     ("M1", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M2", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M3", &["state"], &["alive", "suspect", "dead"]),
@@ -61,6 +61,9 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 31] = [
     ("R5", &["record-written", "forgotten"], &["registry"]),
     ("R6", &["record-written", "state", "status"], &["registry"]),
     ("R7", &["record-written"], &[]),
+    ("R8", &["record-written"], &[]),
+    ("R9", &["record-written"], &[]),
+    ("R10", &["record-written"], &[]),
     ("L", &["state", "status", "refuted", "awareness", "started", "ended", "user-event"], &[]),
 ];
 
@@ -167,7 +170,7 @@ impl Filter {
             let fits = |known: &str| id == known || known == "L" && liveness;
             let Some((_, sorts, messages)) = INVARIANTS.iter().find(|(known, ..)| fits(known)) else {
                 return Err(format!(
-                    "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, R1 to R7, L1 to L9"
+                    "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, R1 to R10, L1 to L9"
                 ));
             };
             choices.push(Choice { kinds: owned(sorts), messages: owned(messages) });

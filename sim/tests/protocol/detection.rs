@@ -188,3 +188,29 @@ fn invariants_hold_where_firewalls_reject() {
         }
     });
 }
+
+/// The agent gives the sessions of a crashed member a grace period, which must not delay those of a lost host.
+#[test]
+fn every_member_can_tell_a_crash_from_a_lost_host() {
+    for (n, seed) in [2, 3, 10].into_iter().flat_map(|n| (0..5).map(move |seed| (n, seed))) {
+        for is_crash in [true, false] {
+            let mut cluster = Cluster::lan(n).seed(seed).start();
+            cluster.run(secs(5));
+            if is_crash {
+                cluster.crash(0);
+            } else {
+                cluster.trouble(secs(100), FaultKind::Freeze { members: Pick::These(vec![0]) });
+            }
+            cluster.run(secs(10));
+            for host in 1..n {
+                assert_eq!(cluster.status(host, 0), Some(Status::Failed));
+                let time = node(&cluster, host).time_since_crash("n0");
+                assert_eq!(
+                    time.map(|it| (secs(6)..secs(10)).contains(&it)),
+                    is_crash.then_some(true),
+                    "{time:?}"
+                );
+            }
+        }
+    }
+}

@@ -9,6 +9,7 @@ mod channels;
 mod datacenters;
 mod detection;
 mod doctor;
+mod duplicates;
 mod events;
 mod fail;
 mod gossip;

@@ -46,6 +46,8 @@ pub(crate) fn restore(
         for warning in warning.into_iter().chain(data.check_queries()?) {
             log.warn("agent", format_args!("{warning}"));
         }
+        let uptime = crate::os::time_since_boot().ok().and_then(|time| time.as_secs().try_into().ok());
+        core.registry.host_uptime_secs = uptime.unwrap_or(u32::MAX);
         options.restored.registrations = registrations;
     }
     let (mut snapshot, mut known) = (None, Vec::new());

@@ -75,6 +75,12 @@ impl Registry {
         plan_sync(cx);
     }
 
+    /// Catches up on what this node neither sent nor received while its name was in doubt.
+    pub(crate) fn on_own_name_confirmed(&mut self, cx: &mut Context, swim: &mut Swim) {
+        self.on_refuted(cx);
+        self.on_sync_tick(cx, swim);
+    }
+
     /// Schedules further sessions after one that brought many records.
     pub(crate) fn plan_follow_ups(&mut self, cx: &mut Context) {
         self.sync.follow_ups = FOLLOW_UPS;
@@ -120,7 +126,7 @@ impl Registry {
     }
 
     fn dial_session(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr, key: u32) {
-        if swim.leaving {
+        if swim.leaving || swim.own_name.is_in_doubt() {
             return;
         }
         if self.sync.current.is_some() {
@@ -151,7 +157,7 @@ impl Registry {
             return self.on_remote_write(cx, swim, id, updates);
         }
         let accepted = self.sync.sessions.keys().filter(|id| id.is_accepted()).count();
-        if accepted >= ACCEPTED_MAX {
+        if accepted >= ACCEPTED_MAX || swim.own_name.is_in_doubt() {
             // The peer tries another member.
             return swim.drop_stream(cx, id);
         }
@@ -206,7 +212,9 @@ impl Registry {
     fn on_session_ended(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, complete: bool) {
         let session = self.sync.sessions.remove(&id);
         // Records flow both ways, so it does not matter which side opened the session.
-        self.sync.compared |= complete && session.is_some_and(|it| it.has_accepted_comparison);
+        // But the records of unknown members are held back, so this node must have received a member list.
+        self.sync.compared |=
+            complete && cx.metrics.push_pulls > 0 && session.is_some_and(|it| it.has_accepted_comparison);
         if self.sync.current == Some(id) {
             self.sync.current = None;
             self.sync.failed = !complete;

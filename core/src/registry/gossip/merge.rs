@@ -77,6 +77,29 @@ mod tests {
     use crate::time::Time;
 
     #[test]
+    fn the_owner_restores_what_a_duplicate_has_voided_at_a_peer() {
+        let start = |name: &str, generation| {
+            let mut config = Config::lan(name, SocketAddr::from(([10, 0, 0, 1], 7946)));
+            config.registry.generation = generation;
+            let mut cx = Context::new(config.into(), [1; 32], Time::ZERO);
+            (Registry::new(&mut cx, name.into(), 3, &[]), cx)
+        };
+        let ((mut owner, mut cx), (mut duplicate, _), (mut peer, _)) =
+            (start("a", 1), start("a", 2), start("b", 1));
+        owner.set_property(&mut cx, crate::Token(1), "key", Some("value"));
+        let head = duplicate.take_outbox().remove(0);
+        for update in owner.take_outbox().into_iter().chain([head.clone()]) {
+            peer.merge(&mut cx, update);
+        }
+        assert_eq!(peer.property("a", "key"), None);
+        owner.merge(&mut cx, head);
+        for update in owner.take_outbox() {
+            peer.merge(&mut cx, update);
+        }
+        assert_eq!(peer.property("a", "key"), Some("value"));
+    }
+
+    #[test]
     fn the_owner_resolves_two_versions_with_one_stamp() {
         let mut config = Config::lan("a", SocketAddr::from(([10, 0, 0, 1], 7946)));
         config.registry.enabled = true;

@@ -35,12 +35,21 @@ impl Registry {
             cx.trace(|| written(&update));
             self.broadcast(cx, swim, &update, true);
         }
+        // Peers still have the passing results, and serve them again as soon as they learn that this node is back.
+        if !self.own.unannounced.is_empty() && swim.others_with_registry() > 0 && !swim.own_name.is_in_doubt()
+        {
+            for key in core::mem::take(&mut self.own.unannounced) {
+                if let Some(update) = self.table.latest(&key) {
+                    self.broadcast(cx, swim, &update, true);
+                }
+            }
+        }
         self.send_results(cx, swim);
     }
 
     /// Gossips an update to the members with a registry; `first`: this node is the originator.
     fn broadcast(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update, first: bool) {
-        if swim.others_with_registry() == 0 {
+        if swim.others_with_registry() == 0 || swim.own_name.is_in_doubt() {
             return;
         }
         let max = swim.message_max(cx);
@@ -81,6 +90,10 @@ impl Registry {
     /// Merges a received update, or holds it back until its owner is known.
     fn on_update(&mut self, cx: &mut Context, swim: &Swim, from: SocketAddr, update: &Update) -> MergeResult {
         let owner = &update.key().owner;
+        if swim.own_name.is_in_doubt() && *owner == swim.me {
+            // This is probably a record of the name's holder, which must not be corrected.
+            return MergeResult::Known;
+        }
         // Of a name that is claimed at two addresses, these may be records of either host.
         if !is_member(swim, owner) || swim.conflicts.is_open(owner) {
             self.held_back.push(cx.now, update.clone());
@@ -170,6 +183,13 @@ impl Registry {
             self.on_owner_returned(cx, swim, name);
         }
         self.on_name_settled(cx, swim, name);
+    }
+
+    /// Drops what was held back under a member's name, because the duplicate may have written it.
+    pub(crate) fn on_duplicate_found(&mut self, cx: &mut Context, name: &Text) {
+        if !self.held_back.release(cx.now, name).0.is_empty() {
+            plan_sync(cx);
+        }
     }
 
     /// What was held back of a member may be merged.

@@ -9,7 +9,7 @@ use super::LocalRecords;
 use super::checks::Tracked;
 use super::register::check_of;
 use crate::context::Context;
-use crate::registry::check::{Check, CheckSpec, Health};
+use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::check_state::{CheckState, Due};
 use crate::registry::command::RegistryError;
 use crate::registry::record::{Body, Kind, Record};
@@ -33,7 +33,7 @@ impl LocalRecords {
     ) {
         let id = spec.id.clone();
         let mut state = CheckState::new(Arc::new(spec), before, cx.now, &mut cx.rng);
-        if before.is_none() && output.is_empty() {
+        if !state.is_probed {
             let others = u32::try_from(self.checks.len()).unwrap_or(u32::MAX);
             state.probe_within(FIRST_PROBE.saturating_add(FIRST_PROBE_APART.saturating_mul(others)), cx.now);
         }
@@ -71,7 +71,7 @@ impl LocalRecords {
 
     /// Writes the status and output that a check has now. Its instance's name and tags stay as they were
     /// when the check was registered.
-    fn write_health(&mut self, cx: &Context, table: &mut Table, id: &Text) {
+    pub(super) fn write_health(&mut self, cx: &Context, table: &mut Table, id: &Text) {
         let Some(Tracked { state, .. }) = self.checks.known(id) else { return };
         let key = self.key(Kind::Check, id);
         let Some(written) = table.get(&key).and_then(Record::check).cloned() else {
@@ -183,6 +183,9 @@ impl LocalRecords {
         let Some(Tracked { state, .. }) = self.checks.get_mut(&id) else { return };
         let before = state.status;
         let changed = state.on_result(cx.now, status, output);
+        if state.status != Health::Critical {
+            self.start_heartbeat(cx);
+        }
         self.on_changed(cx, table, &id, before, changed);
     }
 
@@ -206,6 +209,15 @@ impl LocalRecords {
         let state = &self.checks.get(&check)?.state;
         state.deregister_at().filter(|at| *at <= cx.now)?;
         let service = state.spec.service_id.clone();
+        if matches!(state.spec.probe, Probe::Run { .. }) && !bug!(cx, RemovesStartingServices) {
+            // An instance has not passed until all of its checks have.
+            let checks = self.checks.of_instance(&service).filter_map(|id| self.checks.known(id));
+            let starting_until = checks.filter_map(|it| it.state.starting_until).max();
+            if let Some(until) = starting_until.filter(|until| *until > cx.now) {
+                cx.timers.set(Key::Deregister(number), until);
+                return None;
+            }
+        }
         self.deregister(cx, table, &service);
         Some((service, check))
     }

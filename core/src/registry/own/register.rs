@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use super::{LocalRecords, validate};
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
-use crate::registry::command::RegistryError;
-use crate::registry::record::{Body, Kind};
+use crate::registry::command::{RegistryCommand, RegistryError};
+use crate::registry::record::{Body, Key, Kind};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
@@ -42,6 +42,7 @@ impl LocalRecords {
         let bound: Vec<CheckSpec> =
             checks.into_iter().map(|spec| CheckSpec { service_id: id.clone(), ..spec }).collect();
         bound.iter().try_for_each(|spec| self.check_fits(spec, &"".into(), &service))?;
+        self.configured.remove(&key);
         self.write(cx, table, key, body);
         if replace_checks {
             let named: BTreeSet<&Text> = bound.iter().map(|spec| &spec.id).collect();
@@ -71,6 +72,26 @@ impl LocalRecords {
         self.check_fits(&spec, &"".into(), &service)?;
         self.put_check(cx, table, spec, "".into());
         Ok(())
+    }
+
+    /// Whether an existing record is an instance or a check that a client has registered on this node.
+    pub(crate) fn is_by_client(&self, key: &Key) -> bool {
+        key.node == self.me && key.kind != Kind::Node && !self.configured.contains(key)
+    }
+
+    /// The records that belong to a configuration file once it has made this registration. A file that only adds checks
+    /// to a client's instance does not take the instance over.
+    pub(crate) fn keys_defined_by(&self, table: &Table, command: &RegistryCommand) -> Vec<Key> {
+        let key_of = |spec: &CheckSpec| self.key(Kind::Check, &spec.id);
+        match command {
+            RegistryCommand::Register { id, service, checks, .. } => {
+                let key = self.key(Kind::Service, id);
+                let stays_with_client = self.service(table, id) == Some(service) && self.is_by_client(&key);
+                checks.iter().map(key_of).chain((!stays_with_client).then_some(key)).collect()
+            }
+            RegistryCommand::RegisterCheck(spec) => Vec::from([key_of(spec)]),
+            _ => Vec::new(),
+        }
     }
 
     pub(super) fn service<'t>(&self, table: &'t Table, id: &str) -> Option<&'t Service> {
@@ -104,9 +125,13 @@ impl LocalRecords {
     ) {
         let id = spec.id.clone();
         let before = self.stop_check(cx, &id);
+        self.configured.remove(&self.key(Kind::Check, &id));
         if before.as_ref().is_some_and(|old| old.spec.service_id != spec.service_id) {
             // For the instance that the check moves to, it is a new one.
             self.erase(cx, table, self.key(Kind::Check, &id));
+        }
+        if matches!(spec.probe, Probe::Run { .. }) && spec.status.is_some_and(|it| it != Health::Critical) {
+            self.start_heartbeat(cx);
         }
         self.start_check(cx, spec, before.as_ref(), output);
     }

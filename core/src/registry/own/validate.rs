@@ -41,6 +41,7 @@ impl RegistryCommand {
             RegistryCommand::Write(write) => {
                 write.clone().into_records(&me).try_for_each(|(key, body)| fits(&key, &body, RECORD_MAX))
             }
+            RegistryCommand::Configured(command) => command.validate(config),
             _ => Ok(()),
         }
     }

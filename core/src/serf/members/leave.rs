@@ -16,6 +16,12 @@ impl Serf {
             Leaving::Left => return reply(cx, token, Ok(Reply::Done)),
             _ => return reply(cx, token, Err(CommandError::LeaveInProgress)),
         }
+        if swim.own_name.is_in_doubt() {
+            // Peers would apply the leave to the member that holds the name.
+            (self.leaving, swim.leaving) = (Leaving::Left, true);
+            self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
+            return reply(cx, token, Ok(Reply::Done));
+        }
         self.leaving = Leaving::Intent(token);
         self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
         let me = swim.me.clone();

@@ -43,7 +43,8 @@ impl Serf {
             }
             let ltime = intent.map_or(LamportTime(0), |it| it.ltime);
             let member = self.set_status(cx, swim, &member, Status::Failed, ltime);
-            swim.members.mark_departed(&name, cx.now, false);
+            // It may have crashed together with this node.
+            swim.members.mark_departed(&name, cx.now, false, Some(cx.now));
             cx.metrics.members_failed += 1;
             // It stays in the snapshot until reaped, so a node that starts twice without a network can rejoin.
             self.deliver_member_event(cx, MemberEventKind::Failed, member);

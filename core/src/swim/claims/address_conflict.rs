@@ -52,7 +52,7 @@ struct AddressConflict {
 
 /// A claim that is merged again after the pings.
 #[derive(Clone, Debug)]
-struct Claim {
+pub(super) struct Claim {
     addr: SocketAddr,
     incarnation: Incarnation,
     meta: Bytes,
@@ -63,6 +63,11 @@ impl Claim {
     fn of(claim: &AliveClaim<'_>) -> Self {
         let AliveClaim { addr, incarnation, meta, versions, .. } = *claim;
         Claim { addr, incarnation, meta: Bytes::copy_from_slice(meta), versions }
+    }
+
+    pub(super) fn about<'a>(&'a self, name: &'a str) -> AliveClaim<'a> {
+        let Claim { addr, incarnation, ref meta, versions } = *self;
+        AliveClaim { name, addr, incarnation, meta, versions, is_restarting: false }
     }
 
     fn held(member: &Member) -> Self {
@@ -130,6 +135,9 @@ impl Swim {
             }
             return if conflict.silent { Holder::Silent } else { Holder::Pinged };
         }
+        if about_us {
+            self.own_name.on_rival(cx, Claim::of(claim));
+        }
         if self.conflicts.len() >= CONFLICTS_MAX || self.leaving {
             return Holder::Unknown;
         }
@@ -191,12 +199,10 @@ impl Swim {
         cx.timers.set(Key::AddressConflict(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         let (addr, claim) = (conflict.pinged, conflict.claim.clone());
         cx.trace(|| Decision::Silent { member: name.clone(), addr });
-        let Claim { addr, incarnation, versions, meta } = claim;
-        self.merge_alive(
-            cx,
-            addr,
-            &AliveClaim { name, addr, incarnation, meta: &meta, versions, is_restarting: false },
-        );
+        self.merge_alive(cx, claim.addr, &claim.about(name));
+        if *name == self.me {
+            self.confirm_own_name();
+        }
     }
 
     /// Records that a name has moved to another address.
@@ -216,6 +222,8 @@ impl Swim {
         cx.event(Event::Conflict { existing, addr: conflict.claim.addr });
         if *name == *self.me {
             self.notices.push(Notice::OwnNameClaimed);
+        } else {
+            self.notices.push(Notice::DuplicateFound(name.clone()));
         }
         self.notices.push(Notice::ConflictResolved(name));
     }

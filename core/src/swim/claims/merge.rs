@@ -61,6 +61,9 @@ impl Swim {
                     self.own_failures.on_earlier_run(claim.incarnation);
                     self.refute(cx, claim.incarnation, State::Alive, claim.name);
                 }
+                if !moved && source != self.addr && matches!(cx.cause, Cause::Stream(_)) {
+                    self.on_listed_by_peer(cx, member);
+                }
                 return;
             }
             if !moved && !overrides_held(cx, State::Alive, claim.incarnation, member) {
@@ -266,6 +269,7 @@ impl Swim {
         if *name == *self.me && !self.leaving {
             return self.refute(cx, accusation.incarnation, State::Dead, accusation.from);
         }
+        let crashed_at = self.suspicions.get(&name).map_or(Some(cx.now), |it| it.crashed_at(cx.now));
         let attested = self.suspicions.get(&name).is_none_or(Suspicion::is_attested);
         if attested || *accusation.from != *self.me {
             self.awareness.on_failure_confirmed(cx, &name);
@@ -276,7 +280,7 @@ impl Swim {
         let from = self.shared_name(accusation.from);
         let departed = Member { incarnation: accusation.incarnation, state, ..member };
         self.change(cx, departed, Some(before), &from);
-        self.members.mark_departed(&name, cx.now, state == State::Dead);
+        self.members.mark_departed(&name, cx.now, state == State::Dead, crashed_at);
         cx.timers.set(Key::Forget(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         self.gossip_accusation(cx, Accuse::Dead, accusation, waiter);
         self.notices.push(Notice::Departed(name));

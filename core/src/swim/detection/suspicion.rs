@@ -162,6 +162,13 @@ impl Suspicion {
         self.start
     }
 
+    /// The start of a suspicion that ends in a failure now, unless the suspect's host has stayed silent. An early end
+    /// counts as a crash too, because this node may have missed the witnesses.
+    pub(crate) fn crashed_at(&self, now: Time) -> Option<Time> {
+        (self.witnesses() > 0 || self.is_firewalled || now.since(self.start) < self.min / 2)
+            .then_some(self.start)
+    }
+
     /// Whether no further accuser counts.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.confirmations() >= self.needed && !self.lacks_witnesses()

@@ -147,7 +147,12 @@ impl Swim {
     ) {
         let me: Name = self.me.clone();
         for node in nodes {
-            match node.state {
+            // A suspect with this node's name at another address may well be running.
+            let is_rival = node.state == State::Suspect
+                && cx.config.registry.enabled
+                && *node.name == *me
+                && SocketAddr::new(node.addr, node.port) != self.addr;
+            match if is_rival { State::Alive } else { node.state } {
                 State::Alive => {
                     let port = if node.port == 0 { cx.config.default_port() } else { node.port };
                     let Some(versions) = node.versions else {

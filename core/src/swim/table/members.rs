@@ -26,6 +26,8 @@ pub(crate) type Name = Arc<str>;
 pub(crate) struct Departed {
     /// Since when.
     pub(crate) since: Time,
+    /// When it was first missed, if only its process may have ended while its host still runs.
+    pub(crate) crashed_at: Option<Time>,
     /// Its index among the recently dead, if it is one of them.
     dead_index: Option<usize>,
 }
@@ -161,13 +163,19 @@ impl Members {
     }
 
     /// Records a member's departure. A dead member still gets gossip for a while.
-    pub(crate) fn mark_departed(&mut self, name: &Name, now: Time, gossip_to: bool) {
+    pub(crate) fn mark_departed(
+        &mut self,
+        name: &Name,
+        now: Time,
+        gossip_to: bool,
+        crashed_at: Option<Time>,
+    ) {
         self.clear_departed(name);
         let dead_index = gossip_to.then(|| {
             self.recently_dead.push(name.clone());
             self.recently_dead.len() - 1
         });
-        self.departed.insert(name.clone(), Departed { since: now, dead_index });
+        self.departed.insert(name.clone(), Departed { since: now, crashed_at, dead_index });
     }
 
     pub(crate) fn clear_departed(&mut self, name: &str) {

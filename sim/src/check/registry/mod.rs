@@ -1,11 +1,13 @@
-//! R1 to R7: the hosts' records and catalogs.
+//! R1 to R10: the hosts' records and catalogs.
 //!
 //! Each agent is the only writer of its records, and tracks the TTLs of its checks itself. Other agents receive only
 //! the result.
 
+mod duplicates;
 mod forwards;
 mod issued;
 mod obligations;
+mod probed;
 mod readers;
 mod records;
 #[cfg(test)]
@@ -17,12 +19,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tidings_core::registry::RegistryView;
+use tidings_core::registry::check::Health;
 use tidings_core::registry::command::RegistryCommand;
-use tidings_core::{Command, Decision, Input, Node, Output, Status, Time, Token};
+use tidings_core::{Command, Decision, Event, Input, Node, Output, Status, Time, Token};
 
+use self::duplicates::Duplicates;
 use self::forwards::Forwards;
 use self::issued::{Issued, of};
 use self::obligations::Obligations;
+use self::probed::ProbedChecks;
 use self::readers::Readers;
 use self::records::RecordHistory;
 use self::ttl::Ttls;
@@ -40,6 +45,7 @@ pub(super) struct Registries {
     hosts: Vec<HostState>,
     obligations: Obligations,
     forwards: Forwards,
+    duplicates: Duplicates,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -50,6 +56,9 @@ struct HostState {
     held: RecordHistory,
     readers: Readers,
     ttls: Ttls,
+    probed: ProbedChecks,
+    /// When the host's process ended, in world time.
+    stopped: Option<Time>,
     writes: Writes,
     /// Members forgotten since the last check.
     forgotten: BTreeSet<Arc<str>>,
@@ -81,13 +90,25 @@ impl Registries {
             self.hosts.resize_with(world.hosts().len(), HostState::default);
         }
         match observed {
-            Observation::Started => self.started(cx, host, host.node()?),
+            Observation::Started => {
+                self.duplicates.started(world, cx);
+                self.started(cx, host, host.node()?)
+            }
             Observation::Stopped => {
                 self.obligations.ended(cx.host);
+                self.duplicates.stopped(cx.host);
+                self.hosts[cx.host].stopped = Some(cx.world_time);
                 None
             }
             Observation::Input(input) => self.input(world, cx, host.node()?, input, tainted),
             Observation::Output(Output::Trace(trace)) => self.decided(world, cx, &trace.decision, healing),
+            Observation::Output(Output::RunCheck { id, spec }) => {
+                self.hosts[cx.host].probed.on_probe(cx.local, *id, spec);
+                None
+            }
+            Observation::Output(Output::Event(Event::Deregistered { check, .. })) => {
+                self.hosts[cx.host].probed.on_removal(cx, check)
+            }
             Observation::Output(Output::Reply { token, result }) => {
                 self.hosts[cx.host].replied(*token, result.as_ref().err());
                 self.answered(world, cx, *token, result.is_ok())
@@ -143,7 +164,9 @@ impl Registries {
         seen.ttls.begin(node, cx.local);
         seen.view = view;
         seen.writes = before.writes;
-        seen.writes.restarted(cx, host, issued, &seen.view)
+        let stopped = before.stopped.filter(|_| !host.had_wrong_clock_since(Time::ZERO));
+        let stale = seen.probed.begin(cx, node, cx.world_time.since(stopped.unwrap_or(cx.world_time)));
+        seen.writes.restarted(cx, host, issued, &seen.view).or(stale)
     }
 
     fn input<R: Rider>(
@@ -154,13 +177,17 @@ impl Registries {
         input: &Input<'_>,
         tainted: bool,
     ) -> Option<Violation> {
-        let found = self.obligations.verify(world, &self.issued);
+        let found =
+            self.duplicates.verify(world, cx, node).or_else(|| self.obligations.verify(world, &self.issued));
         let seen = &mut self.hosts[cx.host];
         let found = found.or_else(|| seen.verify(&self.issued, cx, node, tainted));
         if found.is_some() {
             return found;
         }
         seen.last = cx.local;
+        if let Input::CheckResult { id, status: Health::Passing | Health::Warning, .. } = input {
+            seen.probed.on_success(cx.local, *id, cx.has_timers_due(world.host(cx.host)));
+        }
         seen.last_command = match input {
             Input::Command { token, command: Command::Registry(command) } => {
                 if let Some(owner) = node.decided_by(command) {
@@ -197,10 +224,11 @@ impl Registries {
                 self.issued.add(key, *stamp, *digest);
                 let now = world.host(cx.host).node().and_then(|node| node.registry().get(key).cloned());
                 now.iter().for_each(|record| self.issued.raise(record));
-                if !healing() {
+                if !healing() && !self.duplicates.contains(cx.host) {
                     self.obligations.make(world, cx, key, *stamp);
                 }
             }
+            Decision::Silent { member, .. } if **member == **cx.name => self.duplicates.found_silent(cx.host),
             Decision::Forgotten { member } | Decision::Status { member, after: Status::None, .. } => {
                 self.hosts[cx.host].forgotten.insert(member.clone());
             }
@@ -247,8 +275,9 @@ impl HostState {
             }
             self.writes.carried_out(cx, issued, token, &command);
             self.ttls.on_request(self.last, &command, node);
+            self.probed.on_request(self.last, &command, node);
         }
-        self.ttls.overdue(cx, self.last, node)
+        self.ttls.overdue(cx, self.last, node).or_else(|| self.probed.overdue(cx, self.last, node))
     }
 
     fn replied(&mut self, token: Token, error: Option<&tidings_core::CommandError>) {

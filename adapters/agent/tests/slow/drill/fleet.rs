@@ -116,8 +116,8 @@ impl Fleet {
         };
         thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
         fleet.expected.begin("Start".to_owned());
-        for at in 0..AGENTS.len() {
-            let mut machine = fleet.provision(AGENTS[at], if at == 0 { &["-store"] } else { &[] });
+        for (at, name) in AGENTS.into_iter().enumerate() {
+            let mut machine = fleet.provision(name, if at == 0 { &["-store"] } else { &[] });
             machine.agent.come_back();
             fleet.machines.push(machine);
             fleet.start_clients(at);

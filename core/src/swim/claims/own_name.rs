@@ -1,0 +1,85 @@
+//! Whether this node may publish records under its name (`core/docs/registry.md#duplicate-names`).
+//!
+//! Records carry only their owner's name, and those of a later start replace all earlier ones. Peers therefore cannot tell
+//! a duplicate's records from those of a restarted member, and the duplicate itself has to hold them back.
+
+use alloc::boxed::Box;
+
+use super::address_conflict::{Claim, Holder};
+use crate::context::Context;
+use crate::swim::table::member::Member;
+use crate::swim::{Notice, Swim};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OwnName {
+    standing: Standing,
+    /// The latest claim to the name from another address.
+    rival: Option<Box<Claim>>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Standing {
+    /// The node has not met another member yet.
+    #[default]
+    Untested,
+    /// The node had the name first. It keeps publishing during a vote, or a duplicate that restarts in a loop would
+    /// freeze its health checks.
+    Held,
+    /// The name was in use when the node joined, or the node has lost a vote.
+    InDoubt,
+}
+
+impl OwnName {
+    /// Always `false` without a registry.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.standing == Standing::InDoubt
+    }
+
+    /// Another address claims the name, and is about to be pinged.
+    pub(super) fn on_rival(&mut self, cx: &Context, claim: Claim) {
+        if cx.config.registry.enabled {
+            self.rival = Some(Box::new(claim));
+        }
+        if self.standing == Standing::Untested {
+            self.doubt(cx);
+        }
+    }
+
+    pub(crate) fn doubt(&mut self, cx: &Context) {
+        if cx.config.registry.enabled && !bug!(cx, PublishesAsDuplicate) {
+            self.standing = Standing::InDoubt;
+        }
+    }
+}
+
+impl Swim {
+    /// Called after a whole message or member list is merged, so that a rival in the same list is seen first.
+    pub(crate) fn establish_own_name(&mut self) {
+        if self.own_name.standing == Standing::Untested && self.others_alive() {
+            self.own_name.standing = Standing::Held;
+        }
+    }
+
+    /// The rival is gone, or this node has won the vote.
+    pub(crate) fn confirm_own_name(&mut self) {
+        if self.own_name.is_in_doubt() {
+            self.own_name.standing = Standing::Held;
+            self.notices.push(Notice::OwnNameConfirmed);
+        }
+    }
+
+    /// A peer lists the name at this node's address. The peer may be in the minority, so the rival is tested again.
+    pub(super) fn on_listed_by_peer(&mut self, cx: &mut Context, own: &Member) {
+        if !self.own_name.is_in_doubt() || self.name_vote_running || self.is_name_contested() {
+            return;
+        }
+        match self.own_name.rival.clone().filter(|_| cx.config.members.resolve_conflicts) {
+            Some(rival) => {
+                if self.ping_holder(cx, own, &rival.about(own.name())) == Holder::Silent {
+                    self.confirm_own_name();
+                }
+            }
+            None => self.confirm_own_name(),
+        }
+    }
+}

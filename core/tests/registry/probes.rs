@@ -1,0 +1,133 @@
+//! When failed probes remove an instance, and which probe results survive a restart.
+
+use Health::{Critical, Passing};
+
+use super::*;
+
+/// The wall-clock time of the first start, in milliseconds.
+const START: u64 = 1_000_000_000;
+
+fn probed(id: &str, interval: u32) -> CheckSpec {
+    let action = Arc::new(Action::Tcp { address: "h:1".into() });
+    check(id, Probe::Run { interval: interval * SECOND, timeout: SECOND, action })
+}
+
+impl Agent {
+    fn probe(&mut self, status: Health) {
+        let (id, _) = self.run_to_probe();
+        self.node.handle_input(self.now, Input::CheckResult { id, status, output: "probed".into() }).unwrap();
+        self.drain();
+    }
+
+    /// Has run for a while with a passing check.
+    fn with_passing(spec: CheckSpec) -> Agent {
+        let mut agent = Agent::start_with(Some(&[]), START);
+        agent.register("1", vec![spec]);
+        (0..3).for_each(|_| agent.probe(Passing));
+        agent
+    }
+
+    fn restart(&self, downtime: Duration, host_uptime: Option<u32>) -> Agent {
+        let mut config = self.node.config().clone();
+        config.registry.host_uptime_secs = host_uptime.unwrap_or(u32::MAX);
+        let now = config.registry.generation + (self.now.since(Time::ZERO) + downtime).as_millis() as u64;
+        Agent::start_configured(config, Some(&self.disk), now)
+    }
+}
+
+#[test]
+fn removal_needs_three_failures_in_a_row_and_the_configured_time() {
+    for (after, failures) in [(5, 3), (45, 5)] {
+        let mut agent =
+            Agent::with_passing(CheckSpec { deregister_after: after * SECOND, ..probed("c", 10) });
+        for status in [Critical, Critical, Passing].into_iter().chain(vec![Critical; failures]) {
+            assert_eq!(agent.web().len(), 1);
+            agent.probe(status);
+        }
+        agent.run(5 * SECOND);
+        assert_eq!(agent.web(), []);
+    }
+}
+
+#[test]
+fn an_instance_that_has_not_passed_gets_a_minute() {
+    let spec = CheckSpec { deregister_after: SECOND, ..probed("c", 1) };
+    let registered = |spec| {
+        let mut agent = Agent::start();
+        agent.register("1", vec![spec]);
+        agent
+    };
+    let claims_to_pass = registered(CheckSpec { status: Some(Passing), ..spec.clone() });
+    let restored = Agent::with_passing(spec.clone()).restart(SECOND, None);
+    let mut redeployed = Agent::with_passing(spec.clone());
+    redeployed.register("1", vec![spec.clone()]);
+    let mut partly_up = Agent::with_passing(spec.clone());
+    partly_up.register("1", vec![probed("ready", 1)]);
+    for mut agent in [registered(spec), claims_to_pass, restored, redeployed, partly_up] {
+        // Every probe times out.
+        agent.run(59 * SECOND);
+        assert_eq!(agent.web().len(), 1);
+        agent.run(SECOND);
+        assert_eq!(agent.web(), []);
+    }
+}
+
+#[test]
+fn a_saved_result_survives_only_a_quick_restart() {
+    let mut before = Agent::with_passing(probed("c", 60));
+    // The crash comes at any time between two heartbeats.
+    for _ in 0..10 {
+        before.run(SECOND / 2);
+        for (downtime, uptime, expected) in [
+            (0, None, Passing),
+            (6000, Some(1000), Passing),
+            (10_001, None, Critical),
+            (3000, Some(2), Critical),
+        ] {
+            let mut agent = before.restart(Duration::from_millis(downtime), uptime);
+            assert_eq!(agent.web()[0].1, expected, "after {downtime} ms");
+            agent.probe(Passing);
+            assert!(agent.now <= Time::ZERO + SECOND && agent.web()[0].1 == Passing);
+        }
+    }
+    before
+        .node
+        .handle_input(before.now, Input::Command { token: Token(2), command: Command::AnnounceRestart })
+        .unwrap();
+    before.drain();
+    assert_eq!(before.restart(10 * SECOND, None).web()[0].1, Passing, "a planned restart is timed exactly");
+}
+
+#[test]
+fn crashes_before_the_first_probe_add_up() {
+    let agent = (0..3).fold(Agent::with_passing(probed("c", 60)), |agent, _| agent.restart(4 * SECOND, None));
+    assert_eq!(agent.web()[0].1, Critical);
+}
+
+#[test]
+fn thresholds_apply_across_a_quick_restart() {
+    let spec = CheckSpec { failures_before_critical: 2, success_before_passing: 2, ..probed("c", 60) };
+    let before = Agent::with_passing(spec);
+    for (downtime, result) in [(1, Critical), (20, Passing)] {
+        let mut agent = before.restart(downtime * SECOND, None);
+        agent.probe(result);
+        assert_eq!(agent.web()[0].1, Passing);
+    }
+}
+
+#[test]
+fn registering_again_does_not_postpone_the_first_probe() {
+    let mut agent = Agent::with_passing(probed("c", 3600)).restart(20 * SECOND, None);
+    agent.register("1", vec![probed("c", 3600)]);
+    agent.run_to_probe();
+    assert!(agent.now <= Time::ZERO + SECOND);
+}
+
+#[test]
+fn heartbeats_stop_without_a_passing_probe() {
+    let mut agent = Agent::with_passing(probed("c", 60));
+    agent.probe(Critical);
+    let written = agent.disk.len();
+    agent.run(30 * SECOND);
+    assert_eq!(agent.disk.len(), written);
+}
