@@ -18,6 +18,7 @@
 
 pub(crate) mod announce;
 pub(crate) mod backup;
+mod crash_grace;
 pub(crate) mod disk;
 pub(crate) mod etcd;
 pub(crate) mod forward;

@@ -6,6 +6,7 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
 use tidings_core::store::{Change, Session, SessionId, Store};
 
+use super::crash_grace::Liveness;
 use crate::catalog::SERF_HEALTH;
 
 /// Follows a store, so that the cost of a changed check depends on the number of referenced checks, not of sessions.
@@ -76,7 +77,12 @@ impl Nodes {
     }
 
     /// A node's invalid sessions, each once and with the reason.
-    pub(super) fn invalid_sessions(&self, catalog: &Catalog, name: &str) -> Vec<(SessionId, String)> {
+    pub(super) fn invalid_sessions(
+        &self,
+        catalog: &Catalog,
+        name: &str,
+        liveness: Liveness,
+    ) -> Vec<(SessionId, String)> {
         let Some(on) = self.on.get(name) else { return Vec::new() };
         let Some(node) = catalog.node(name) else {
             return on.all.iter().map(|id| (*id, format!("node {name} was deregistered"))).collect();
@@ -90,7 +96,10 @@ impl Nodes {
         let mut invalid = BTreeMap::new();
         for (check, sessions) in &on.by_check {
             let state = match health.get(&**check) {
+                // This agent has just met the member, and its records are still on their way.
+                None if node.info().is_none() && node.membership() == Some(Health::Passing) => continue,
                 None => "deregistered",
+                Some(_) if check == SERF_HEALTH && liveness != Liveness::Lost => continue,
                 Some(Health::Critical) => "critical",
                 Some(_) => continue,
             };
@@ -99,5 +108,41 @@ impl Nodes {
             }
         }
         invalid.into_iter().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tidings_core::store::Behavior;
+    use tidings_core::{Config, Node, Time};
+
+    use super::*;
+
+    #[test]
+    fn a_check_counts_as_missing_once_the_records_of_its_node_have_arrived() {
+        let mut nodes = Nodes::default();
+        nodes.begin(&Session {
+            id: SessionId::from_bytes([1; 16]),
+            name: String::new(),
+            node: "a".to_owned(),
+            lock_delay: Duration::ZERO,
+            behavior: Behavior::Release,
+            ttl: Duration::ZERO,
+            ttl_text: String::new(),
+            node_checks: vec![SERF_HEALTH.to_owned(), "disk".to_owned()],
+            service_checks: Vec::new(),
+            checks: Vec::new(),
+            create_index: 1,
+            modify_index: 1,
+        });
+        let mut config = Config::lan("a", "127.0.0.1:7946".parse().unwrap());
+        config.registry.enabled = true;
+        let (node, mut catalog) = (Node::new(config, [1; 32], Time::ZERO).unwrap(), Catalog::new(1));
+        for (records, ended) in [(Default::default(), 0), (node.registry(), 1)] {
+            catalog.update(&node.view(), records.records());
+            assert_eq!(nodes.invalid_sessions(&catalog, "a", Liveness::InGrace).len(), ended);
+        }
     }
 }

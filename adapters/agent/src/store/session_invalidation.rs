@@ -9,6 +9,7 @@ use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
 
 use super::StoreBackend;
+use super::crash_grace::{Liveness, liveness};
 use super::indexes::Indexes;
 use crate::catalog::LiveCatalog;
 use crate::catalog::{SERF_HEALTH, Touched};
@@ -16,7 +17,7 @@ use crate::log::Log;
 
 /// How long sessions of unknown nodes survive after start-up or a change of leader, while the agent learns the members.
 const STARTUP_GRACE: Duration = Duration::from_secs(60);
-/// Pause before a failed invalidation is retried.
+/// Pause before a failed or postponed invalidation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// A check's status; `None`: the node has no such check.
@@ -55,6 +56,12 @@ async fn follow(catalog: &LiveCatalog, touched: &Touched, backend: &StoreBackend
     let all_known = tokio::time::sleep(STARTUP_GRACE);
     tokio::pin!(all_known);
     let mut left_over = BTreeSet::new();
+    // The previous leader may have been waiting for these nodes.
+    for node in with_indexes(backend, Indexes::nodes) {
+        if liveness(catalog, &node).await == Liveness::InGrace {
+            left_over.insert(node.into());
+        }
+    }
     let mut is_complete = false;
     loop {
         let again = async {
@@ -80,16 +87,17 @@ async fn follow(catalog: &LiveCatalog, touched: &Touched, backend: &StoreBackend
     }
 }
 
-/// Destroys a node's invalid sessions. Returns whether that succeeded.
+/// Destroys a node's invalid sessions. Returns `false` if the node must be checked again.
 async fn end_on(catalog: &LiveCatalog, backend: &StoreBackend, node: &Text, log: &Log) -> bool {
-    let invalid = with_indexes(backend, |it| it.invalid_sessions(&catalog.catalog(), node));
+    let liveness = liveness(catalog, node).await;
+    let invalid = with_indexes(backend, |it| it.invalid_sessions(&catalog.catalog(), node, liveness));
     for (id, reason) in invalid {
         if backend.destroy_session(id).await.is_err() {
             return false;
         }
         log.info("store", format_args!("Invalidated session {id}: {reason}"));
     }
-    true
+    liveness != Liveness::InGrace
 }
 
 fn with_indexes<T>(backend: &StoreBackend, read: impl FnOnce(&Indexes) -> Vec<T>) -> Vec<T> {

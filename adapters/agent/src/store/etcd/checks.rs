@@ -7,8 +7,9 @@ use tidings_net::etcd::EtcdError;
 
 use super::Etcd;
 use crate::catalog::LiveCatalog;
+use crate::store::crash_grace::{Liveness, liveness};
 
-/// Pause before a failed invalidation is retried.
+/// Pause before a failed or postponed invalidation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Etcd {
@@ -29,7 +30,11 @@ impl Etcd {
                 *all.entry(node).or_default() |= has_changed;
             }
             for (node, has_changed) in all {
-                if let Err(error) = self.end_on(catalog, &node, has_changed).await {
+                let liveness = liveness(catalog, &node).await;
+                if liveness == Liveness::InGrace {
+                    left_over.insert(node.clone(), has_changed);
+                }
+                if let Err(error) = self.end_on(catalog, &node, has_changed, liveness).await {
                     let log = &self.backend.log;
                     log.debug(
                         "store",
@@ -41,11 +46,17 @@ impl Etcd {
         }
     }
 
-    async fn end_on(&self, catalog: &LiveCatalog, node: &str, has_changed: bool) -> Result<(), EtcdError> {
+    async fn end_on(
+        &self,
+        catalog: &LiveCatalog,
+        node: &str,
+        has_changed: bool,
+        liveness: Liveness,
+    ) -> Result<(), EtcdError> {
         let ends = match catalog.catalog() {
             // This agent has never seen the node, but its catalog may be incomplete.
             catalog if !has_changed && catalog.node(node).is_none() => Vec::new(),
-            catalog => self.backend.cache.invalid_sessions(&catalog, &self.backend.node, node),
+            catalog => self.backend.cache.invalid_sessions(&catalog, &self.backend.node, node, liveness),
         };
         let mut done = Ok(());
         for (id, reason) in ends {

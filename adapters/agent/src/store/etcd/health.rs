@@ -20,6 +20,11 @@ pub(crate) enum EtcdHealth {
 }
 
 impl Etcd {
+    /// Whether the agent on this node has a liveness record in etcd.
+    pub(crate) fn is_used_by(&self, node: &str) -> bool {
+        self.backend.cache.has_node(node)
+    }
+
     /// Probes etcd without changing any key. Takes up to 7 s if etcd is unreachable.
     pub(crate) async fn health(&self) -> EtcdHealth {
         // The condition never holds, but etcd checks the quota and the permissions first. Unlike listing alarms, this

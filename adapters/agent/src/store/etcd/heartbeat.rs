@@ -87,6 +87,10 @@ impl Backend {
         self.client.txn(&heartbeat, RetryPolicy::Repeatable).await?;
         while self.client.hedged().keep_alive(lease).await? {
             sleep(HEARTBEAT_INTERVAL).await;
+            // A second agent with this name attaches the record to its own lease, which expires when that agent exits.
+            if self.cache.own_lease().is_some_and(|seen| seen != lease) {
+                self.client.txn(&heartbeat, RetryPolicy::Repeatable).await?;
+            }
         }
         Ok(())
     }
@@ -129,6 +133,9 @@ impl Backend {
                 self.cache.begin(stored.session);
             }
         } else if let Some(node) = self.layout.name(b"n/", &kv.key) {
+            if node == self.node.as_bytes() {
+                self.cache.set_own_lease(kv.lease);
+            }
             self.cache.node(&String::from_utf8_lossy(node), !is_deleted);
             if is_deleted {
                 self.sweep().await?;

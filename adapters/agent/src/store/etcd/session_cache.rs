@@ -8,6 +8,7 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Session, SessionId};
 use tokio::sync::Notify;
 
+use crate::store::crash_grace::Liveness;
 use crate::store::nodes::Nodes;
 use crate::util::mutex::lock;
 
@@ -20,6 +21,8 @@ pub(super) struct SessionCache {
 
 #[derive(Default)]
 struct State {
+    /// The lease of this agent's node record, as the watch last reported it.
+    own_lease: Option<i64>,
     sessions: Nodes,
     /// Nodes whose agents use etcd.
     nodes: BTreeSet<String>,
@@ -92,6 +95,18 @@ impl SessionCache {
         }
     }
 
+    pub(super) fn own_lease(&self) -> Option<i64> {
+        self.with(|state| state.own_lease)
+    }
+
+    pub(super) fn set_own_lease(&self, lease: i64) {
+        self.with(|state| state.own_lease = Some(lease));
+    }
+
+    pub(super) fn has_node(&self, node: &str) -> bool {
+        self.with(|state| state.nodes.contains(node))
+    }
+
     /// A node's sessions that this agent must invalidate, with the reasons. It is responsible for its own node, and for
     /// nodes whose agents do not use etcd.
     pub(super) fn invalid_sessions(
@@ -99,12 +114,13 @@ impl SessionCache {
         catalog: &Catalog,
         own: &str,
         node: &str,
+        liveness: Liveness,
     ) -> Vec<(SessionId, String)> {
         self.with(|state| {
             if node != own && state.nodes.contains(node) {
                 return Vec::new();
             }
-            state.sessions.invalid_sessions(catalog, node)
+            state.sessions.invalid_sessions(catalog, node, liveness)
         })
     }
 }
@@ -133,7 +149,7 @@ mod tests {
         cache.replace(&[session(1, "a"), session(2, "b")], ["a".to_owned(), "b".to_owned()].into());
         cache.begin(session(3, "c"));
         assert_eq!(cache.unchecked().await, ["a", "b", "c"].map(str::to_owned).into());
-        let count = |node: &str| cache.invalid_sessions(&Catalog::new(1), "a", node).len();
+        let count = |node: &str| cache.invalid_sessions(&Catalog::new(1), "a", node, Liveness::Lost).len();
         assert_eq!([count("a"), count("b"), count("c"), count("d")], [1, 0, 1, 0]);
         cache.end(SessionId::from_bytes([1; 16]));
         cache.node("b", false);

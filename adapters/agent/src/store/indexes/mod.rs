@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 
 use self::holders::HolderIndex;
 use self::watchers::Watchers;
+use super::crash_grace::Liveness;
 use super::holders::Holders;
 use super::nodes::Nodes;
 use super::types::{PAGE_BYTES, ReadResult, ReadTarget, page_size};
@@ -68,8 +69,13 @@ impl Indexes {
     }
 
     /// A node's invalid sessions, each with the reason.
-    pub(super) fn invalid_sessions(&self, catalog: &Catalog, node: &str) -> Vec<(SessionId, String)> {
-        self.nodes.invalid_sessions(catalog, node)
+    pub(super) fn invalid_sessions(
+        &self,
+        catalog: &Catalog,
+        node: &str,
+        liveness: Liveness,
+    ) -> Vec<(SessionId, String)> {
+        self.nodes.invalid_sessions(catalog, node, liveness)
     }
 
     pub(super) fn holders(&self) -> Holders {

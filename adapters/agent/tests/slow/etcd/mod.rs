@@ -1,6 +1,7 @@
 //! Keys, sessions and locks in a real etcd.
 
 pub(crate) mod certificates;
+mod duplicate;
 mod ends;
 mod handover;
 mod holders;

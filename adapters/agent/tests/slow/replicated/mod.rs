@@ -1,5 +1,6 @@
 //! The replicated store with real processes. `sim/tests/replicas` covers the replication itself under faults.
 
+mod crashes;
 mod failover;
 mod membership;
 mod outage;
