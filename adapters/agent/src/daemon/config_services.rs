@@ -1,7 +1,7 @@
 //! Reconciles the registry with the services and checks of the configuration files.
 //!
-//! HTTP registrations stay, unless a file defines the same ID. A manifest in the data directory records for later runs
-//! which registrations came from files.
+//! HTTP registrations stay, unless a file defines the same ID. The registry records whether a client or a file made
+//! each registration. Versions up to 0.3.0 did not, so a manifest in the data directory also lists what the files defined.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use tidings_core::registry::check::CheckSpec;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::registry::record::Kind;
 use tidings_core::registry::service::{Service, Text};
 use tidings_core::{CommandError, Config};
 use tidings_tokio::Error;
@@ -41,9 +42,12 @@ struct State {
 }
 
 /// This agent's current registrations.
+#[derive(Default)]
 struct Registered {
     services: BTreeMap<Text, Service>,
     checks: BTreeMap<Text, CheckSpec>,
+    /// The instances and checks that a client has registered last.
+    by_client: BTreeSet<(Kind, Text)>,
 }
 
 impl ConfigServices {
@@ -131,15 +135,20 @@ impl ConfigServices {
     async fn registered(&self) -> Registered {
         self.catalog.refresh();
         let node = self.catalog.node();
-        let checks = node.inspect(|node| node.checks().map(|it| (**it.spec).clone()).collect::<Vec<_>>());
-        let checks = checks.await.unwrap_or_default();
-        let catalog = self.catalog.catalog();
-        let services = catalog.node(&node.config().name).into_iter().flat_map(|node| node.services());
-        let services = services.filter_map(|it| Some((it.id().clone(), it.record().service()?.clone())));
-        Registered {
-            services: services.collect(),
-            checks: checks.into_iter().map(|spec| (spec.id.clone(), spec)).collect(),
-        }
+        let services: BTreeMap<Text, Service> = {
+            let catalog = self.catalog.catalog();
+            let services = catalog.node(&node.config().name).into_iter().flat_map(|node| node.services());
+            services.filter_map(|it| Some((it.id().clone(), it.record().service()?.clone()))).collect()
+        };
+        let registered = node.inspect(|node| {
+            let checks: BTreeMap<_, _> =
+                node.checks().map(|it| (it.spec.id.clone(), (**it.spec).clone())).collect();
+            let ids = services.keys().map(|id| (Kind::Service, id.clone()));
+            let ids = ids.chain(checks.keys().map(|id| (Kind::Check, id.clone())));
+            let by_client = ids.filter(|(kind, id)| node.is_registered_by_client(*kind, id)).collect();
+            Registered { services, checks, by_client }
+        });
+        registered.await.unwrap_or_default()
     }
 
     async fn execute_all(&self, commands: Vec<(String, RegistryCommand)>) -> Result<(), Refused> {
@@ -152,7 +161,9 @@ impl ConfigServices {
             {
                 let node = self.catalog.node().clone();
                 running.spawn(async move {
-                    node.register(command).await.map_err(|error| Refused { what, error })
+                    node.register(RegistryCommand::Configured(command.into()))
+                        .await
+                        .map_err(|error| Refused { what, error })
                 });
             }
             match running.join_next().await {
@@ -171,16 +182,20 @@ impl ConfigServices {
     }
 }
 
-/// Deregistrations for definitions that were removed from the files, unless a client has changed them.
+/// Deregistrations for definitions that were removed from the files, unless a client has registered them too.
 fn obsolete(
     known: &[&Defined],
     desired: &Defined,
     registered: &Registered,
 ) -> Vec<(String, RegistryCommand)> {
     let mut commands = BTreeMap::new();
+    let is_ours = |kind, id: &Text| !registered.by_client.contains(&(kind, id.clone()));
     for known in known {
         for (id, service) in &known.services {
-            if !desired.services.contains_key(id) && registered.services.get(id) == Some(service) {
+            if !desired.services.contains_key(id)
+                && is_ours(Kind::Service, id)
+                && registered.services.get(id) == Some(service)
+            {
                 commands.insert(format!("service \"{id}\""), RegistryCommand::Deregister(id.clone()));
             }
         }
@@ -188,7 +203,10 @@ fn obsolete(
             // The output limit depended on that run's settings.
             let is_it =
                 |it: &CheckSpec| same(&CheckSpec { output_max: check.output_max, ..it.clone() }, check);
-            if !desired.checks.contains_key(id) && registered.checks.get(id).is_some_and(is_it) {
+            if !desired.checks.contains_key(id)
+                && is_ours(Kind::Check, id)
+                && registered.checks.get(id).is_some_and(is_it)
+            {
                 commands.insert(format!("check \"{id}\""), RegistryCommand::DeregisterCheck(id.clone()));
             }
         }
