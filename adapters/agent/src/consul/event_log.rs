@@ -165,10 +165,11 @@ impl EventLog {
     }
 }
 
-/// Derives an event's index from its ID, so that it is the same at every agent.
+/// Derives an event's index from its ID as Consul does. Watchers repeat this calculation to find the last event that they
+/// have seen.
 fn index_of(id: &str) -> u64 {
-    let digits: String = id.chars().filter(char::is_ascii_hexdigit).take(16).collect();
-    u64::from_str_radix(&digits, 16).unwrap_or(0).max(2)
+    let id = u128::from_str_radix(&id.replace('-', ""), 16).unwrap_or(0);
+    ((id >> 64) as u64 ^ id as u64).max(2)
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ pub(crate) async fn wait<F: Future<Output = Response>>(
     api: &ConsulApi,
     watch: Watch,
     mut since: u64,
-    end: Instant,
+    mut end: Instant,
     now: impl Fn() -> F,
 ) -> Response {
     // Subscribe before the first read, so that no change is missed.
@@ -57,6 +57,10 @@ pub(crate) async fn wait<F: Future<Output = Response>>(
         let answer = now().await;
         let index = index_of(&answer).filter(|index| *index <= since && answer.status == StatusCode::OK);
         let Some(index) = index else { return answer };
+        if index < since {
+            // The client's index is from another agent, so it does not show which changes the client has seen.
+            end = end.min(Instant::now() + PAUSE);
+        }
         since = index;
         if !matches!(tokio::time::timeout_at(end, changed.changed()).await, Ok(Ok(()))) {
             return now().await;
