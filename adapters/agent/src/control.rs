@@ -1,7 +1,5 @@
 //! Commands to a running agent's node, used by the servers and at start-up. Each logs the same lines as Serf.
 
-pub(crate) mod join_state;
-
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -10,9 +8,9 @@ use bytes::Bytes;
 use tidings_core::{Command, CommandError, KeyCommand, KeyReport, QueryParams, RemovalReport};
 use tidings_tokio::{Error, Handle, Joined, QueryStream};
 
-use self::join_state::{JoinMethod, JoinState};
 use crate::access::Gate;
 use crate::catalog::LiveCatalog;
+use crate::catalog::join_state::{JoinMethod, JoinState};
 use crate::config::{SeedList, render_tags};
 use crate::log::Log;
 use crate::store::StoreBackend;
@@ -29,7 +27,7 @@ struct Inner {
     node: Handle,
     log: Log,
     gate: Gate,
-    join_state: JoinState,
+    join_state: Arc<JoinState>,
     store: StoreTracker,
     /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
     backend: OnceLock<Weak<StoreBackend>>,
@@ -51,7 +49,7 @@ impl Control {
     ) -> Control {
         let (tags, tags_lock) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
         let gate = Gate::new(&node.config().name, log.clone());
-        let (join_state, store, backend) = (JoinState::default(), StoreTracker::default(), OnceLock::new());
+        let (join_state, store, backend) = (Arc::default(), StoreTracker::default(), OnceLock::new());
         Control(Arc::new(Inner { node, log, gate, join_state, store, backend, tags_file, tags, tags_lock }))
     }
 
@@ -61,7 +59,7 @@ impl Control {
     }
 
     /// Whether the agent has found its cluster.
-    pub(crate) fn join_state(&self) -> &JoinState {
+    pub(crate) fn join_state(&self) -> &Arc<JoinState> {
         &self.0.join_state
     }
 

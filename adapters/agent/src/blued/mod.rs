@@ -116,6 +116,10 @@ struct AppState {
 }
 
 impl Blued {
+    pub(crate) fn catalog(&self) -> &LiveCatalog {
+        &self.0.directory
+    }
+
     /// Apps and routers over a running node, whose RPC listens at `rpc_addr`.
     #[must_use]
     pub fn over(config: RestConfig, directory: LiveCatalog, control: Control, rpc_addr: SocketAddr) -> Blued {

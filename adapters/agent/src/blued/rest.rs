@@ -70,7 +70,11 @@ async fn serve(blued: &Blued, caller: &Caller, call: Call<'_>, body: &[u8]) -> R
         }
         Call::Fetch(part) => {
             let addr = address::from_path(part).ok_or_else(no_address)?;
-            blued.0.directory.synced().await;
+            blued
+                .catalog()
+                .check_ready()
+                .await
+                .map_err(|error| problem(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()))?;
             Ok(fetch(blued, caller, &addr))
         }
     }

@@ -12,6 +12,7 @@ use tidings_tokio::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::join_state::{JoinState, NotJoined, Readiness};
 use crate::util::mutex::lock;
 use crate::util::unix_time;
 
@@ -48,8 +49,10 @@ struct Inner {
     catalog: RwLock<Catalog>,
     /// Blocking queries, by the part that they watch. The value is the catalog's index at its last change.
     waiting: Mutex<HashMap<Watch, watch::Sender<u64>>>,
-    /// Whether look-ups may be served.
+    /// Whether the first sync has ended or timed out.
     settled: watch::Sender<bool>,
+    /// Set for as long as lookups must fail because the agent is not ready.
+    awaited_join: Mutex<Option<Arc<JoinState>>>,
     started: Instant,
     touched: Arc<Touched>,
     touched_services: Arc<Touched>,
@@ -97,6 +100,8 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between checks for the first sync.
 const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Interval between checks for readiness once that sync has timed out.
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl LiveCatalog {
     /// Creates the catalog of a running node. It is up to date only after [`refresh`](Self::refresh), and follows the
@@ -110,6 +115,7 @@ impl LiveCatalog {
             catalog,
             waiting: Mutex::default(),
             settled,
+            awaited_join: Mutex::default(),
             started: Instant::now(),
             touched: Arc::default(),
             touched_services: Arc::default(),
@@ -136,12 +142,45 @@ impl LiveCatalog {
         });
     }
 
-    /// Whether look-ups may be served.
-    pub(crate) fn is_synced(&self) -> bool {
-        *self.0.settled.borrow()
+    /// Makes lookups fail until the agent is ready.
+    pub(crate) fn require_join(&self, state: Arc<JoinState>) {
+        *lock(&self.0.awaited_join) = Some(state);
     }
 
-    /// Waits until look-ups may be served.
+    /// Whether [`check_ready`](Self::check_ready) is known to succeed without waiting.
+    pub(crate) fn is_ready(&self) -> bool {
+        *self.0.settled.borrow() && !self.awaits_join()
+    }
+
+    pub(crate) fn awaits_join(&self) -> bool {
+        lock(&self.0.awaited_join).is_some()
+    }
+
+    /// Must precede every lookup across nodes. It waits for the first sync, so that a quick restart causes no errors.
+    ///
+    /// # Errors
+    /// The agent is still joining or syncing.
+    pub(crate) async fn check_ready(&self) -> Result<(), NotJoined> {
+        self.synced().await;
+        let Some(state) = lock(&self.0.awaited_join).clone() else { return Ok(()) };
+        // Boxed, because it would enlarge the future of every lookup.
+        if Box::pin(state.readiness(self.node())).await != Readiness::Ready {
+            return Err(NotJoined);
+        }
+        self.refresh();
+        *lock(&self.0.awaited_join) = None;
+        Ok(())
+    }
+
+    /// Waits until lookups may be served, however long that takes.
+    pub(crate) async fn ready(&self) {
+        while self.check_ready().await.is_err() {
+            tokio::time::sleep(READY_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits for the first sync, for [`SYNC_TIMEOUT`] at most. This is for the parts that also work on an agent that has not
+    /// joined: the store, registrations and the web UI.
     pub(crate) async fn synced(&self) {
         let _ = self.0.settled.subscribe().wait_for(|settled| *settled).await;
     }

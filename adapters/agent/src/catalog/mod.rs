@@ -4,6 +4,7 @@ pub(crate) mod decode;
 pub(crate) mod definition;
 mod directory;
 mod dns_warnings;
+pub(crate) mod join_state;
 pub(crate) mod json;
 pub(crate) mod registration;
 mod target;
@@ -19,7 +20,7 @@ pub use self::registration::Allowed;
 pub(crate) use self::registration::{
     Registration, RegistrationError, SCRIPTS_OFF, base_action, check_meta, lone_check, own_service, pairs,
 };
-pub(crate) use self::target::NonstandardIpv4;
+pub(crate) use self::target::{NonstandardIpv4, with_default_host};
 
 /// The check that every member has.
 pub(crate) const SERF_HEALTH: &str = "serfHealth";

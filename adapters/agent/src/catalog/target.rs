@@ -53,6 +53,19 @@ impl NonstandardIpv4 {
     }
 }
 
+/// Fills in `localhost` if an address or a URL has a port but no host, as in `:9000`. Go programs write their own
+/// address that way.
+pub(crate) fn with_default_host(target: &str) -> String {
+    let start = target.find("://").filter(|at| !target[..*at].contains('/')).map_or(0, |at| at + 3);
+    let authority = target[start..].split(['/', '?', '#']).next().unwrap_or_default();
+    let host = authority.rfind('@').map_or(0, |at| at + 1);
+    let mut target = target.to_owned();
+    if authority[host..].strip_prefix(':').is_some_and(|port| port.parse::<u16>().is_ok()) {
+        target.insert_str(start + host, "localhost");
+    }
+    target
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

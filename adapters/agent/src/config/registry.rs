@@ -75,6 +75,8 @@ pub struct RegistryConfig {
     pub discard_output: bool,
     /// Configuration files hold services or checks.
     pub defines: bool,
+    /// Serves lookups from an incomplete catalog while the agent cannot join, instead of failing them.
+    pub serve_before_join: bool,
     /// Metadata of this node in the catalog.
     pub node_meta: BTreeMap<String, String>,
 }
@@ -117,6 +119,7 @@ impl RegistryConfig {
             allowed: allowed(settings)?,
             limits: settings.http.limits()?,
             discard_output: settings.discard_check_output,
+            serve_before_join: settings.serve_before_join,
             defines: !settings.definitions.is_empty(),
             node_meta: settings.node_meta.clone(),
         };

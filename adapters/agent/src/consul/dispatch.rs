@@ -248,6 +248,7 @@ async fn serve_remote(
     request: Request,
     datacenter: &str,
 ) -> Result<Response, Response> {
+    api.catalog.check_ready().await?;
     api.federation.settled().await;
     if !api.federation.knows(datacenter) {
         return Err(remote_dc::no_path(api, datacenter));
@@ -301,12 +302,16 @@ async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> R
     let Some(watched) = endpoint.watched else {
         return (endpoint.handler)(api, request).await;
     };
-    api.catalog.synced().await;
     let waiting = match request.params.waiting() {
         Ok(waiting) => waiting,
         Err(message) => return Response::bad(message),
     };
     let watch = watched(&request.argument);
+    if let Err(error) = api.catalog.check_ready().await
+        && !matches!(&watch, Watch::Node(name) if name.eq_ignore_ascii_case(api.name()))
+    {
+        return error.into();
+    }
     let substitute = authorize::substitute(&request.caller, &watch);
     let (is_hidden, watch) = (substitute.is_some(), substitute.unwrap_or(watch));
     request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tidings_core::Status;
 
 use super::api::ConsulApi;
-use crate::control::join_state::Readiness;
+use crate::catalog::join_state::Readiness;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::Response;

@@ -131,6 +131,12 @@ impl BoundParts {
         if self.joins {
             catalog.delay_until_synced();
         }
+        if !registry.serve_before_join && control.join_state().is_join_expected() {
+            catalog.require_join(Arc::clone(control.join_state()));
+            // Otherwise an agent that gets its first lookup while it is leaving would reject it.
+            let catalog = catalog.clone();
+            parts.tasks.spawn(async move { catalog.ready().await });
+        }
         let known_store = registry.data_dir.as_ref().map(|dir| dir.join(tracker::FILE));
         let (store, single) = (parts.store.as_ref(), self.store.single);
         parts.tasks.spawn(control.track_store(catalog.clone(), store, single, known_store));

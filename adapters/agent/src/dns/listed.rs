@@ -109,9 +109,12 @@ pub(super) async fn look_up(
     };
     match timeout_at(*deadline, found).await.unwrap_or(Err(LookupError::Unavailable)) {
         Ok(found) => Ok(found.unwrap_or(Listing::Nothing)),
-        Err(LookupError::Denied(Denied::Guessing) | LookupError::Template(_) | LookupError::Unavailable) => {
-            Err(Rcode::ServFail)
-        }
+        Err(
+            LookupError::Denied(Denied::Guessing)
+            | LookupError::Template(_)
+            | LookupError::NotJoined(_)
+            | LookupError::Unavailable,
+        ) => Err(Rcode::ServFail),
         // Hidden names do not exist.
         Err(LookupError::UnknownQuery | LookupError::Denied(_)) => Ok(Listing::Nothing),
     }

@@ -121,7 +121,7 @@ impl Responder {
         let others = !self.recursors.is_empty();
         let later = |request, known| Response::Later(PendingQuestion { request, transport, client, known });
         match outcome {
-            Outcome::Reply(_) if !self.directory.is_synced() => (later(request, Resolution::Early), None),
+            Outcome::Reply(_) if !self.directory.is_ready() => (later(request, Resolution::Early), None),
             Outcome::Reply(reply) if reply.rcode == Rcode::NxDomain => match self.listed(&request.name) {
                 Some(listed) => (later(request, listed), None),
                 None => (self.ready(&request, transport, reply), None),
@@ -138,6 +138,12 @@ impl Responder {
             }
             Outcome::NotAuthoritative(reply) if others => {
                 (later(request, Resolution::NotAuthoritative(reply)), Some(QueryKind::Others))
+            }
+            // The address of a reverse lookup may belong to a node that this agent does not know yet.
+            Outcome::NotAuthoritative(reply)
+                if reply.rcode == Rcode::NxDomain && !self.directory.is_ready() =>
+            {
+                (later(request, Resolution::Early), None)
             }
             Outcome::NotAuthoritative(reply) => {
                 let counted = (reply.rcode == Rcode::Refused).then_some(QueryKind::Refused);
@@ -275,7 +281,9 @@ impl Responder {
     /// Waits for the catalog's first sync, and queries the recursors. Late results are left out.
     pub(super) async fn finish(&self, mut pending: PendingQuestion) -> Vec<u8> {
         if let Resolution::Early = pending.known {
-            self.directory.synced().await;
+            if self.directory.check_ready().await.is_err() {
+                return self.alone(pending);
+            }
             match self.answered(pending.request, pending.transport, pending.client).0 {
                 Response::Later(later) => pending = later,
                 Response::Ready(answer) => return answer,

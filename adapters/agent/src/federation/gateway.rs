@@ -94,7 +94,10 @@ impl Gateway {
         let mut local_gateways = catalog.watch(Watch::Service(GATEWAY_SERVICE.into()));
         let conditions = ConditionLog::new(self.log.clone(), "wan");
         // Other datacenters must not be answered from an empty catalog.
-        catalog.synced().await;
+        if catalog.check_ready().await.is_err() {
+            federation.settle();
+            catalog.ready().await;
+        }
         let mut policy = GatewayPolicy::new(federation.datacenter(), self.seeds.clone());
         let (mut logged, mut is_joined, began) = (Logged::default(), false, Instant::now());
         let mut ticks = interval(GatewayPolicy::REFRESH_INTERVAL);

@@ -60,7 +60,7 @@ pub(super) async fn follow(
     }
     subscriptions.mark_changed();
     // Until it has joined, the agent would report the instances of other nodes as missing.
-    directory.synced().await;
+    directory.ready().await;
     let touched = directory.touched_services();
     let mut follower =
         Follower { directory, datacenter, subscriptions: Vec::new(), fingerprints: HashMap::new() };

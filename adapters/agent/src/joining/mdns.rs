@@ -18,10 +18,10 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use crate::catalog::join_state::JoinMethod;
 use crate::config::SeedList;
 use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
-use crate::control::join_state::JoinMethod;
 use crate::dns::multicast::{Announced, Cluster, PORT};
 use crate::os;
 use crate::util::errors::reason;

@@ -64,6 +64,7 @@ impl Lookups {
         options: Options<'_>,
     ) -> Result<Execution, LookupError> {
         caller.check(Need::Sees(&[Resource::Service, Resource::Node]), "")?;
+        self.catalog.check_ready().await?;
         let PreparedQuery { service: mut criteria, dns, .. } = self.resolve_query(name)?;
         criteria.only_passing |= options.only_passing;
         let near = options.near.unwrap_or(if options.is_unshuffled { "" } else { &criteria.near });

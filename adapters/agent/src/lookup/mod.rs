@@ -32,6 +32,7 @@ use self::external_coordinates::ExternalCoordinates;
 use self::queries::Queries;
 use crate::access::{Caller, Denied, Gate, Resource};
 use crate::catalog::LiveCatalog;
+use crate::catalog::join_state::NotJoined;
 use crate::federation::Federation;
 
 /// Everything that lookups read.
@@ -48,6 +49,8 @@ pub(crate) struct Lookups {
 pub(crate) enum LookupError {
     #[error(transparent)]
     Denied(#[from] Denied),
+    #[error(transparent)]
+    NotJoined(#[from] NotJoined),
     #[error("Query not found")]
     UnknownQuery,
     /// The query is a template that cannot be rendered.

@@ -65,6 +65,11 @@ pub(super) async fn list(operator: Operator, _: Nothing) -> Result<AppList, Oper
 }
 
 pub(super) async fn routers(operator: Operator, _: Nothing) -> Result<RouterList, OperationError> {
+    blued(&operator)?
+        .catalog()
+        .check_ready()
+        .await
+        .map_err(|error| OperationError::Failed(error.to_string()))?;
     let routers = visible_routers(blued(&operator)?, &operator.caller);
     Ok(RouterList { routers: routers.into_iter().map(RouterJson::from).collect() })
 }

@@ -12,10 +12,10 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
+use crate::catalog::join_state::JoinMethod;
 use crate::config::{
     FlagError, Flags, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
 };
-use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
 use crate::daemon::main_loop::{MainLoop, Outputs};

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::written::EncodedJson;
 use crate::access::Denied;
+use crate::catalog::join_state::NotJoined;
 use crate::catalog::{RegistrationError, SCRIPTS_OFF};
 use crate::log::Line;
 
@@ -62,6 +63,12 @@ pub(crate) enum Body {
         lines: mpsc::Receiver<Line>,
         json: bool,
     },
+}
+
+impl From<NotJoined> for Response {
+    fn from(error: NotJoined) -> Response {
+        Response::refused(error.to_string())
+    }
 }
 
 impl Response {

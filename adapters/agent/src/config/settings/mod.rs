@@ -104,6 +104,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "retry_max_attempts" => Int(retry_max_attempts),
             "Maximum number of -retry-join retries before the agent gives up and exits; unlimited by \
              default", flag("retry-max", "n");
+        "serve_before_join" => Bool(serve_before_join),
+            "Serve lookups from this agent's own services while it cannot join its cluster, instead of failing them",
+            flag("serve-before-join", "");
         "snapshot_path" => Text(snapshot_path),
             "File that records known members, so the agent can rejoin after a restart", flag("snapshot", "file");
         "rejoin_after_leave" => Bool(rejoin_after_leave),

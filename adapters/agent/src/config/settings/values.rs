@@ -62,6 +62,8 @@ pub struct Settings {
     pub retry_interval: Duration,
     /// Retries after which the agent exits; 0: no limit.
     pub retry_max_attempts: i64,
+    /// Serves lookups from an incomplete catalog while the agent cannot join, instead of failing them.
+    pub serve_before_join: bool,
     /// Does not compress gossip.
     pub disable_compression: bool,
     /// `false` in a file does the same.

@@ -113,6 +113,7 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Arc<[(String, Coor
 
 /// The coordinates; a blocking query waits until they change.
 async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Arc<[(String, Coordinate)]>), Response> {
+    api.catalog.check_ready().await?;
     let waiting = params.waiting().map_err(Response::bad)?;
     let mut max_age = Duration::ZERO;
     let known = waiting.and_then(|waiting| Some((waiting.index()?, waiting.end())));

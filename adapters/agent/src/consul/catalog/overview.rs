@@ -43,7 +43,9 @@ impl Summary<'_> {
 }
 
 pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Response {
-    api.catalog.synced().await;
+    if let Err(error) = api.catalog.check_ready().await {
+        return error.into();
+    }
     let catalog = api.catalog.catalog();
     let mut all = BTreeMap::new();
     let is_shown = |name: &str| is_shown(name) && request.caller.sees(Resource::Service, name);

@@ -43,7 +43,9 @@ impl From<LookupError> for Response {
         match error {
             LookupError::Denied(denied) => denied.into(),
             LookupError::UnknownQuery => Response::error(StatusCode::NOT_FOUND, error.to_string()),
-            LookupError::Template(_) | LookupError::Unavailable => Response::refused(error.to_string()),
+            LookupError::Template(_) | LookupError::NotJoined(_) | LookupError::Unavailable => {
+                Response::refused(error.to_string())
+            }
         }
     }
 }

@@ -62,7 +62,8 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     let store = if has_registry { api.serving_backend() } else { api.store_backend.as_deref() };
     let mut refused = if store.is_some() { authorize_keys(caller, &mut keys) } else { Vec::new() };
     if has_registry {
-        api.catalog.synced().await;
+        // A transaction that only reads is a lookup.
+        api.catalog.check_ready().await.or_else(|error| if writes { Ok(()) } else { Err(error) })?;
         registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
         refused.append(&mut txn_registry::authorize(api, caller, &mut registry));
     }

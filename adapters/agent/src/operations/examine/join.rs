@@ -3,8 +3,8 @@
 use tidings_core::JoinFailure;
 
 use super::finding::{Finding, abridged};
+use crate::catalog::join_state::{Attempt, JoinMethod};
 use crate::control::Control;
-use crate::control::join_state::{Attempt, JoinMethod};
 
 /// Consul's default ports for gossip in a datacenter and for its servers' RPC.
 const CONSUL_PORTS: [&str; 2] = [":8301", ":8300"];

@@ -9,7 +9,10 @@ const GROUPS: &[(&str, &str)] = &[
     ("Node metadata", "tag tags-file node-meta role"),
     ("Gossip", "bind advertise iface cluster-name profile protocol broadcast-timeout disable-compression"),
     ("Gossip encryption", "encrypt keyring-file"),
-    ("Joining a cluster", "join retry-join retry-interval retry-max snapshot rejoin replay"),
+    (
+        "Joining a cluster",
+        "join retry-join retry-interval retry-max snapshot rejoin replay serve-before-join",
+    ),
     ("Auto-discovery with mDNS", "discover mdns-iface mdns-disable-ipv4 mdns-disable-ipv6"),
     (
         "HTTP API, web UI and RPC",

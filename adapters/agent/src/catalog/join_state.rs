@@ -1,4 +1,4 @@
-//! Tracks whether this agent has found its cluster, for the readiness endpoint and for `doctor`.
+//! Tracks whether this agent has found its cluster, for lookups, the readiness endpoint and for `doctor`.
 //!
 //! An agent that is alone may be a cluster of one, or a host that cannot join. Only its join attempts tell the two apart.
 
@@ -46,6 +46,14 @@ pub(crate) enum Readiness {
     Leaving,
 }
 
+/// The error for a lookup whose result would lack the other nodes.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error(
+    "This agent has not joined its cluster and received the catalog yet. Run `tidings doctor` \
+     to see why. To serve lookups from this agent's own services in the meantime, set serve_before_join = true"
+)]
+pub(crate) struct NotJoined;
+
 #[derive(Default)]
 pub(crate) struct JoinState(Mutex<State>);
 
@@ -74,6 +82,11 @@ impl JoinState {
         // During a retry, the errors of the last attempt are more useful than "no result yet".
         let pending = Attempt::Pending(addresses.into_iter().take(ADDRESSES_MAX).collect());
         state.attempts.entry(method).or_insert((pending, Instant::now()));
+    }
+
+    /// Whether any join has begun that has not succeeded.
+    pub(crate) fn is_join_expected(&self) -> bool {
+        !lock(&self.0).attempts.is_empty()
     }
 
     /// Records the result of a join.
