@@ -8,12 +8,15 @@ pub use crate::consul::fuzz::query as http_query;
 pub use crate::dns::fuzz::question as dns;
 pub use crate::store::backup::archive::fuzz as backup;
 pub use crate::store::forward::frames::fuzz as store_channel;
+use crate::util::masked_url::MaskedUrl;
 use crate::{blued, config, consul, joining};
 
 /// Fuzzes a configuration file. The same bytes also serve as the output of a seed command.
 pub fn configuration(bytes: &[u8]) {
     config::fuzz::configuration(bytes);
-    drop(joining::lookup::parse_output(&String::from_utf8_lossy(bytes), 7946));
+    let text = String::from_utf8_lossy(bytes);
+    drop((MaskedUrl::new(&text).to_string(), MaskedUrl::all_in(&text)));
+    drop(joining::lookup::parse_output(&text, 7946));
 }
 
 /// Fuzzes a request body. The low three bits of the first byte select the endpoint.

@@ -20,6 +20,8 @@ use url::{ParseError, Position, Url};
 use super::exchange::{ProbeResponse, exchange};
 use super::outcome::Outcome;
 use crate::catalog::NonstandardIpv4;
+use crate::catalog::with_default_host;
+use crate::util::masked_url::MaskedUrl;
 
 const REDIRECTS_MAX: usize = 10;
 
@@ -40,7 +42,7 @@ pub(super) struct Request<'a> {
 pub(super) async fn probe(request: &Request<'_>, timeout: Duration, output_max: usize) -> Outcome {
     let method = method(request.method);
     // Every member can read a check's output.
-    let url = without_password(request.url);
+    let url = MaskedUrl::new(request.url).to_string();
     let failed = |what: &str| {
         // Go capitalises only the method's first letter here.
         let (first, rest) = method.split_at(method.chars().next().map_or(0, char::len_utf8));
@@ -69,19 +71,6 @@ fn method(given: &str) -> String {
         "" => "GET".to_owned(),
         "GET" | "HEAD" | "POST" | "PUT" | "DELETE" | "OPTIONS" | "PATCH" => upper,
         _ => given.trim().to_owned(),
-    }
-}
-
-/// Masks the password of a URL.
-pub(crate) fn without_password(text: &str) -> String {
-    match parse(text) {
-        Ok(mut url) if url.password().is_some() => match url.set_password(Some("***")) {
-            Ok(()) => url.into(),
-            Err(()) => String::new(),
-        },
-        // An invalid URL may still contain a password.
-        Err(_) if text.contains('@') => format!("...@{}", text.rsplit('@').next().unwrap_or_default()),
-        _ => text.to_owned(),
     }
 }
 
@@ -137,7 +126,7 @@ fn require_unambiguous(url: &str) -> Result<(), String> {
 
 /// Parses an HTTP or HTTPS URL. The scheme is optional, as in `localhost:8000/health`.
 pub(crate) fn parse(text: &str) -> Result<Url, String> {
-    let text = &*unbracketed(text.trim());
+    let text = &*with_default_host(&unbracketed(text.trim()));
     let scheme = text.split(':').next().unwrap_or_default();
     let has_scheme =
         text.contains("://") || ["http", "https"].iter().any(|it| scheme.eq_ignore_ascii_case(it));

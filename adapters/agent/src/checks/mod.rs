@@ -23,9 +23,11 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use self::outcome::Outcome;
-use crate::catalog::{LiveCatalog, base_action};
+use crate::catalog::join_state::NotJoined;
+use crate::catalog::{LiveCatalog, base_action, with_default_host};
 use crate::config::AgentConfig;
 use crate::control::Control;
+use crate::util::masked_url::MaskedUrl;
 
 /// Capacity of the probe queue; further probes fail.
 const PROBES: usize = 4096;
@@ -107,6 +109,11 @@ fn trust(skip_verify: bool, server_name: &str) -> Trust<'_> {
     }
 }
 
+/// The `HOST:PORT` to probe. A URL in its place fails anyway, and its secrets must not reach the resolver or the output.
+fn endpoint(address: &str) -> String {
+    MaskedUrl::new(&with_default_host(address)).to_string()
+}
+
 async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &LiveCatalog) -> Outcome {
     // The node applies the warning threshold.
     let action = if let Action::WarnFirst { action, .. } = action { &**action } else { action };
@@ -122,17 +129,30 @@ async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &L
             let request = http::Request { url, method, header, body, trust, server_name: name, redirects };
             http::probe(&request, timeout, spec.output_max).await
         }
-        Action::Tcp { address } => tcp::probe(address, timeout).await,
+        Action::Tcp { address } => tcp::probe(&endpoint(address), timeout).await,
         Action::TcpTls { address, tls_server_name, tls_skip_verify } => {
-            tcp::probe_tls(address, trust(*tls_skip_verify, tls_server_name), tls_server_name, timeout).await
+            tcp::probe_tls(
+                &endpoint(address),
+                trust(*tls_skip_verify, tls_server_name),
+                tls_server_name,
+                timeout,
+            )
+            .await
         }
-        Action::Udp { address } => udp::probe(address, timeout).await,
+        Action::Udp { address } => udp::probe(&endpoint(address), timeout).await,
         Action::Grpc { target, tls, tls_skip_verify } => {
-            grpc::probe(target, tls.then(|| trust(*tls_skip_verify, name)), name, timeout).await
+            grpc::probe(&endpoint(target), tls.then(|| trust(*tls_skip_verify, name)), name, timeout).await
         }
         Action::Script { args } => script::probe(args, timeout, spec.output_max).await,
         Action::Alias { node, service } => {
             let own = catalog.node().config().name.clone();
+            // A restored check is probed right away, when the agent may not know the other node yet.
+            if !node.is_empty()
+                && *node != own
+                && tokio::time::timeout(timeout, catalog.ready()).await.is_err()
+            {
+                return Outcome::critical(NotJoined.to_string());
+            }
             alias::probe(&catalog.catalog(), &own, &spec.id, node, service)
         }
         other => {

@@ -8,6 +8,7 @@ use super::format::Format;
 use super::terminal::{Failure, Terminal, no_words};
 use crate::handlers::{Report, read};
 use crate::operations::handlers::HandlerList;
+use crate::util::masked_url::MaskedUrl;
 use crate::util::quote::{EscapedText, Quoted};
 
 #[derive(Debug, Parser)]
@@ -98,7 +99,10 @@ pub(crate) async fn remove(flags: RemoveFlags, terminal: &mut Terminal<'_>) -> R
     let handler = named(&flags.words)?;
     let removed = call(&flags.rpc, terminal, "remove-handler", handler).await?.handlers;
     if removed.is_empty() {
-        return Err(Failure::Nothing(format!("No handler matches {}", Quoted(&flags.words[0]))));
+        return Err(Failure::Nothing(format!(
+            "No handler matches {}",
+            Quoted(&MaskedUrl::all_in(&flags.words[0]))
+        )));
     }
     for report in removed {
         terminal.line(format_args!("Handler removed: {}", spec(&report)))?;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 use super::webhook::WebhookUrl;
+use crate::util::masked_url::MaskedUrl;
 use crate::util::{duration, text};
 
 /// Keys of a handler that is written as an object.
@@ -58,12 +59,29 @@ impl Action {
         WebhookUrl::parse(url).map(Action::Http)
     }
 
-    /// Its key in an object, and its value as it may be shown: without a password.
+    /// Its key in an object, and its value as it may be shown: without the secrets in URLs.
     fn shown(&self) -> (&'static str, String) {
         match self {
-            Action::Script(script) => ("script", script.clone()),
+            Action::Script(script) => ("script", MaskedUrl::all_in(script)),
             Action::Http(url) => ("http", url.shown()),
             Action::Socket(path) => ("socket", path.display().to_string()),
+        }
+    }
+
+    /// Its value in an object, including any secrets.
+    fn value(&self) -> String {
+        match self {
+            Action::Script(script) => script.clone(),
+            Action::Http(url) => url.text(),
+            Action::Socket(path) => path.display().to_string(),
+        }
+    }
+
+    /// Whether `other` names this target in full. A webhook's password may differ.
+    pub(super) fn is_same_as(&self, other: &Action) -> bool {
+        match (self, other) {
+            (Action::Http(ours), Action::Http(theirs)) => ours.has_same_target(theirs),
+            _ => self == other,
         }
     }
 
@@ -80,7 +98,7 @@ impl Action {
 }
 
 impl fmt::Display for Action {
-    /// The flag syntax, without a password.
+    /// The flag syntax, without the secrets in URLs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (key, value) = self.shown();
         f.write_str(if key == "socket" { "unix:" } else { "" })?;
@@ -155,7 +173,7 @@ impl HandlerSpec {
         bounds.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
     }
 
-    /// The object form for display, without a password.
+    /// The object form for display, without the secrets in URLs.
     pub(crate) fn shown(&self) -> Map<String, Value> {
         let (key, value) = self.action.shown();
         let mut object = self.bounds();
@@ -166,17 +184,15 @@ impl HandlerSpec {
     /// The object form, which parses back to this handler.
     pub(crate) fn object(&self) -> Map<String, Value> {
         let mut object = self.shown();
-        if let Action::Http(url) = &self.action {
-            object.insert("http".to_owned(), url.text().into());
-        }
+        object.insert(self.action.shown().0.to_owned(), self.action.value().into());
         object
     }
 
     /// The shortest text that parses back to this handler; for a plain script, the script itself.
     pub(super) fn text(&self) -> String {
         let plain = match &self.action {
-            Action::Http(url) => url.text(),
-            action => action.to_string(),
+            Action::Socket(_) => self.action.to_string(),
+            action => action.value(),
         };
         if HandlerSpec::parse(&plain).as_ref() == Ok(self) {
             plain
@@ -187,8 +203,9 @@ impl HandlerSpec {
 
     /// Whether `other` selects this handler. Limits are compared only if it sets any.
     pub(super) fn is_meant_by(&self, other: &HandlerSpec) -> bool {
-        // Clients may send back the displayed form, which has no password.
-        let same = self.action == other.action || self.action.shown() == other.action.shown();
+        // Clients may send back the displayed form.
+        let same = self.action.is_same_as(&other.action)
+            || self.action.shown() == (other.action.shown().0, other.action.value());
         same && (other.bounds().is_empty() || self.bounds() == other.bounds())
     }
 }
@@ -224,7 +241,9 @@ fn is_object(text: &str) -> bool {
 
 /// Whether a text is a URL or socket address. A shell would take it for a program in a directory `http:`.
 fn is_address(text: &str) -> bool {
-    let begins = ["http://", "https://", "unix:"].iter().any(|scheme| text.starts_with(scheme));
+    let is_scheme =
+        |it: &str| it == "unix" || it.eq_ignore_ascii_case("http") || it.eq_ignore_ascii_case("https");
+    let begins = text.split_once(':').is_some_and(|(scheme, _)| is_scheme(scheme));
     begins && !text.contains(char::is_whitespace)
 }
 
@@ -242,7 +261,9 @@ impl Fields {
         match self.take(key) {
             None => Ok(None),
             Some(Value::String(given)) => Ok(Some(text::trimmed(&given).to_owned())),
-            Some(other) => Err(format!("'{key}' is {other}, but must be a string")),
+            Some(other) => {
+                Err(format!("'{key}' is {}, but must be a string", MaskedUrl::all_in(&other.to_string())))
+            }
         }
     }
 
@@ -345,7 +366,8 @@ mod tests {
     #[test]
     fn passwords_are_not_shown_and_what_is_shown_names_the_handler() {
         let (_, plan) = read("http://u:secret@h/x").unwrap();
-        assert_eq!(plan.action.to_string(), "http://u:***@h/x");
+        assert_eq!(plan.action.to_string(), "http://u:***@h/***");
+        assert!(plan.is_meant_by(&HandlerSpec::parse("http://u:***@h/***").unwrap()));
         assert!(plan.is_meant_by(&HandlerSpec::parse("http://u:***@h/x").unwrap()));
         assert!(!plan.is_meant_by(&HandlerSpec::parse("http://u:***@h/y").unwrap()));
         let slow = HandlerSpec::parse(r#"{"script": "a", "timeout": "5s"}"#).unwrap();

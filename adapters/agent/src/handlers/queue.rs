@@ -21,6 +21,7 @@ use super::socket::Socket;
 use super::webhook::Webhook;
 use crate::log::Log;
 use crate::util::duration;
+use crate::util::masked_url::MaskedUrl;
 use crate::util::mutex::lock;
 use crate::util::quote::EscapedText;
 
@@ -271,7 +272,7 @@ impl Queue {
             );
         }
         let (kind, word) = (kind.to_ascii_lowercase(), input::event_word(trigger));
-        let text = String::from_utf8_lossy(&output.bytes);
+        let text = MaskedUrl::all_in(&String::from_utf8_lossy(&output.bytes));
         let text = EscapedText(text.trim_end());
         let Some(failure) = &outcome.failure else {
             return log.debug("agent", format_args!("Event '{word}' {kind} output: {text}"));

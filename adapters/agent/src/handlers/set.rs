@@ -232,7 +232,7 @@ impl Handlers {
     /// ones.
     ///
     /// # Errors
-    /// The filter is invalid.
+    /// The filter is invalid, or `plan` is the masked form of several different handlers.
     pub(crate) fn remove(&self, filter: Option<&str>, plan: &HandlerSpec) -> Result<Vec<Report>, String> {
         let filters = filter.map(|filter| EventScript::list(filter, plan)).transpose()?;
         let is_meant = |entry: &EventScript| {
@@ -243,6 +243,12 @@ impl Handlers {
         let mut state = lock(&self.state);
         let meant = state.configured.iter().chain(&state.added).filter(|entry| is_meant(entry));
         let plans: Vec<HandlerSpec> = meant.map(EventScript::plan).collect();
+        if plans.iter().any(|it| !it.action.is_same_as(&plans[0].action)) {
+            return Err(format!(
+                "several handlers are listed as '{}'; give the full URL of the one to remove",
+                plan.action
+            ));
+        }
         let mut removed: Vec<Report> = state
             .listed
             .iter()

@@ -11,6 +11,7 @@ use url::{Position, Url};
 use super::outcome::Outcome;
 use crate::catalog::NonstandardIpv4;
 use crate::checks::http as web;
+use crate::util::masked_url::MaskedUrl;
 use crate::util::output::OutputTail;
 
 /// A webhook's URL, which remembers a nonstandard IPv4 address as it was written.
@@ -34,13 +35,15 @@ impl WebhookUrl {
         format!("{}{host}{}", &self.url[..Position::BeforeHost], &self.url[Position::AfterHost..])
     }
 
-    /// The text with the password masked.
     pub(super) fn shown(&self) -> String {
-        let mut masked = self.clone();
-        if masked.url.password().is_some() && masked.url.set_password(Some("***")).is_err() {
-            return String::new();
-        }
-        masked.text()
+        MaskedUrl::without_path(&self.text()).to_string()
+    }
+
+    /// Whether two URLs are equal apart from their passwords.
+    pub(super) fn has_same_target(&self, other: &WebhookUrl) -> bool {
+        let (ours, theirs) = (&self.url, &other.url);
+        ours[..Position::AfterUsername] == theirs[..Position::AfterUsername]
+            && ours[Position::BeforeHost..] == theirs[Position::BeforeHost..]
     }
 }
 

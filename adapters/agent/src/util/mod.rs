@@ -11,6 +11,7 @@ pub(crate) mod go;
 pub(crate) mod help_text;
 pub(crate) mod hostname;
 pub(crate) mod listen;
+pub(crate) mod masked_url;
 pub(crate) mod mutex;
 pub(crate) mod output;
 pub mod quote;

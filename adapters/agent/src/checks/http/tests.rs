@@ -192,19 +192,6 @@ fn redirects_lead_where_browsers_go() {
     assert_eq!(redirected(&from, b"mailto:a@b").unwrap_err(), "unsupported protocol scheme \"mailto\"");
 }
 
-#[test]
-fn passwords_are_not_shown() {
-    for (url, shown) in [
-        ("http://u:p@h/?a=b", "http://u:***@h/?a=b"),
-        ("http:\\\\u:p@h/", "http://u:***@h/"),
-        ("u:p@h/x", "http://u:***@h/x"),
-        ("http://u:p@h:99999/", "...@h:99999/"),
-        ("http://h/a@b", "http://h/a@b"),
-    ] {
-        assert_eq!(without_password(url), shown);
-    }
-}
-
 #[tokio::test]
 async fn a_redirect_that_is_not_followed_counts_itself() {
     let url = format!("http://{}/to", server().await);

@@ -15,6 +15,7 @@ use tidings_net::tls::Security;
 use super::token_file;
 use crate::cli::terminal::{Failure, Terminal};
 use crate::util::errors::reason;
+use crate::util::masked_url::MaskedUrl;
 use crate::util::{go, text};
 
 /// The default port of the HTTP API.
@@ -76,6 +77,8 @@ impl Server {
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("http") => (false, addr),
             _ => (by_default == Some(true), addr),
         };
+        // An address with secrets is rejected before it is used, so only messages need it.
+        let addr = MaskedUrl::new(addr).to_string();
         Server { addr: with_port(addr.trim_end_matches('/')), uses_tls, is_plain_on_purpose }
     }
 
@@ -108,6 +111,13 @@ impl CommonOptions {
         response_max: usize,
         terminal: &Terminal<'_>,
     ) -> Result<Client, Failure> {
+        if socket_path(&server.addr).is_none() && server.addr.contains(['@', '?', '#']) {
+            return Err(Failure::Line(format!(
+                "Error: the agent's address, {}, must not contain credentials or a query. To authenticate, use \
+                 -token-file or $TIDINGS_HTTP_TOKEN",
+                server.url()
+            )));
+        }
         let of_environment = |name| terminal.variable(&[name]).map(PathBuf::from);
         let (own_ca, token) = (
             self.http_ca_file.clone().or_else(|| of_environment("TIDINGS_HTTP_CA_FILE")),

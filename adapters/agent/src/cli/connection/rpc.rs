@@ -1,18 +1,21 @@
 //! The flags of the commands that operate an agent, and their choice between Serf's RPC and the control API.
 
 use std::io::Write as _;
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 use std::sync::Once;
 
 use clap::Args;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tidings_client::Error;
+use tidings_client::{Error, socket_path};
 
 use super::client::Client;
 use super::control::{ControlApi, OpenError};
 use super::options::{self, CommonOptions, RESPONSE_MAX, Server, remote_host};
 use super::{connect_hint, token_file};
 use crate::cli::terminal::{Context as _, Failure, Terminal};
+use crate::util::hostname::hostname;
+use crate::util::masked_url::MaskedUrl;
 
 const DEFAULT_ADDR: &str = "127.0.0.1:7373";
 /// An HTTP API on this host with one of these ports is taken to belong to the agent at [`DEFAULT_ADDR`].
@@ -97,10 +100,50 @@ impl RpcFlags {
         }
     }
 
+    /// For `leave`. Depending on the version and on whether this host runs an agent, other commands go either to the host in
+    /// the HTTP variable or to this one, so a script may mean either.
+    ///
+    /// # Errors
+    /// The variable names another host, and nothing else selects an agent.
+    pub(crate) fn require_unambiguous_agent(&self, terminal: &Terminal<'_>) -> Result<(), Failure> {
+        let is_chosen = self.common.http_addr.is_some() || self.named_rpc_addr(terminal).is_some();
+        let Some(server) = Server::of_environment(terminal).filter(|_| !is_chosen) else { return Ok(()) };
+        let resolves_to_this_host = || {
+            server
+                .addr
+                .to_socket_addrs()
+                .is_ok_and(|mut all| all.all(|it| other_host(&it.to_string()).is_none()))
+        };
+        if other_host(&server.addr).is_none() || resolves_to_this_host() {
+            return Ok(());
+        }
+        Err(Failure::Line(format!(
+            "Error: $TIDINGS_HTTP_ADDR or $CONSUL_HTTP_ADDR names another host, so it is unclear which agent should \
+             leave. No agent was stopped. Pass -http-addr={} to stop that agent, or -rpc-addr={DEFAULT_ADDR} to stop \
+             the one on this host",
+            server.url()
+        )))
+    }
+
+    fn named_rpc_addr(&self, terminal: &Terminal<'_>) -> Option<String> {
+        self.rpc_addr.clone().or_else(|| terminal.variable(&ADDR_VARIABLES))
+    }
+
     /// Connects to the agent.
     pub(crate) async fn connect(&self, terminal: &Terminal<'_>) -> Result<Client, Failure> {
         let interface = self.interface(terminal)?;
         if interface == Interface::Rpc {
+            let addr = self.effective_rpc_addr(terminal);
+            let is_elsewhere = |http: &Server| match other_host(&http.addr) {
+                None => remote_host(&addr).and(other_host(&addr)).is_some(),
+                host => host != other_host(&addr),
+            };
+            if let Some(server) = Server::of_environment(terminal).filter(is_elsewhere) {
+                warn_once(format_args!(
+                    "this command uses RPC at {addr}, and not {} from $TIDINGS_HTTP_ADDR or $CONSUL_HTTP_ADDR",
+                    server.url()
+                ));
+            }
             return self.connect_rpc(self.key(terminal)?, terminal).await;
         }
         let server = self.common.server(terminal);
@@ -112,7 +155,7 @@ impl RpcFlags {
         let may_be_second_agent =
             is_local && !DEFAULT_HTTP_PORTS.iter().any(|port| server.addr.ends_with(port));
         if prefers_rpc && !may_be_second_agent && is_listening(DEFAULT_ADDR).await {
-            if !is_this_host(&server.addr) {
+            if other_host(&server.addr).is_some() {
                 warn_of_fallback(format_args!(
                     "this host has its own agent, so this command does not use {url}"
                 ));
@@ -140,9 +183,17 @@ impl RpcFlags {
         Err(Failure::Hinted(message, hint))
     }
 
+    fn effective_rpc_addr(&self, terminal: &Terminal<'_>) -> String {
+        match self.named_rpc_addr(terminal) {
+            Some(addr) if socket_path(&addr).is_some() => addr,
+            // A URL fails anyway, and the error quotes it.
+            Some(addr) => MaskedUrl::new(&addr).to_string(),
+            None => DEFAULT_ADDR.to_owned(),
+        }
+    }
+
     async fn connect_rpc(&self, key: Option<String>, terminal: &Terminal<'_>) -> Result<Client, Failure> {
-        let addr = self.rpc_addr.clone().or_else(|| terminal.variable(&ADDR_VARIABLES));
-        let addr = addr.unwrap_or_else(|| DEFAULT_ADDR.to_owned());
+        let addr = self.effective_rpc_addr(terminal);
         // An agent without ACLs accepts no token, although the environment has one for HTTP.
         let (key, is_optional) = match key {
             Some(key) => (Some(key), self.is_configured),
@@ -168,17 +219,31 @@ fn is_this_host(addr: &str) -> bool {
     remote_host(addr).is_none_or(|host| host.parse().is_ok_and(is_own))
 }
 
+/// The host of an address, unless it is this one. Further loopback addresses count as other hosts, because they serve to
+/// run several agents on one machine.
+fn other_host(addr: &str) -> Option<String> {
+    match addr.parse() {
+        Ok(SocketAddr::V4(addr)) if addr.ip().is_loopback() && *addr.ip() != Ipv4Addr::LOCALHOST => {
+            Some(addr.ip().to_string())
+        }
+        _ => remote_host(addr).filter(|host| !is_this_host(addr) && !hostname().eq_ignore_ascii_case(host)),
+    }
+}
+
 async fn is_listening(addr: &str) -> bool {
     tokio::net::TcpStream::connect(addr).await.is_ok()
 }
 
 fn warn_of_fallback(reason: std::fmt::Arguments<'_>) {
-    // Some commands connect several times.
-    static WARNED: Once = Once::new();
-    let warning = format!(
+    warn_once(format_args!(
         "{reason}. Using RPC at {DEFAULT_ADDR} instead. To choose an agent explicitly, pass -http-addr or set \
          $TIDINGS_RPC_ADDR"
-    );
+    ));
+}
+
+fn warn_once(warning: std::fmt::Arguments<'_>) {
+    // Some commands connect several times.
+    static WARNED: Once = Once::new();
     WARNED.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}"));
 }
 

@@ -24,6 +24,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
                       NAME`";
         return Err(Failure::Line(format!("Error: Unexpected argument {}: {advice}", Quoted(name))));
     }
+    flags.rpc.require_unambiguous_agent(terminal)?;
     let client = flags.rpc.connect(terminal).await?;
     client.leave().await.context("Error leaving")?;
     terminal.line("Graceful leave complete")?;
