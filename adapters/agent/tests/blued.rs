@@ -547,12 +547,16 @@ async fn routers_are_taken_over_from_the_command_line() {
     listed[0].service = "w.c".into();
     listed[0].addrs[0].node = "old".into();
     client.update_routers(listed).await.unwrap();
-    let sent = format!("Successfully sync router table from {bravo}\n");
+    let unknown = "Warning: ignoring \"nobody\": `tidings members` lists no such node\n";
+    let sent = format!("{unknown}Successfully sync router table from {bravo}\n");
     assert_eq!(run(&["sync", "nobody", "bravo"], alpha).await, (Some(0), sent));
     let text = "w.c  old    a\nx.c  alpha  a\n";
     assert_eq!(run(&["routers", "-format=text"], alpha).await, (Some(0), text.into()));
 
-    assert_eq!(run(&["sync", "nobody"], alpha).await, (Some(0), "No router table is sync\n".into()));
+    assert_eq!(
+        run(&["sync", "nobody"], alpha).await,
+        (Some(0), format!("{unknown}No router table is sync\n"))
+    );
     let (status, sent) = run(&["sync"], alpha).await;
     assert_eq!(status, Some(1));
     assert!(

@@ -44,6 +44,9 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # Pods use the agent on their own node, so it must also run on tainted nodes.
+      tolerations:
+        - operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65534

@@ -21,12 +21,15 @@ pub(crate) enum Unsupported {
     /// A `Kind` that means nothing to Consul either. Some programs use the field as a label.
     #[error("Kind {} is not stored; use a tag or Meta to label a service", Quoted(.0))]
     Label(String),
+    /// A check names several kinds of probes. Consul accepts that, and runs one of them.
+    #[error("{ignored} is ignored, because the check also has {used}; define a separate check for each")]
+    SecondProbe { ignored: &'static str, used: &'static str },
 }
 
 impl Unsupported {
     /// Whether the HTTP API rejects the registration, instead of returning a warning.
     pub(crate) const fn is_rejected(&self) -> bool {
-        !matches!(self, Unsupported::Label(_))
+        !matches!(self, Unsupported::Label(_) | Unsupported::SecondProbe { .. })
     }
 
     /// The warning for a configuration file.

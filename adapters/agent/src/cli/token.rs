@@ -132,9 +132,27 @@ fn wrapping(input: &str) -> Option<&'static str> {
         Some(
             "it starts with a label, which would become part of the secret; pass only the text after the colon",
         )
+    } else if input.split_whitespace().rev().skip(1).any(is_header_word) {
+        Some("it starts with part of an HTTP header, such as `Bearer`; pass only the secret itself")
+    } else if is_assignment(input) {
+        Some("it starts with NAME=, which would become part of the secret; pass only the text after the '='")
     } else {
         None
     }
+}
+
+fn is_header_word(word: &str) -> bool {
+    ["Bearer", "Authorization:", "X-Consul-Token:"].iter().any(|it| it.eq_ignore_ascii_case(word))
+}
+
+/// Whether this is a line of a shell script or a configuration file. A base64 secret has `=` only at its end.
+fn is_assignment(input: &str) -> bool {
+    let is_name =
+        |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
+    input
+        .trim_end_matches('=')
+        .split_once('=')
+        .is_some_and(|(name, _)| is_name(name.trim_start_matches("export ").trim()))
 }
 
 /// An existing file is not replaced: it may have the only copy of another secret.

@@ -46,6 +46,7 @@ pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
 #[doc(hidden)]
 pub use self::seeds::SeedCommand;
 pub(crate) use self::seeds::{SeedHost, SeedList, host_and_port, seed_host};
+pub(crate) use self::settings::DEFAULT_DATACENTER;
 pub use self::settings::dns_settings::DnsSettings;
 pub use self::settings::sections::{
     AccessSettings, ControlSettings, HttpSettings, MdnsSettings, WanSettings,

@@ -20,7 +20,7 @@ pub(crate) fn body(bytes: &[u8]) {
     if call & 16 != 0 {
         match call % 8 {
             0 => {
-                if let Ok(New { session, is_lease }) = session::read(body) {
+                if let Ok(New { session, is_lease, .. }) = session::read(body) {
                     let least = Duration::from_millis(if is_lease { 500 } else { 10_000 });
                     assert!(session.ttl.is_zero() || session.ttl >= least, "{:?}", session.ttl);
                 }

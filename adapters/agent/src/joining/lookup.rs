@@ -61,6 +61,17 @@ impl CustomLookup for SeedLookup {
         let script = self.commands.iter().find(|command| command.label == name)?.script.clone();
         Some(Box::pin(async move {
             let finished = command::run(&script, command::TIMEOUT).await;
+            if let Some(word) = finished
+                .stdout
+                .iter()
+                .flat_map(|text| text.split_whitespace())
+                .find(|word| is_placeholder(word))
+            {
+                log.warn(
+                    "agent",
+                    format_args!("Skipping {word} in the output of {seed}: it is not an address"),
+                );
+            }
             let mut hosts =
                 finished.stdout.map_err(|error| error.to_string()).and_then(|text| parse_output(&text, port));
             // The error output goes only to the log. Failures are also sent to clients.
@@ -78,6 +89,11 @@ impl CustomLookup for SeedLookup {
     }
 }
 
+/// Whether this is what `kubectl` or a Go template prints for a host that has no address yet.
+fn is_placeholder(word: &str) -> bool {
+    matches!(word, "<none>" | "<pending>" | "<unknown>" | "<nil>")
+}
+
 /// Reads `HOST[:PORT]` words. Any other word suggests that the output is not a list of addresses at all, and it may be a
 /// secret, so then no word is quoted or looked up.
 pub(crate) fn parse_output(output: &str, default_port: u16) -> Result<Hosts, String> {
@@ -89,7 +105,11 @@ pub(crate) fn parse_output(output: &str, default_port: u16) -> Result<Hosts, Str
         )),
     };
     let words = output.trim_start_matches('\u{feff}').split_whitespace();
-    let hosts = (1..).zip(words).map(parse).collect::<Result<Hosts, _>>()?;
+    let hosts = (1..)
+        .zip(words)
+        .filter(|(_, word)| !is_placeholder(word))
+        .map(parse)
+        .collect::<Result<Hosts, _>>()?;
     if hosts.is_empty() { Err("the command printed no addresses".to_owned()) } else { Ok(hosts) }
 }
 

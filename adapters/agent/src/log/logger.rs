@@ -58,6 +58,8 @@ impl Level {
     /// The level of a name in any letter case.
     #[must_use]
     pub fn parse(name: &str) -> Option<Level> {
+        // Consul's name for the level.
+        let name = if name.eq_ignore_ascii_case("error") { "err" } else { name };
         Level::ALL.into_iter().find(|level| level.as_str().eq_ignore_ascii_case(name))
     }
 

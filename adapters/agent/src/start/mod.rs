@@ -26,6 +26,7 @@ use crate::util::child_process;
 
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
+const FLAGS_HINT: &str = "Run `tidings agent -help` to list the flags";
 
 /// Runs `tidings agent` with these arguments, and returns the exit status.
 #[must_use]
@@ -120,11 +121,15 @@ fn refuse(outputs: &Outputs, rejected: &RejectedFlags) -> u8 {
             0
         }
         FlagError::Usage(problem) if outputs.out.format() == Format::Json => {
-            report(outputs, problem, Some("Run `tidings agent -help` to list the flags".to_owned()));
+            report(outputs, problem, Some(FLAGS_HINT.to_owned()));
             1
         }
         FlagError::Usage(problem) => {
-            report(outputs, &Flags::usage(), Some(problem.clone()));
+            report(
+                outputs,
+                &format_args!("Usage: tidings agent [options]\n{FLAGS_HINT}"),
+                Some(problem.clone()),
+            );
             1
         }
         FlagError::Value(problem) => {

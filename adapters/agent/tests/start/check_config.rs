@@ -51,7 +51,10 @@ fn deliberate_overrides_and_repeated_values_cause_no_warning() {
         ("b.hcl", r#"datacenter = "paris" node_name = "b" log_level = "debug" rpc_auth = """#),
         ("c.json", "{}"),
     ];
-    assert_eq!(check(&files, &["-node=c"]), (Some(0), "==> The configuration is valid\n".to_owned()));
+    assert_eq!(
+        check(&files, &["-node=c", "-log-level=warn"]),
+        (Some(0), "==> The configuration is valid\n".to_owned())
+    );
 }
 
 #[test]

@@ -45,8 +45,8 @@ struct ProbeFields {
 }
 
 impl ProbeFields {
-    /// The other kind of check that an alias check also names, and that would never run.
-    fn hidden_by_alias(&self) -> Option<Unsupported> {
+    /// The kinds of probes that are named but never run, because another kind takes precedence.
+    fn ignored(&self) -> Vec<Unsupported> {
         let kinds = [
             ("TTL", self.ttl > 0),
             ("HTTP", self.http.is_some()),
@@ -55,11 +55,15 @@ impl ProbeFields {
             ("GRPC", self.grpc.is_some()),
             ("Args", !self.script.is_empty()),
         ];
-        let (field, _) = kinds.into_iter().find(|(_, is_set)| *is_set && self.alias.is_some())?;
-        Some(Unsupported::Field {
-            field,
-            reason: "an alias check only copies a status; define a separate check",
-        })
+        let mut named = kinds.into_iter().filter_map(|(field, is_set)| is_set.then_some(field));
+        match named.next() {
+            Some(field) if self.alias.is_some() => vec![Unsupported::Field {
+                field,
+                reason: "an alias check only copies a status; define a separate check",
+            }],
+            Some(used) => named.map(|ignored| Unsupported::SecondProbe { ignored, used }).collect(),
+            None => Vec::new(),
+        }
     }
 }
 
@@ -109,7 +113,7 @@ pub(super) fn read(
     let threshold = |number: Option<i64>| u32::try_from(number.unwrap_or(0).max(0)).unwrap_or(u32::MAX);
     let (failures_before_warning, failures_before_critical) =
         (threshold(before_warning), threshold(failures));
-    unsupported.extend(probe_fields.hidden_by_alias());
+    unsupported.extend(probe_fields.ignored());
     let mut probe = probe(probe_fields, allowed)?;
     if let Probe::Run { action, .. } = &mut probe {
         unsupported.extend(nonstandard_target(action));

@@ -30,6 +30,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let client = flags.rpc.connect(terminal).await?;
     let key = flags.rpc.key(terminal)?;
     let members = client.members().await.context("Error retrieving members")?;
+    for name in flags.words.iter().filter(|name| members.iter().all(|member| member.name != **name)) {
+        terminal.warn(format_args!("ignoring {name:?}: `tidings members` lists no such node"));
+    }
     let query = Query {
         filter_nodes: flags.words,
         name: RPC_ADDR.to_owned(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Parser;
+use regex::Regex;
 use serde::Serialize;
 use tidings_client::protocol::{Member, MembersFiltered};
 use tidings_core::federation::{PEERS_TAG, datacenter_of};
@@ -74,6 +75,17 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let filter = MembersFiltered { tags, status: flags.status, name: flags.name };
     tag::warn_of_pattern(terminal, "-name=", &filter.name);
     tag::warn_of_pattern(terminal, "-status=", &filter.status);
+    let statuses = ["alive", "leaving", "left", "failed", "none"];
+    if !filter.status.is_empty()
+        && Regex::new(&format!("^{}$", filter.status))
+            .is_ok_and(|it| !statuses.iter().any(|status| it.is_match(status)))
+    {
+        terminal.warn(format_args!(
+            "-status={} matches none of the statuses: {}",
+            filter.status,
+            statuses.join(", ")
+        ));
+    }
     tag::warn_of_patterns(terminal, &filter.tags);
     let client = flags.rpc.connect(terminal).await?;
     if flags.watch {

@@ -11,6 +11,7 @@ use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
 use crate::config::tags::parse_tag;
 use crate::util::flag_syntax::{self, Argument, SyntaxError, is_dash};
+use crate::util::masked_url::MaskedUrl;
 use crate::util::quote::{Quoted, may_hold_secret, redacted};
 use crate::util::{duration, go, text};
 
@@ -60,7 +61,7 @@ pub struct Flags {
 pub enum FlagError {
     /// Help was requested.
     Help,
-    /// The flags are wrong; the usage should be shown, too.
+    /// The flags are wrong; one line for each problem.
     Usage(String),
     /// A value is invalid; one line for the user.
     Value(String),
@@ -85,7 +86,7 @@ fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
     let shown = match word.starts_with(is_dash) {
         true => &without_value(word),
         false if follows_secret => "...",
-        false => redacted(word),
+        false => &MaskedUrl::all_in(redacted(word)),
     };
     let what = format!("Error: Unexpected argument {}", Quoted(shown));
     let name = shown.trim_start_matches(is_dash);
@@ -100,17 +101,12 @@ fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
     })
 }
 
-fn syntax_error(word: &str, error: &SyntaxError<'_>) -> FlagError {
-    FlagError::Usage(match error {
-        SyntaxError::Help => return FlagError::Help,
-        SyntaxError::Malformed => format!("bad flag syntax: {}", without_value(word)),
+fn unknown_flag(word: &str, name: &str) -> String {
+    if name.contains([' ', ':']) {
         // A flag and its value were passed as one argument.
-        SyntaxError::Unknown(name) if name.contains([' ', ':']) => {
-            unknown::flag_error(&without_value(word.trim_start_matches('-')))
-        }
-        SyntaxError::Unknown(name) => unknown::flag_error(name),
-        SyntaxError::MissingValue(name) => format!("flag needs an argument: -{name}"),
-    })
+        return unknown::flag_error(&without_value(word.trim_start_matches('-')));
+    }
+    unknown::flag_error(name)
 }
 
 /// A mistyped flag for an error message. Its value is omitted if it may be a secret.
@@ -125,7 +121,7 @@ impl Flags {
     /// Parses the arguments after `agent`.
     ///
     /// # Errors
-    /// The first invalid argument.
+    /// The first invalid argument, or all unknown flags.
     pub fn parse<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> Result<Flags, FlagError> {
         Flags::parse_with_hint(words).map_err(|rejected| rejected.error)
     }
@@ -135,7 +131,7 @@ impl Flags {
     ) -> Result<Flags, RejectedFlags> {
         let (mut flags, known) = (Flags::default(), Flags::all());
         let mut words = words.into_iter();
-        let mut previous = None;
+        let (mut previous, mut unknown) = (None, Vec::new());
         while let Some(word) = words.next() {
             let word = word.as_ref();
             if word.is_empty() {
@@ -145,7 +141,23 @@ impl Flags {
             let find =
                 |name: &str| known.iter().find(|it| it.name == name).map(|it| (it, it.value.is_empty()));
             let next = || words.next().map(|value| value.as_ref().to_owned());
-            match flag_syntax::read(word, find, next).map_err(|error| syntax_error(word, &error))? {
+            let argument = match flag_syntax::read(word, find, next) {
+                Err(SyntaxError::Unknown(name)) => {
+                    unknown.push(unknown_flag(word, name));
+                    continue;
+                }
+                Err(SyntaxError::Help) if unknown.is_empty() => return Err(FlagError::Help.into()),
+                // This may be the value of an unknown flag, so only further unknown flags are reported.
+                _ if !unknown.is_empty() => continue,
+                Err(SyntaxError::MissingValue(name)) => {
+                    return Err(FlagError::Usage(format!("flag needs an argument: -{name}")).into());
+                }
+                Err(_) => {
+                    return Err(FlagError::Usage(format!("bad flag syntax: {}", without_value(word))).into());
+                }
+                Ok(argument) => argument,
+            };
+            match argument {
                 Argument::Flag(flag, value) => {
                     previous = Some((flag, value.is_none()));
                     flags.set(flag, value.unwrap_or_else(|| "true".to_owned()))?;
@@ -157,7 +169,7 @@ impl Flags {
                 Argument::Positional => return Err(surplus(word, previous).into()),
             }
         }
-        Ok(flags)
+        if unknown.is_empty() { Ok(flags) } else { Err(FlagError::Usage(unknown.join("\n")).into()) }
     }
 
     fn set(&mut self, flag: &Flag, value: String) -> Result<(), RejectedFlags> {
@@ -186,6 +198,10 @@ impl Flags {
                 })?;
             }
             Some(Slot::Map(field)) => {
+                // Consul writes KEY:VALUE. A metadata key can contain neither separator, so the first one counts.
+                let has_colon =
+                    name == "node-meta" && value.split('=').next().is_some_and(|key| key.contains(':'));
+                let value = if has_colon { value.replacen(':', "=", 1) } else { value };
                 let (key, value) = parse_tag(&value).map_err(|error| {
                     FlagError::Value(match name {
                         "tag" => format!("Error: {error}"),

@@ -3,18 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use serde_json::Value;
-
+use super::assignments::Assignments;
 use super::file::{self, SettingsError, has_extension};
 use super::unknown::keys_hint;
 use crate::config::error::{ConfigError, DURATION_HINT};
-use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
 use crate::util::errors::FileError;
-use crate::util::text;
-
-/// Settings that turn a protection off if they are empty, as when a template's variable is missing.
-const PROTECTIONS: [&str; 3] = ["encrypt_key", "rpc_auth", "http_token"];
 
 /// Where settings come from besides flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +28,7 @@ pub(crate) fn read(
     failed: &mut dyn FnMut(ConfigError) -> Result<(), ConfigError>,
 ) -> Result<Settings, ConfigError> {
     let mut settings = Settings::default();
-    let (mut files, mut assignments) = (Vec::new(), Vec::new());
+    let (mut files, mut assignments) = (Vec::new(), Assignments::default());
     for source in sources {
         match source {
             Source::File(path) => files.push(path.clone()),
@@ -57,13 +51,8 @@ pub(crate) fn read(
         }
     }
     settings.merge(flags.clone());
-    let mut flags = flags.clone();
-    for row in row::all().filter(|row| row.is_set_once) {
-        let (empty, given): (Vec<_>, Vec<_>) =
-            assignments.iter().filter(|it| it.key == row.key).partition(|it| it.value.is_empty());
-        let warnings = [conflicts(row, &given, &mut flags), empty_protections(row, &empty, &mut settings)];
-        settings.file_warnings.extend(warnings.concat());
-    }
+    let warnings = assignments.warnings(flags.clone(), &mut settings);
+    settings.file_warnings.extend(warnings);
     Ok(settings)
 }
 
@@ -84,60 +73,14 @@ pub(crate) fn is_enabled(sources: &[Source], key: &str) -> bool {
     })
 }
 
-/// The value that one file gives to a setting that should be set only once.
-struct Assignment {
-    key: &'static str,
-    file: PathBuf,
-    /// Normalized for comparison. It may be a secret.
-    value: String,
-}
-
-/// A warning for each file whose value differs from the one that takes effect.
-fn conflicts(row: &Setting, given: &[&Assignment], flags: &mut Settings) -> Vec<String> {
-    let (winner, effect) = match (row.slot)(flags) {
-        Slot::Text(flag) | Slot::Choice(flag) if !flag.is_empty() => return Vec::new(),
-        Slot::Bool(true) => return Vec::new(),
-        Slot::Bool(_) => {
-            (given.iter().find(|it| it.value == "true"), "takes effect, because false never overrides true")
-        }
-        Slot::Texts(_) => (given.first(), "comes first in the combined list"),
-        _ => (given.last(), "takes effect, because that file is read later"),
-    };
-    let Some(winner) = winner else { return Vec::new() };
-    let (key, used) = (row.key, winner.file.display());
-    let warning = |other: &&Assignment| {
-        let other = other.file.display();
-        format!(
-            "Warning: '{key}' has different values in '{other}' and '{used}'. The value in '{used}' {effect}. Set \
-             '{key}' in only one file"
-        )
-    };
-    given.iter().filter(|it| it.value != winner.value).map(warning).collect()
-}
-
-/// A warning for each file that sets a secret to the empty string, unless it is set elsewhere.
-fn empty_protections(row: &Setting, empty: &[&Assignment], merged: &mut Settings) -> Vec<String> {
-    let has_keyring = row.key == "encrypt_key" && !merged.keyring_file.is_empty();
-    if !PROTECTIONS.contains(&row.key) || has_keyring || !row.effective(merged).is_empty() {
-        return Vec::new();
-    }
-    let warning = |it: &&Assignment| {
-        let (key, file) = (it.key, it.file.display());
-        format!(
-            "Warning: '{key}' is empty in '{file}', so it provides no protection; set a value or \
-                 remove the setting"
-        )
-    };
-    empty.iter().map(warning).collect()
-}
-
-fn read_file(path: &Path, assignments: &mut Vec<Assignment>) -> Result<Settings, ConfigError> {
+fn read_file(path: &Path, assignments: &mut Assignments) -> Result<Settings, ConfigError> {
     let text = file::read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
     let invalid = |reason, hint| ConfigError::Decode { path: path.to_owned(), reason, hint };
-    let value = file::parse_as(path, &text).map_err(|reason| {
-        let hint = "The file is empty. If that is intentional, put an empty object ({}) in the file";
-        invalid(reason, text.trim().is_empty().then(|| hint.to_owned()))
-    })?;
+    let value = file::parse_as(
+        path,
+        if text.trim().is_empty() && !has_extension(path, "hcl") { "{}" } else { &text },
+    );
+    let value = value.map_err(|reason| invalid(reason, None))?;
     let mut settings = file::settings_of(&value).map_err(|error| {
         let hint = match &error {
             SettingsError::Fields { unknown_keys, .. } => keys_hint(unknown_keys),
@@ -157,17 +100,7 @@ fn read_file(path: &Path, assignments: &mut Vec<Assignment>) -> Result<Settings,
             path.display()
         ));
     }
-    for (name, value) in file::entries(&value) {
-        let Some(row) = row::find(&name.to_ascii_lowercase()).filter(|row| row.is_set_once) else { continue };
-        let value = match value {
-            Value::Null => continue,
-            Value::Array(items) if items.is_empty() => continue,
-            Value::String(name) if row.key == "datacenter" => text::trimmed(name).to_lowercase(),
-            Value::String(given) => text::trimmed(given).to_owned(),
-            other => other.to_string(),
-        };
-        assignments.push(Assignment { key: row.key, file: path.to_owned(), value });
-    }
+    assignments.add(path, &value, &mut settings);
     Ok(settings)
 }
 

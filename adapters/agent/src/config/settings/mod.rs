@@ -30,6 +30,7 @@ macro_rules! table {
     };
 }
 
+pub(crate) const DEFAULT_DATACENTER: &str = "dc1";
 const SOA_MAX: usize = i32::MAX as usize;
 const CONSUL_ONLY: &str =
     "Accepted for Consul compatibility but ignored, because every agent has the full catalog";
@@ -39,19 +40,18 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "Node" {
         "node_name" => Text(node_name),
             "Name of this node, which must be unique in the cluster; defaults to the hostname",
-            flag("node", "name"), set_once();
+            flag("node", "name");
         "tags" => Map(tags), "Tags to set on this node", flag("tag", "k=v"), reloadable();
         "tags_file" => Text(tags_file),
             "JSON file in which the agent saves its tags so that they survive a restart; cannot be combined with -tag",
             flag("tags-file", "file");
         "role" => Text(role), "Deprecated; use -tag role=NAME instead", flag("role", "name"), reloadable();
         "datacenter" => Text(datacenter),
-            "Name of the datacenter that this agent belongs to", flag("datacenter", "name"), default("dc1"),
-            set_once();
+            "Name of the datacenter that this agent belongs to", flag("datacenter", "name"), default(DEFAULT_DATACENTER);
         "cluster_name" => Text(cluster_name),
             "Name of the cluster; the agent gossips only with agents that have the same cluster name",
-            flag("cluster-name", "name"), set_once();
-        "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir"), set_once();
+            flag("cluster-name", "name");
+        "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir");
         "dev" => Bool(dev),
             "Run in development mode, which listens on loopback, enables HTTP and DNS, and writes nothing to disk",
             flag("dev", "");
@@ -81,10 +81,10 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     }
     "Encryption" {
         "encrypt_key" => Text(encrypt_key), "Gossip encryption key: 16, 24 or 32 bytes, base64-encoded",
-            flag("encrypt", "key"), reloadable(), set_once();
+            flag("encrypt", "key"), reloadable();
         "keyring_file" => Text(keyring_file),
             "JSON file with the gossip keys; the agent updates it when the keys change",
-            flag("keyring-file", "file"), set_once();
+            flag("keyring-file", "file");
         "encrypt_verify_incoming" => Switch(control.encrypt_verify_incoming),
             "Reject incoming unencrypted gossip when a gossip key is set", default("true"), reloadable();
         "encrypt_verify_outgoing" => Switch(control.encrypt_verify_outgoing),
@@ -156,7 +156,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             flag("rpc-addr", "addr"), default("127.0.0.1:7373");
         "rpc_auth" => Text(rpc_auth),
             "Secret that RPC clients must send. You can change the secret with a reload, but removing it requires a \
-             restart", set_once();
+             restart";
         "rpc_socket_mode" => Text(control.rpc_socket_mode),
             "File permissions of the RPC and HTTP Unix sockets, in octal",
             default("0600");
@@ -169,21 +169,19 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
              -http-key-file",
             flag("https-addr", "addr");
         "http_token" => Text(http_token),
-            "Token that clients of the HTTP API and the Blued REST API must send", flag("http-token", "text"),
-            set_once();
+            "Token that clients of the HTTP API and the Blued REST API must send", flag("http-token", "text");
         "http_cert_file" => Text(http_cert_file),
             "PEM file with the TLS certificate for -https-addr. Without -https-addr, -http-addr serves TLS instead of \
              plain HTTP",
             flag("http-cert-file", "file");
         "http_key_file" => Text(http_key_file),
-            "PEM file with the private key for the certificate in -http-cert-file", flag("http-key-file", "file"),
-            set_once();
+            "PEM file with the private key for the certificate in -http-cert-file", flag("http-key-file", "file");
         "http_client_ca_file" => Text(http_client_ca_file),
             "PEM file of trusted CAs; an HTTP client with a certificate signed by one of these CAs does not need a \
              token",
             flag("http-client-ca-file", "file");
         "http_open" => Bool(http_open), "Accept HTTP write requests from other hosts without a token (insecure)",
-            flag("http-open", ""), set_once();
+            flag("http-open", "");
         "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");
         "ui" => Bool(ui), "Serve the web UI at /ui/ on the HTTP and HTTPS addresses", flag("ui", "");
         "http_config.response_headers" => Map(http.response_headers), "Headers to add to every HTTP response";
@@ -214,14 +212,15 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "services" => Definitions(definitions), "Alias for `service`", reloadable();
         "check" => Definitions(definitions), "Health checks to register", reloadable();
         "checks" => Definitions(definitions), "Alias for `check`", reloadable();
-        "node_meta" => Map(node_meta), "Metadata to attach to this node in the catalog", flag("node-meta", "k=v");
+        "node_meta" => Map(node_meta), "Metadata to attach to this node in the catalog", flag("node-meta", "k=v"),
+            reloadable();
         "enable_script_checks" => Bool(enable_script_checks),
             "Allow script checks from both configuration files and API clients, and let clients add event handlers \
              that run scripts",
-            flag("enable-script-checks", ""), set_once();
+            flag("enable-script-checks", "");
         "enable_local_script_checks" => Bool(enable_local_script_checks),
             "Allow script checks, but only those defined in configuration files",
-            flag("enable-local-script-checks", ""), reloadable(), set_once();
+            flag("enable-local-script-checks", ""), reloadable();
         "discard_check_output" => Bool(discard_check_output), "Do not store health check output";
         "check_output_max_size" => Int(check_output_max_size), "Maximum amount of output stored for each health check",
             default("4096"), range(1, Allowed::OUTPUT_LIMIT), unit("bytes");
@@ -291,7 +290,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "wan_encrypt" => Texts(wan.keys),
             "Base64-encoded key that all gateways share for WAN traffic; if you give several keys, the first is used \
              to encrypt",
-            flag("wan-encrypt", "key"), set_once();
+            flag("wan-encrypt", "key");
         "translate_wan_addrs" => Bool(wan.translate_addresses),
             "In responses from remote datacenters, replace the address of each node or service with its `wan` tagged \
              address, if it has one";
@@ -301,22 +300,21 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it (preview), pass \
              -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass \
              -store=etcd://HOST:2379",
-            flag("store", ""), set_once();
+            flag("store", "");
         "store_key" => Text(store_key),
             "Key that encrypts messages between the [replicas of the store](../docs/replicated-store.md#security), from \
-             `tidings keygen`. Required with `access`",
-            set_once();
+             `tidings keygen`. Required with `access`";
         "store_bootstrap" => Switch(store_bootstrap),
             "Allow this agent to take part in creating a new, empty replicated store. Set it to false once the store \
              exists",
             default("true");
         "store.endpoints" => Texts(etcd.endpoints), "Addresses of the etcd servers";
-        "store.user" => Text(etcd.user), "Username for etcd", set_once();
-        "store.password" => Text(etcd.password), "Password for etcd", set_once();
+        "store.user" => Text(etcd.user), "Username for etcd";
+        "store.password" => Text(etcd.password), "Password for etcd";
         "store.ca_file" => Text(etcd.ca_file), "PEM file with the CA certificates used to verify the etcd servers";
         "store.cert_file" => Text(etcd.cert_file), "PEM file with the client certificate for etcd";
-        "store.key_file" => Text(etcd.key_file), "PEM file with the private key for `store.cert_file`", set_once();
+        "store.key_file" => Text(etcd.key_file), "PEM file with the private key for `store.cert_file`";
         "store.prefix" => Text(etcd.prefix),
-            "Prefix for all keys that Tidings stores [in etcd](../docs/etcd.md)", set_once();
+            "Prefix for all keys that Tidings stores [in etcd](../docs/etcd.md)";
     }
 };

@@ -23,7 +23,6 @@ pub(crate) struct Setting {
     pub(crate) range: Option<(usize, usize)>,
     pub(crate) unit: Option<&'static str>,
     pub(crate) is_reloadable: bool,
-    pub(crate) is_set_once: bool,
 }
 
 impl Setting {
@@ -32,17 +31,7 @@ impl Setting {
         slot: fn(&mut Settings) -> Slot<'_>,
         help: &'static str,
     ) -> Self {
-        Setting {
-            key,
-            slot,
-            help,
-            flag: None,
-            default: "",
-            range: None,
-            unit: None,
-            is_reloadable: false,
-            is_set_once: false,
-        }
+        Setting { key, slot, help, flag: None, default: "", range: None, unit: None, is_reloadable: false }
     }
 
     pub(crate) const fn flag(self, name: &'static str, placeholder: &'static str) -> Self {
@@ -66,12 +55,6 @@ impl Setting {
     /// A reload applies the setting, through [`ReloadableConfig`](crate::config::ReloadableConfig).
     pub(crate) const fn reloadable(self) -> Self {
         Setting { is_reloadable: true, ..self }
-    }
-
-    /// Files that give the setting different values cause a warning. This is for the agent's identity, its secrets and
-    /// its storage, where an override is almost always an accident.
-    pub(crate) const fn set_once(self) -> Self {
-        Setting { is_set_once: true, ..self }
     }
 
     /// The value or else the default, as a text for comparisons.

@@ -88,8 +88,8 @@ fn is_on(text: &str) -> bool {
 pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
     let (spec, unsupported) = registration::lone_check(fields, api.registry.allowed)?;
-    registration::reject(unsupported)?;
-    Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec)).await)
+    let warnings = registration::reject(unsupported)?;
+    Ok(warned(api, run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec)).await, warnings))
 }
 
 pub(crate) async fn deregister_service(api: &ConsulApi, request: &Request) -> Response {

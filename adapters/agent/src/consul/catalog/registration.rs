@@ -35,6 +35,10 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
     write.node = api.lookups.canonical_name(write.node);
     if skip_node_update {
         keep_existing_node(api, &mut write);
+        if write.info.as_ref().is_some_and(|info| info.address.is_empty()) {
+            // If the node does exist, a new one without an address would replace it.
+            api.catalog.check_ready().await?;
+        }
     }
     all.extend(write.info.iter().filter_map(|info| warning_of(&info.address)));
     all.extend(write.service.iter().flat_map(|(_, service)| warnings(service)));
@@ -110,7 +114,7 @@ pub(crate) fn read_write(body: &[u8]) -> Result<WriteRequest, RegistrationError>
     check_id(&id)?;
     registration::check_meta(&meta)
         .map_err(|what| RegistrationError::Refused(format!("Invalid node metadata: {what}")))?;
-    let info = (!skip || !address.is_empty()).then(|| NodeInfo {
+    let info = Some(NodeInfo {
         id: id.as_str().into(),
         address: address.as_str().into(),
         tagged_addresses: registration::pairs(&tagged),

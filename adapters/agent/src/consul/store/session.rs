@@ -15,6 +15,7 @@ use crate::access::{Level, Resource};
 use crate::catalog::SERF_HEALTH;
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::RegistrationError;
+use crate::consul::agent::services::warned;
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::mark_hidden;
 use crate::consul::authorize::store::{change_session, hides_all_sessions, node_of};
@@ -126,13 +127,13 @@ fn session_json(it: &Session) -> consul::Session {
 }
 
 async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let New { mut session, is_lease } = read(&request.body)?;
+    let New { mut session, is_lease, warnings } = read(&request.body)?;
     request.caller.require(Level::Write, Resource::Session, node_of(api, request, &session))?;
     if is_lease {
         let (id, store) = (session.id, api.store_backend()?);
         store.create_session(session).await?;
         store.record_agent(id, called_agent(api, request));
-        return Ok(Response::json(json!({ "ID": id.to_string() })));
+        return Ok(warned(api, Response::json(json!({ "ID": id.to_string() })), warnings));
     }
     if session.node.is_empty() {
         session.node = called_agent(api, request).to_owned();
@@ -151,7 +152,7 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response
     api.store_backend()?.create_session(session).await?;
     // A check may have failed since it was validated.
     api.catalog.touch(&node);
-    Ok(Response::json(json!({ "ID": id })))
+    Ok(warned(api, Response::json(json!({ "ID": id })), warnings))
 }
 
 /// Validates a session's node and checks: all must exist, and none may be critical.
@@ -172,11 +173,16 @@ fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Response> {
     Ok(())
 }
 
+/// Maximum number of ignored fields that a response names.
+const WARNINGS_MAX: usize = 8;
+
 /// A session to be created.
 pub(crate) struct New {
     pub(crate) session: Session,
     /// The session ends only by expiry: see [`lease`].
     pub(crate) is_lease: bool,
+    /// One message for each field that is ignored.
+    warnings: Vec<String>,
 }
 
 /// Makes a session a lease, as those of etcd and ZooKeeper are: its keys are free this long after its last renewal, not
@@ -221,6 +227,11 @@ pub(crate) fn read(body: &[u8]) -> Result<New, RegistrationError> {
     let ttl_text = fields.text(&["TTL"])?;
     let (node_checks, service_checks, checks) = checks(&mut fields)?;
     let lease_text = fields.text(&["Lease"])?;
+    // Some clients send back a session that they have read.
+    for unused in [&["ID"], &["CreateIndex"], &["ModifyIndex"]] {
+        fields.take(unused);
+    }
+    let warnings = fields.into_warnings("a session").take(WARNINGS_MAX).collect();
     let id = uuid::random().map_err(|error| RegistrationError::Refused(error.to_string()))?;
     let session = Session {
         id: id.parse().map_err(|_| RegistrationError::Refused(NO_UUID.into()))?,
@@ -237,8 +248,8 @@ pub(crate) fn read(body: &[u8]) -> Result<New, RegistrationError> {
         modify_index: 0,
     };
     Ok(match lease_text {
-        text if text.is_empty() => New { session, is_lease: false },
-        text => New { session: lease(session, text)?, is_lease: true },
+        text if text.is_empty() => New { session, is_lease: false, warnings },
+        text => New { session: lease(session, text)?, is_lease: true, warnings },
     })
 }
 

@@ -215,7 +215,10 @@ fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Registrat
     let first = &batch[0].1;
     Ok(match &*first.verb {
         "set" | "cas" => {
-            Some(RegistryCommand::Write(read_write(json!(written(batch)).to_string().as_bytes())?.write))
+            let mut write = read_write(json!(written(batch)).to_string().as_bytes())?.write;
+            // Unlike a registration, an operation on a service or a check never creates its node.
+            write.info.take_if(|info| info.address.is_empty());
+            Some(RegistryCommand::Write(write))
         }
         "delete" | "delete-cas" => {
             let body = match first.kind {

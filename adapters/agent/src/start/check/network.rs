@@ -97,12 +97,16 @@ fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
     a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || covers(a, b) || covers(b, a))
 }
 
-/// Resolves remote host names. Those that are retried only cause warnings.
+/// Resolves remote host names. A failure is only a warning if the agent could still start.
 pub(super) fn check_peers(settings: &Settings, config: &AgentConfig, found: &mut Findings) {
     found.add_if_failed(check_start_join(settings));
-    for member in &config.start_join {
-        if let Err(problem) = look_up(member) {
+    let unresolved: Vec<_> =
+        config.start_join.iter().filter_map(|member| Some((member, look_up(member).err()?))).collect();
+    for (member, problem) in &unresolved {
+        if unresolved.len() == config.start_join.len() {
             found.add(&format!("Failed to join {member}: {problem}"), None);
+        } else {
+            found.warn(&format!("Warning: cannot resolve '{member}' in start_join: {problem}"));
         }
     }
     let gateways = config.registry.wan.gateway.as_ref().map_or(&[][..], |gateway| &gateway.seeds);
