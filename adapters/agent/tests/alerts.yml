@@ -101,3 +101,17 @@ tests:
             exp_annotations:
               summary: The store of cluster stale has no recent backup
               description: Check the backup job, and run `tidings backup FILE` by hand to see why it fails.
+
+  - name: a certificate is reported two weeks before it expires
+    interval: 1m
+    input_series:
+      - { series: 'tidings_tls_certificate_expiry_timestamp_seconds{instance="a"}', values: "1213200x90" }
+    alert_rule_test:
+      - { alertname: TidingsCertificateExpiring, eval_time: 59m, exp_alerts: [] }
+      - alertname: TidingsCertificateExpiring
+        eval_time: 75m
+        exp_alerts:
+          - exp_labels: { instance: a, severity: warning }
+            exp_annotations:
+              summary: The HTTPS certificate of a has less than 14 days left
+              description: Renew the certificate in http_cert_file, and run `tidings reload`.

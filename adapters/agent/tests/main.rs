@@ -38,6 +38,7 @@ mod query_end;
 mod registry;
 mod released;
 mod remote_commands;
+mod routine;
 mod rpc;
 mod scale;
 mod service_changes;

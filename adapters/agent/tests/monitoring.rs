@@ -14,13 +14,24 @@ const PAGE: &str = include_str!("../docs/monitoring.md");
 const ALERTS: &str = include_str!("../packaging/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../packaging/monitoring/dashboard.json");
 
-/// Type and help of the metrics of a store host with HTTP and DNS, and of the replica that it then becomes, by name.
+/// Type and help of the metrics of a store host with HTTP, HTTPS and DNS, and of the replica that it then becomes, by name.
 async fn served() -> BTreeMap<String, (String, String)> {
     let (dir, mut served) = (tempfile::tempdir().unwrap(), BTreeMap::new());
+    let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    std::fs::write(dir.path().join("tls.crt"), issued.cert.pem()).unwrap();
+    std::fs::write(dir.path().join("tls.key"), issued.signing_key.serialize_pem()).unwrap();
     for (store, last) in [("-store", "tidings_store_keys"), ("-store=3", "tidings_store_replica_current")] {
         let agent = start_alpha(
             dir.path(),
-            &["-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", store, "-data-dir=data"],
+            &[
+                "-http-addr=127.0.0.1:0",
+                "-dns-addr=127.0.0.1:0",
+                store,
+                "-data-dir=data",
+                "-https-addr=127.0.0.1:0",
+                "-http-cert-file=tls.crt",
+                "-http-key-file=tls.key",
+            ],
         );
         let addr = agent.shown("HTTP addr");
         until_async("the store is available", async || put(addr, "/v1/kv/a", "1").await.status == 200).await;

@@ -136,6 +136,7 @@ complete -c tidings -n '__tidings_is agent' -o retry-join -x -d 'Address of a me
 complete -c tidings -n '__tidings_is agent' -o retry-max -x -d 'Maximum number of -retry-join retries before the agent gives up and exits; unlimited by default'
 complete -c tidings -n '__tidings_is agent' -o role -x -d 'Deprecated; use -tag role=NAME instead'
 complete -c tidings -n '__tidings_is agent' -o rpc-addr -x -d 'Address to listen on for RPC: host:port, unix:///PATH or off [default: 127.0.0.1:7373]'
+complete -c tidings -n '__tidings_is agent' -o serve-before-join -d 'Serve lookups from this agent\'s own services while it cannot join its cluster, instead of failing them'
 complete -c tidings -n '__tidings_is agent' -o service-ttl -x -d 'Remove an app that was registered through the Blued REST API if it sends no heartbeat for this many seconds [default: 60]'
 complete -c tidings -n '__tidings_is agent' -o snapshot -r -F -d 'File that records known members, so the agent can rejoin after a restart'
 complete -c tidings -n '__tidings_is agent' -o store -d 'Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it (preview), pass -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass -store=etcd://HOST:2379'

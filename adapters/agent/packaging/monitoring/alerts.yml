@@ -67,6 +67,17 @@ groups:
             The store still serves requests, but no spare has replaced the voter. Run `tidings store status`, and then
             restart the voter or start another agent with the same -store flag.
 
+      - alert: TidingsCertificateExpiring
+        # Lower the threshold if your certificates are renewed later than 14 days before they expire.
+        expr: tidings_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The HTTPS certificate of {{ $labels.instance }} has less than 14 days left"
+          description: >-
+            Renew the certificate in http_cert_file, and run `tidings reload`.
+
       - alert: TidingsBackupStale
         # A cluster on etcd is expected to have backups only once it has taken one.
         expr: >-

@@ -1,15 +1,18 @@
 //! `reload`: reloads the agent's configuration, and reports the outcome.
 
 use clap::Parser;
+use serde_json::json;
 
-use super::connection::rpc::RpcFlags;
+use super::connection::rpc::{RpcFlags, operate};
 use super::terminal::{Context as _, Failure, Terminal, no_words};
 use crate::config;
+use crate::operations::reload::ReloadStatus;
 
 #[derive(Debug, Parser)]
 #[command(
     about = "Reloads the agent's configuration, as SIGHUP does, and waits until the new configuration is\n  \
-             applied. If the configuration is invalid, nothing changes.",
+             applied. If the configuration is invalid, nothing changes. Settings that need a restart are listed\n  \
+             in a warning.",
     override_usage = "tidings reload [options]"
 )]
 pub(crate) struct Flags {
@@ -38,5 +41,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let client = rpc.connect(terminal).await?;
     client.reload().await.context("Error reloading")?;
     terminal.line("Configuration reloaded")?;
+    // A reload that changes the credentials closes the connection.
+    let status = match rpc.connect(terminal).await {
+        Ok(client) => operate::<ReloadStatus>(&client, "reload-status", &json!({})).await.ok(),
+        Err(_) => None,
+    };
+    match status {
+        Some(status) => status.warnings.iter().for_each(|warning| terminal.warn(warning)),
+        None => terminal.warn("cannot ask the agent whether any settings need a restart; check its log"),
+    }
     Ok(0)
 }

@@ -73,6 +73,6 @@ impl ConsulApi {
     /// # Errors
     /// The response to send if it has none.
     pub(super) fn store_backend(&self) -> Result<&StoreBackend, Response> {
-        self.store_backend.as_deref().ok_or_else(unsupported::store)
+        self.store_backend.as_deref().ok_or_else(|| unsupported::store(self))
     }
 }

@@ -193,7 +193,7 @@ async fn route(api: &ConsulApi, request: Request, origin: Origin) -> Response {
     if endpoint.stored && (api.store_backend.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
             ForwardResult::Here => {}
-            ForwardResult::NoStore => return unsupported::store(),
+            ForwardResult::NoStore => return unsupported::store(api),
             ForwardResult::Forwarded(answer) => return store_host::name_in_refusal(api, answer),
         }
     }

@@ -280,6 +280,10 @@ impl Server {
         Ok(Server { addr, https_addr, tasks, process, certificates })
     }
 
+    pub(crate) fn certificates(&self) -> Option<Arc<Certificates>> {
+        self.certificates.clone()
+    }
+
     /// Rereads the certificates. They take effect when the result is called, so that a reload can still be abandoned.
     pub(crate) fn reload(&self) -> Result<impl FnOnce(), CertificateError> {
         let loaded = self.certificates.as_ref().map(|it| it.read_again()).transpose()?;

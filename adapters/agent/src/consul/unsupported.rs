@@ -4,13 +4,17 @@ use http::StatusCode;
 
 use super::api::ConsulApi;
 use super::catalog::reading;
+use crate::operations::examine::settings::etcd_advice;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
 /// Keys, sessions, locks and transactions where there is no store. A client would take 404 for an absent key.
-pub(super) fn store() -> Response {
-    let message = "KV, sessions, locks and transactions require a consistent store, and this agent has none: start one \
-         agent in the cluster with -store";
+pub(super) fn store(api: &ConsulApi) -> Response {
+    let problem = "KV, sessions, locks and transactions require a consistent store, and this agent has none";
+    let message = match etcd_advice(&api.control) {
+        Some(advice) => format!("{problem}. {advice}"),
+        None => format!("{problem}: start one agent in the cluster with -store"),
+    };
     Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 

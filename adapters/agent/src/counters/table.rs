@@ -24,6 +24,8 @@ const PUSHED_ONLY: &str = "Only for statsd and statsite";
 const SECTIONS: &[(&str, &[Row])] = &[
     ("Process", &[
         ("build.info", Gauge, "none", "Always 1. The labels `version` and `commit` identify the agent's build"),
+        ("tls.certificate.expiry.timestamp.seconds", Gauge, "seconds",
+            "Unix time at which the first certificate in the HTTPS server's chain expires. Reported only with HTTPS"),
         ("process.resident_memory.bytes", Gauge, "bytes", "Resident memory (RSS) of the agent"),
     ]),
     ("Members", &[

@@ -6,16 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::Command;
+use tidings_core::registry::command::RegistryCommand;
+use tidings_core::registry::node::NodeInfo;
 
 use super::error::ReloadError;
 use super::signals::{self, AgentSignal, Signals};
 use super::{Agent, telemetry};
+use crate::catalog::pairs;
 use crate::config::{
     AccessConfig, AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig,
     Settings,
 };
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
+use crate::operations::examine::local::Unapplied;
+use crate::util::mutex::lock;
 
 /// Time-out of a graceful leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -61,7 +66,7 @@ pub(crate) struct MainLoop<'a> {
     pub(crate) outputs: &'a Outputs,
     pub(crate) log: Log,
     pub(crate) config: &'a AgentConfig,
-    /// The settings at start-up.
+    /// The settings at startup, with the current `node_meta`.
     pub(crate) settings: Settings,
     pub(crate) live: ReloadableConfig,
 }
@@ -195,7 +200,7 @@ impl MainLoop<'_> {
             agent.reload_access(&access, &settings.rpc_auth).await;
             Ok::<_, ReloadError>((live, settings))
         };
-        let (live, settings) = match done.await {
+        let (mut live, settings) = match done.await {
             Ok(done) => done,
             Err(error) => {
                 if let Some(hint) = self.outputs.error(&error, error.hint()) {
@@ -205,17 +210,38 @@ impl MainLoop<'_> {
                 return Err(error);
             }
         };
-        let needs_restart = self.settings.keys_needing_restart(&settings);
-        if !needs_restart.is_empty() {
-            let needs_restart = needs_restart.join(", ");
-            self.log.warn("agent", format_args!("Restart required for changed settings: {needs_restart}"));
+        let mut unapplied =
+            Unapplied { needs_restart: self.settings.keys_needing_restart(&settings), ignored: Vec::new() };
+        if live.encryption != self.live.encryption
+            && !encrypt(agent, &self.live.encryption, &live.encryption, &mut unapplied).await
+        {
+            // The next reload must report it again.
+            live.encryption = self.live.encryption.clone();
         }
+        let old_meta = std::mem::replace(&mut self.settings.node_meta, settings.node_meta.clone());
+        if old_meta != settings.node_meta
+            && let Err(error) = set_node_meta(agent, &settings).await
+        {
+            unapplied.ignored.push(format!("Failed to update 'node_meta': {error}"));
+        }
+        if self.config.tags_file.is_some() && !settings.tags.is_empty() {
+            unapplied
+                .ignored
+                .push("Ignoring 'tags', because the agent keeps its tags in 'tags_file'".to_owned());
+        }
+        *lock(&agent.local.unapplied) = unapplied;
+        for warning in agent.local.reload_warnings() {
+            self.log.warn("agent", format_args!("{warning}"));
+        }
+        // These are on the console already. The caller needs them too, because an empty file may have removed services.
+        let of_files = settings.file_warnings.iter().map(|it| it.trim_start_matches("Warning: ").to_owned());
+        lock(&agent.local.unapplied).ignored.extend(of_files);
         match &live.log_level {
             Ok(level) => self.log.set_level(*level),
-            Err(error) => self.outputs.out.error(error),
-        }
-        if live.encryption != self.live.encryption {
-            encrypt(agent, &self.live.encryption, &live.encryption, &self.log).await;
+            Err(error) => {
+                self.outputs.out.error(error);
+                lock(&agent.local.unapplied).ignored.push(error.clone());
+            }
         }
         agent.handlers.replace(Arc::clone(&live.handlers));
         let control = agent.control().clone();
@@ -238,23 +264,26 @@ async fn another_signal(signals: &mut Signals) {
 }
 
 /// Applies reloaded gossip encryption settings (`adapters/agent/docs/encryption.md#enable-encryption-in-a-running-cluster`).
-async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfig, log: &Log) {
-    let node = agent.control().node();
+/// Returns `false` if nothing has changed.
+async fn encrypt(
+    agent: &Agent,
+    before: &EncryptionConfig,
+    now: &EncryptionConfig,
+    unapplied: &mut Unapplied,
+) -> bool {
+    let (node, log) = (agent.control().node(), agent.control().log());
     let was_encrypted = node.stats().await.is_ok_and(|stats| stats.encrypted);
     if !was_encrypted && !now.key.is_empty() && (now.verify_incoming || now.verify_outgoing) {
-        return log.warn(
-            "agent",
-            format_args!(
-                "'encrypt_key' was not applied: it would cut this agent off from members that have no gossip \
-                 key. Set encrypt_verify_incoming and encrypt_verify_outgoing to false first, or restart the \
-                 agent"
-            ),
-        );
+        let text = "'encrypt_key' was not applied: it would cut this agent off from members that have no gossip key. Set \
+            encrypt_verify_incoming and encrypt_verify_outgoing to false first, or restart the agent";
+        unapplied.ignored.push(text.to_owned());
+        unapplied.needs_restart.push("encrypt_key");
+        return false;
     }
     if was_encrypted && before.key != now.key {
         let how =
             "a reload cannot change gossip keys; use `tidings keys -rotate` to change them on all members";
-        log.warn("agent", format_args!("Ignoring the changed 'encrypt_key': {how}"));
+        unapplied.ignored.push(format!("Ignoring the changed 'encrypt_key': {how}"));
     }
     let changed = match now.checked() {
         Ok(encryption) => node.command(Command::Encrypt(encryption)).await.map_err(|error| error.to_string()),
@@ -267,7 +296,7 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
             .set_gossip_encrypted((was_encrypted || !now.key.is_empty()) && now.verify_outgoing);
     }
     let on = |on| if on { "on" } else { "off" };
-    match changed {
+    match &changed {
         Ok(_) => log.info(
             "agent",
             format_args!(
@@ -276,8 +305,16 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
                 on(now.verify_outgoing)
             ),
         ),
-        Err(error) => log.error("agent", format_args!("Failed to update gossip encryption: {error}")),
+        Err(error) => unapplied.ignored.push(format!("Failed to update gossip encryption: {error}")),
     }
+    changed.is_ok()
+}
+
+async fn set_node_meta(agent: &Agent, settings: &Settings) -> Result<(), tidings_tokio::Error> {
+    let node = agent.control().node();
+    let Some(info) = node.config().registry.node.as_deref() else { return Ok(()) };
+    let meta = pairs(&Vec::from_iter(settings.node_meta.clone()));
+    node.register(RegistryCommand::DescribeNode(NodeInfo { meta, ..info.clone() })).await
 }
 
 /// Reads files and flags on another thread, because resolving their host names may block.

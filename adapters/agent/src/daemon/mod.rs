@@ -41,6 +41,7 @@ use crate::handlers::Handlers;
 use crate::joining::lookup::SeedLookup;
 use crate::joining::rejoin;
 use crate::log::Log;
+use crate::operations::examine::local::LocalState;
 use crate::operations::examine::store::RecentFinding;
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
@@ -56,6 +57,7 @@ pub struct Agent {
     control: Control,
     server: Server,
     process: Process,
+    local: Arc<LocalState>,
     reloads: Mutex<mpsc::Receiver<ReloadRequest>>,
     parts: Parts,
     federation: Federation,
@@ -148,12 +150,23 @@ impl Agent {
             process: process.clone(),
             federation: federation.clone(),
             store_finding: RecentFinding::default(),
+            local: Arc::default(),
             blued: Arc::default(),
             caller: Caller::default(),
         };
         let parts = parts.serve(config, &operator, rpc_addr).await?;
         if let Some(rest) = &parts.rest {
             operator.blued.get_or_init(|| rest.blued().clone());
+        }
+        let local = Arc::clone(&operator.local);
+        if let Some(dns) = &parts.dns {
+            local.recursors.get_or_init(|| Arc::clone(&dns.counts().recursors));
+        }
+        if let Some(certificates) = parts.http.as_ref().and_then(consul::Server::certificates) {
+            local.certificates.get_or_init(|| certificates);
+        }
+        if let Some(problem) = local.certificate_problem() {
+            log.warn("agent", format_args!("{problem}"));
         }
         let (lost, name_lost) = watch::channel(false);
         // Member events are coalesced like user events.
@@ -172,7 +185,18 @@ impl Agent {
         let server = Server::start_with(listener, setup, Some(operator))
             .map_err(StartError::listen(Interface::Rpc))?;
         rejoin::spawn(&control, config, members);
-        Ok(Agent { control, server, process, reloads, parts, federation, handlers, dispatcher, name_lost })
+        Ok(Agent {
+            control,
+            server,
+            process,
+            local,
+            reloads,
+            parts,
+            federation,
+            handlers,
+            dispatcher,
+            name_lost,
+        })
     }
 
     /// Commands to the agent's node.

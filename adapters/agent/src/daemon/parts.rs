@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use tidings_core::Config;
+use tidings_core::registry::ETCD_PROPERTY;
 use tidings_tokio::Options;
 use tokio::runtime::{self, RuntimeFlavor};
 use tokio::sync::mpsc;
@@ -125,6 +126,11 @@ impl BoundParts {
         }
         if let Err(error) = version::publish(control.node()).await {
             log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
+        }
+        if matches!(registry.store, Some(StoreConfig::Etcd(_)))
+            && let Err(error) = control.node().set_property(ETCD_PROPERTY, "true").await
+        {
+            log.warn("store", format_args!("Failed to tell other agents that this agent uses etcd: {error}"));
         }
         super::access::announce(control).await;
         let catalog = LiveCatalog::new(control.node().clone());

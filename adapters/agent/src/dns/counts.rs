@@ -1,12 +1,16 @@
 //! DNS query counters, for the metrics.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::recursor_health::RecursorHealth;
 
 /// Counts DNS queries by kind.
 #[derive(Debug, Default)]
 pub struct Counts {
     /// Indexed by `QueryKind`.
     by_kind: [AtomicU64; 4],
+    pub(crate) recursors: Arc<RecursorHealth>,
 }
 
 /// What a question is counted as.

@@ -42,6 +42,7 @@ mod question;
 mod reach;
 mod record;
 mod recursor;
+pub(crate) mod recursor_health;
 mod request;
 mod respond;
 mod server;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -13,6 +14,7 @@ use super::encode::query;
 use super::loops::{LoopDetector, Looped};
 use super::name::Name;
 use super::record::{Edns, IN, Rcode, Record, kind};
+use super::recursor_health::{RecursorError, RecursorHealth};
 use super::request::{Request, bit};
 use super::truncate::{SizeLimit, Transport};
 use crate::log::Log;
@@ -32,6 +34,9 @@ pub(super) struct Recursors {
     /// Time-out per server.
     timeout: Duration,
     pub(super) loops: LoopDetector,
+    /// `None` for the system's name servers, whose failures the caller reports.
+    health: Option<Arc<RecursorHealth>>,
+    log: Log,
 }
 
 /// Why no recursor has answered.
@@ -59,7 +64,18 @@ impl Question<'_> {
 
 impl Recursors {
     pub(super) fn new(addrs: Vec<SocketAddr>, timeout: Duration, log: Log) -> Recursors {
-        Recursors { addrs, timeout, loops: LoopDetector::new(timeout / 4, log) }
+        Recursors { addrs, timeout, loops: LoopDetector::new(timeout / 4, log.clone()), health: None, log }
+    }
+
+    pub(super) fn reporting_to(self, health: Arc<RecursorHealth>) -> Recursors {
+        health.retain(&self.addrs);
+        Recursors { health: Some(health), ..self }
+    }
+
+    fn record(&self, addr: SocketAddr, result: Result<(), RecursorError>) {
+        if let Some(health) = &self.health {
+            health.record(addr, result, &self.log);
+        }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -104,8 +120,17 @@ impl Recursors {
         for &addr in &self.addrs {
             let query = self.query_server(addr, &question, complete);
             match self.loops.guard((addr, question.name), query, |probe| self.send_probe(addr, probe)).await {
-                Ok(Some(answer)) if is_final(&answer) => return Ok(answer),
-                Ok(_) => failure = Failure::Unavailable,
+                Ok(Some(answer)) if is_final(&answer) => {
+                    self.record(addr, Ok(()));
+                    return Ok(answer);
+                }
+                Ok(answer) => {
+                    self.record(
+                        addr,
+                        Err(answer.map_or(RecursorError::NoResponse, |_| RecursorError::ErrorResponse)),
+                    );
+                    failure = Failure::Unavailable;
+                }
                 Err(Looped) => {}
             }
         }

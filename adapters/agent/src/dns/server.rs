@@ -229,8 +229,8 @@ fn responder(
     let agent = directory.node().config().name.clone();
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
-    let recursors =
-        Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout, gate.log().clone()));
+    let recursors = Recursors::new(config.recursors.clone(), config.recursor_timeout, gate.log().clone());
+    let recursors = Arc::new(recursors.reporting_to(Arc::clone(&counts.recursors)));
     Ok(Responder { directory, zone, config, recursors, counts, gate, lookups })
 }
 

@@ -4,6 +4,7 @@ use std::fmt::Arguments;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use tidings_core::registry::check::Health;
 use tidings_core::{Decision, Event, Member, MemberEvent, MemberEventKind, ProbeResult, State, Trace};
 
 use super::logger::{Level, Log};
@@ -12,6 +13,8 @@ use crate::util::quote::EscapedText;
 /// Lines about refused input within one [`WINDOW`]; more are only counted.
 const REFUSED_LINES: usize = 10;
 const WINDOW: Duration = Duration::from_secs(10);
+/// Maximum length of a check's output in a log line.
+const OUTPUT_CHARS_MAX: usize = 200;
 
 /// Writes a node's events to a log.
 pub struct Renderer {
@@ -90,6 +93,14 @@ impl Renderer {
                      on this agent"
                 ),
             ),
+            Event::CheckChanged { check, status, output, .. } => self.check_changed(check, *status, output),
+            Event::Deregistered { service, check } => self.log.warn(
+                "registry",
+                format_args!(
+                    "Deregistered service {service:?}, because check {check:?} stayed critical for longer than its \
+                     DeregisterCriticalServiceAfter"
+                ),
+            ),
             Event::Renamed { before, registrations } => self.log.warn(
                 "registry",
                 format_args!(
@@ -101,6 +112,18 @@ impl Renderer {
             ),
             _ => {}
         }
+    }
+
+    fn check_changed(&self, check: &str, status: Health, output: &str) {
+        if status == Health::Passing {
+            return self.log.info("registry", format_args!("Check {check:?} is now {status}"));
+        }
+        let output: String = output.trim().chars().take(OUTPUT_CHARS_MAX).collect();
+        let separator = if output.is_empty() { "" } else { ": " };
+        self.log.warn(
+            "registry",
+            format_args!("Check {check:?} is now {status}{separator}{}", EscapedText(&output)),
+        );
     }
 
     /// Logs protocol decisions that explain why a member failed.

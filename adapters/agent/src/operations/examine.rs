@@ -1,8 +1,10 @@
 //! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
-pub(crate) mod access;
+mod access;
 pub(crate) mod finding;
 pub(crate) mod join;
+pub(crate) mod local;
+pub(crate) mod settings;
 pub(crate) mod store;
 
 use serde::{Deserialize, Serialize};
@@ -42,7 +44,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
         Ok(Reply::Examined(evidence)) => {
             let mut answer = DoctorReport::from(diagnose(&evidence));
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
-            answer.findings.extend(access::finding(control).into_iter().chain(border));
+            answer.findings.extend(of_configuration(&operator).chain(border));
             answer.findings.sort_by_key(|finding| finding.past);
             Ok(answer)
         }
@@ -51,6 +53,13 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// The findings about the configuration of this agent and its peers, which need no probes.
+pub(crate) fn of_configuration(operator: &Operator) -> impl Iterator<Item = Finding> {
+    let control = &operator.control;
+    let mismatches = [access::finding(control), settings::datacenter(control), settings::etcd(control)];
+    mismatches.into_iter().flatten().chain(operator.local.findings(&control.node().config().name))
 }
 
 impl From<Diagnosis> for DoctorReport {

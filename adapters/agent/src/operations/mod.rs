@@ -15,6 +15,7 @@ pub(crate) mod members;
 mod operator;
 pub(crate) mod payload;
 mod process;
+pub(crate) mod reload;
 pub(crate) mod remove;
 mod serf;
 pub(crate) mod stats;
@@ -111,7 +112,8 @@ const OPERATIONS: &[Operation] = &[
     operation!(GET "members", Sees(&[Node]), serf::members),
     operation!(GET LINES "monitor", Read(Agent), streams::monitor),
     operation!(POST LINES "query", InHandler, streams::query),
-    operation!(POST "reload", Write(Agent), serf::reload),
+    operation!(POST "reload", Write(Agent), reload::run),
+    operation!(GET "reload-status", Read(Agent), reload::status),
     operation!(POST "remove", Write(Resource::Operator), remove::run),
     operation!(POST "remove-handler", Write(Agent), handlers::remove),
     operation!(POST "remove-key", Write(Keyring), keys::remove),

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
+use super::examine::local::LocalState;
 use super::examine::store::RecentFinding;
 use super::process::Process;
 use crate::access::{Caller, Denied};
@@ -26,6 +27,7 @@ pub(crate) struct Operator {
     pub(crate) process: Process,
     pub(crate) federation: Federation,
     pub(crate) store_finding: RecentFinding,
+    pub(crate) local: Arc<LocalState>,
     /// Set once the REST API for apps has started.
     pub(crate) blued: Arc<OnceLock<Blued>>,
     /// The client for which an operation runs. The servers set it for each request.

@@ -226,10 +226,6 @@ pub(super) async fn stats(operator: Operator, _: Nothing) -> Result<StatsRespons
     Ok(super::stats::response(&operator.control, &operator.scripts, &stats))
 }
 
-pub(super) async fn reload(operator: Operator, _: Nothing) -> Result<Nothing, OperationError> {
-    operator.process.reload().await.map(|()| Nothing {}).map_err(OperationError::Failed)
-}
-
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Respond {

@@ -28,4 +28,12 @@ pub enum CertificateError {
     /// TLS cannot be set up.
     #[error(transparent)]
     Tls(#[from] rustls::Error),
+    /// The certificate in this file has X.509 version 1.
+    #[error(
+        "The certificate in {} has X.509 version 1, which is not supported, and cannot list the names that clients \
+         verify. Issue it again with a subjectAltName extension. With `openssl x509 -req`, pass -extfile with a file \
+         that contains subjectAltName=DNS:HOSTNAME",
+        .0.display()
+    )]
+    Version1(PathBuf),
 }

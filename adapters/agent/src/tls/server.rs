@@ -8,6 +8,7 @@ use tidings_net::tls::{certificates, private_key, provider};
 
 use super::CertificateError;
 use super::clients::Clients;
+use super::validity::{Validity, is_version_1};
 use crate::util::mutex::lock;
 
 /// The certificate that the HTTP server presents. Clones of its `Arc` share it.
@@ -17,7 +18,14 @@ pub struct Certificates {
     key: PathBuf,
     /// The CA file for client certificates.
     clients: Option<PathBuf>,
-    current: Mutex<Arc<ServerConfig>>,
+    current: Mutex<Loaded>,
+}
+
+/// The contents of the files at one time.
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    config: Arc<ServerConfig>,
+    validity: Option<Validity>,
 }
 
 impl Certificates {
@@ -51,22 +59,35 @@ impl Certificates {
     ///
     /// # Errors
     /// As for [`load`](Self::load).
-    pub(crate) fn read_again(&self) -> Result<Arc<ServerConfig>, CertificateError> {
+    pub(crate) fn read_again(&self) -> Result<Loaded, CertificateError> {
         read(&self.cert, &self.key, self.clients.as_deref())
     }
 
     /// Uses the [reloaded](Self::read_again) configuration for new connections.
-    pub(crate) fn install(&self, reloaded: Arc<ServerConfig>) {
+    pub(crate) fn install(&self, reloaded: Loaded) {
         *lock(&self.current) = reloaded;
     }
 
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
-        lock(&self.current).clone()
+        lock(&self.current).config.clone()
+    }
+
+    pub(crate) fn validity(&self) -> Option<Validity> {
+        lock(&self.current).validity
+    }
+
+    /// Why clients reject the certificate right now.
+    pub(crate) fn problem(&self) -> Option<String> {
+        self.validity()?.problem("http_cert_file")
     }
 }
 
-fn read(cert: &Path, key: &Path, clients: Option<&Path>) -> Result<Arc<ServerConfig>, CertificateError> {
+fn read(cert: &Path, key: &Path, clients: Option<&Path>) -> Result<Loaded, CertificateError> {
     let chain = certificates(cert).map_err(CertificateError::Certificate)?;
+    if chain.first().is_some_and(|leaf| is_version_1(leaf)) {
+        return Err(CertificateError::Version1(cert.to_owned()));
+    }
+    let validity = Validity::of(&chain);
     let private = private_key(key).map_err(CertificateError::Key)?;
     let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
     let builder = match clients {
@@ -79,7 +100,7 @@ fn read(cert: &Path, key: &Path, clients: Option<&Path>) -> Result<Arc<ServerCon
         CertificateError::Mismatch { cert, key, error }
     })?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
+    Ok(Loaded { config: Arc::new(config), validity })
 }
 
 #[cfg(test)]

@@ -146,6 +146,7 @@ store-status | {} | operator:read | 200
 sync-routers | {} | agent:write | 200
 stream | {} | event/node:read | 200
 tags | {} | agent:write | 200
+reload-status | {} | agent:read | 200
 traffic | {} | agent:read | 200
 use-key | {"key":"?"} | keyring:write | 500
 versions | {} | node:read | 200

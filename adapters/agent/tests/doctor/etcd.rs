@@ -23,6 +23,16 @@ fn a_full_etcd_and_an_unreachable_one_are_listed_first() {
     let _agent = host.start(dir.path(), "a", &[&format!("-store=etcd://{client}")]);
     host.wait_until_healthy();
 
+    let other = Host::new();
+    let _without_store = other.start(dir.path(), "b", &[&format!("-join={}", host.gossip)]);
+    for asked in [host, other] {
+        asked.first_finding("b (store-not-configured)");
+    }
+    for advice in [request(other.http, "GET", "/v1/kv/key", "").text(), other.run(&["store", "status"]).1] {
+        assert!(advice.contains("Copy the `store` setting") && !advice.contains("start one"), "{advice}");
+    }
+    other.run(&["leave"]);
+
     // Writing an unchanged value takes no space.
     let mut values = (0..).map(|n| format!("{n:08}").repeat(50_000));
     poll(|| match request(host.http, "PUT", "/v1/kv/key", &values.next().unwrap()).status {

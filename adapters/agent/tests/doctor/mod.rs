@@ -3,6 +3,7 @@
 mod access;
 mod etcd;
 mod join;
+mod settings;
 mod store;
 
 use std::net::SocketAddr;
@@ -17,20 +18,20 @@ use crate::support::web::request;
 
 /// An agent's addresses, which a test knows before the agent starts.
 #[derive(Clone, Copy)]
-struct Host {
-    gossip: SocketAddr,
-    rpc: SocketAddr,
-    http: SocketAddr,
+pub(crate) struct Host {
+    pub(crate) gossip: SocketAddr,
+    pub(crate) rpc: SocketAddr,
+    pub(crate) http: SocketAddr,
 }
 
 impl Host {
-    fn new() -> Host {
+    pub(crate) fn new() -> Host {
         let host = crate::support::Host::own();
         Host { gossip: host.addr(7946), rpc: host.addr(7373), http: host.addr(8500) }
     }
 
     /// Starts an agent, and waits until its servers are listening. It may still be joining.
-    fn start(self, dir: &Path, name: &str, flags: &[&str]) -> Process {
+    pub(crate) fn start(self, dir: &Path, name: &str, flags: &[&str]) -> Process {
         self.start_with(Command::new(env!("CARGO_BIN_EXE_tidings")), dir, name, flags)
     }
 
@@ -46,10 +47,19 @@ impl Host {
 
     /// Runs a command against the agent, and returns its exit status and stdout.
     fn run(self, words: &[&str]) -> (i32, String) {
+        let (status, stdout, _) = self.run_with_stderr(words);
+        (status, stdout)
+    }
+
+    pub(crate) fn run_with_stderr(self, words: &[&str]) -> (i32, String, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
         command.args(words).env_clear().env("TIDINGS_RPC_ADDR", self.rpc.to_string());
         let output = command.output().unwrap();
-        (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+        (
+            output.status.code().unwrap(),
+            String::from_utf8(output.stdout).unwrap(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
     }
 
     /// Waits until `doctor` exits with status 1, and lists a finding with this text first. Returns that finding.
@@ -77,7 +87,7 @@ impl Host {
     }
 
     #[track_caller]
-    fn wait_until_ready(self) {
+    pub(crate) fn wait_until_ready(self) {
         poll(|| match self.readiness() {
             (200, _) => Ok(()),
             other => Err(format!("{other:?}")),

@@ -28,4 +28,9 @@ fn a_service_without_a_healthy_instance_comes_first() {
         "tbody td:first-child",
         &["e-down", "d-maintenance", "c-warning", "b-degraded", "a-fine"],
     );
+    browser.load(&format!("http://{addr}/ui/#/"));
+    browser.wait_for_all(
+        ".verdict > ul .subject",
+        &["e-down on alpha", "c-warning on alpha", "b-degraded on alpha"],
+    );
 }

@@ -52,6 +52,10 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     ];
     let handlers = api.operator.as_ref().map(|operator| &operator.handlers);
     gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
+    let validity = api.operator.as_ref().and_then(|operator| operator.local.certificates.get()?.validity());
+    gauges.extend(validity.map(|it| {
+        ("tls.certificate.expiry.timestamp.seconds", it.not_after.timestamp().try_into().unwrap_or(0))
+    }));
     let [wan_gauges, wan_counters] = api.federation.metrics();
     gauges.extend(wan_gauges);
     let counters = counters::counters(&core).chain(api.dns_counts.named()).chain(wan_counters);

@@ -219,15 +219,24 @@ pub(super) async fn force_leave(api: &ConsulApi, request: &Request) -> Response 
     }
 }
 
+/// Many clients reject a response with a hundred headers.
+const WARNING_HEADERS_MAX: usize = 16;
+
 pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Response {
-    api.process.reload().await.map_or_else(Response::refused, |()| Response::done())
+    if let Err(error) = api.process.reload().await {
+        return Response::refused(error);
+    }
+    let warnings = api.operator.iter().flat_map(|operator| operator.local.reload_warnings());
+    warnings
+        .take(WARNING_HEADERS_MAX)
+        .fold(Response::done(), |response, warning| response.with("x-tidings-warning", warning))
 }
 
 /// Streams new log lines until the client disconnects.
 pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Response {
     let params = &request.params;
     let name = params.non_empty("loglevel").unwrap_or("info");
-    let level = if name.eq_ignore_ascii_case("error") { Some(Level::Err) } else { Level::parse(name) };
+    let level = Level::parse(name);
     let Some(level) = level else {
         return Response::bad(format!("Bad request: Unknown log level: {name}"));
     };

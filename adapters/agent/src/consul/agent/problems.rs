@@ -4,7 +4,7 @@
 use crate::access::{Caller, Level, Resource};
 use crate::consul::api::ConsulApi;
 use crate::operations::examine::finding::Finding;
-use crate::operations::examine::{access, join};
+use crate::operations::examine::{join, of_configuration};
 use crate::web::request::Request;
 use crate::web::response::{self, Response};
 
@@ -17,9 +17,9 @@ pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
     let findings = store.into_iter().chain(join::finding(control));
     let may_run_doctor = !caller.is_enforced() || caller.may(Level::Read, Resource::Agent, api.name());
     let findings: Vec<Finding> = if may_run_doctor {
-        findings.chain(access::finding(control)).collect()
+        findings.chain(api.operator.iter().flat_map(of_configuration)).collect()
     } else {
-        // The finding about ACLs is left out, because it shows which agents may still accept a revoked token.
+        // The other findings are left out, because they show weak spots, such as agents that still accept a revoked token.
         findings.filter_map(|finding| without_details(finding, caller)).collect()
     };
     Response::written(response::written(&findings))

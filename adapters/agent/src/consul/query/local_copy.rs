@@ -155,7 +155,7 @@ pub(super) async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Req
             serde_json::from_slice(json.plain()).map_err(|error| Response::refused(error.to_string()))
         }
         ForwardResult::Forwarded(refusal) => Err(refusal),
-        ForwardResult::Here | ForwardResult::NoStore => Err(crate::consul::unsupported::store()),
+        ForwardResult::Here | ForwardResult::NoStore => Err(crate::consul::unsupported::store(api)),
     }
 }
 

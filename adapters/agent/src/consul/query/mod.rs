@@ -169,7 +169,7 @@ async fn change(
             let answer = match api.forwarder.answer(false, request).await {
                 ForwardResult::Forwarded(answer) => answer,
                 ForwardResult::Here => return Err(StoreError::NotLeader.into()),
-                ForwardResult::NoStore => return Err(unsupported::store()),
+                ForwardResult::NoStore => return Err(unsupported::store(api)),
             };
             if answer.status == StatusCode::OK {
                 // So that the client reads what it has written. After a failure the copy follows soon.
@@ -180,7 +180,7 @@ async fn change(
         _ if !is_own
             && id.is_some_and(|id| api.lookups.queries.with_shared(|shared| shared.contains(id))) =>
         {
-            return Err(unsupported::store());
+            return Err(unsupported::store(api));
         }
         _ => api.lookups.queries.change_own(change).await.map_err(Response::refused)?,
     }

@@ -38,7 +38,7 @@ async fn save(api: &ConsulApi) -> Result<Response, Response> {
 }
 
 async fn restore(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let store = api.store_backend.clone().ok_or_else(unsupported::store)?;
+    let store = api.store_backend.clone().ok_or_else(|| unsupported::store(api))?;
     let file = api.snapshots.upload.body(request).await?;
     let is_forced = matches!(request.params.get("force"), Some("" | "true" | "1"));
     let (datacenter, log) = (api.registry.datacenter.clone(), api.control.log().clone());

@@ -82,7 +82,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     let reached = match number(&request.params, "above")? {
         None => None,
         Some(above) if above <= INDEX_MAX => {
-            let store = store.ok_or_else(unsupported::store)?;
+            let store = store.ok_or_else(|| unsupported::store(api))?;
             authorize::store::raise(api, caller, above).await?;
             Some(store.raise(above).await?)
         }
@@ -97,7 +97,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
     } else if !keys.is_empty() || !has_registry {
         let or_empty: Vec<usize> = (0..keys.len()).filter(|index| keys[*index].or_empty).collect();
         let operations = keys.into_iter().map(|step| step.operation).collect();
-        match store.ok_or_else(unsupported::store)?.transact_or_empty(operations, &or_empty).await? {
+        match store.ok_or_else(|| unsupported::store(api))?.transact_or_empty(operations, &or_empty).await? {
             Ok(entries) => {
                 let visible = entries.iter().filter(|entry| caller.sees(Resource::Key, &entry.key));
                 results.extend(visible.map(|entry| json!({ "KV": entry_json(entry) })))
@@ -166,7 +166,7 @@ async fn forward_keys(
         }
         ForwardResult::Forwarded(refusal) => Err(refusal),
         ForwardResult::Here => Err(StoreError::NotLeader.into()),
-        ForwardResult::NoStore => Err(unsupported::store()),
+        ForwardResult::NoStore => Err(unsupported::store(api)),
     }
 }
 

@@ -10,6 +10,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::finding::Finding;
+use super::settings;
 use crate::control::Control;
 use crate::store::StoreBackend;
 use crate::store::etcd::EtcdHealth;
@@ -81,6 +82,9 @@ pub(crate) async fn examine(control: &Control) -> Examined {
     let finding = match (&location.state, control.backend()) {
         (StoreState::Private, Some(backend)) => of_etcd(control, &backend).await,
         (StoreState::At { host }, _) => of_host(control, host.clone()).await,
+        (StoreState::None | StoreState::Starting, None) => {
+            settings::without_etcd(control, vec![control.node().config().name.clone()])
+        }
         _ => own_finding(control),
     };
     Examined { location, report: None, finding }

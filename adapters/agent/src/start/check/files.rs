@@ -23,6 +23,7 @@ use crate::persist::data_dir::QUERIES;
 use crate::persist::snapshot::is_foreign;
 use crate::persist::store_files::{self, Holds};
 use crate::store::disk;
+use crate::tls::Validity;
 use crate::util::errors::{FileError, ListenError};
 
 /// Also loads the keyring and the tags into `config`.
@@ -145,12 +146,20 @@ fn check_sockets(config: &AgentConfig, found: &mut Findings) {
 
 fn check_certificates(config: &AgentConfig, found: &mut Findings) {
     if let Some(http) = &config.registry.http {
-        found.add_if_failed(consul::load_certificates(http));
+        let loaded = found.add_if_failed(consul::load_certificates(http)).flatten();
+        if let Some(problem) = loaded.and_then(|certificates| certificates.problem()) {
+            found.add(&problem, Some("Renew the certificate, or correct this host's clock".to_owned()));
+        }
     }
     // These are read for each connection, so the agent starts without them.
     let Some(StoreConfig::Etcd(etcd)) = &config.registry.store else { return };
     let Some(security) = &etcd.security else { return };
     let (cert, key) = security.identity.as_ref().map(|(cert, key)| (cert, key)).unzip();
+    if let Some(problem) =
+        cert.and_then(|path| Validity::of(&tls::certificates(path).ok()?)?.problem("store.cert_file"))
+    {
+        found.warn(&format!("Warning: {problem}"));
+    }
     let certificates = security.ca.iter().chain(cert).filter_map(|path| tls::certificates(path).err());
     for error in certificates.chain(key.and_then(|path| tls::private_key(path).err())) {
         found.warn(&format!("Warning: the agent cannot connect to etcd: {error}"));

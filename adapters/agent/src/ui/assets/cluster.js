@@ -164,7 +164,7 @@ export const nodeNamed = (name) =>
   cluster.nodes.get(name) ?? [...cluster.nodes.values()].find((it) => it.name.toLowerCase() === name.toLowerCase());
 
 /** 0: no instance gets traffic. 1: only instances with a warning do. 2: some are passing. */
-const availability = (service) => (service.passing ? 2 : service.counts.has("warning") ? 1 : 0);
+export const availability = (service) => (service.passing ? 2 : service.counts.has("warning") ? 1 : 0);
 
 /** The services, worst first: by availability, then by state, then by the share of passing instances. */
 export function sortedServices() {

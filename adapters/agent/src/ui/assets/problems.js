@@ -1,7 +1,7 @@
 // What is wrong: the problems that the agent reports, such as a missing store, and those of members and checks.
 
 import { ApiError, elsewhere, get, pause } from "./api.js";
-import { cluster, rank, worst, worstFirst } from "./cluster.js";
+import { availability, cluster, rank, serviceNamed, worst, worstFirst } from "./cluster.js";
 import { redraw } from "./dom.js";
 import { connection } from "./feed.js";
 import { checkSince, memberEntries, memberSince, now } from "./history.js";
@@ -16,6 +16,9 @@ const POLL_TIMEOUT = 20_000;
 /** The latest response of `/v1/agent/problems`, which lists the store first. */
 let findings = [];
 let hasPolled = false;
+
+/** What to do if the cluster uses etcd, but some agent does not. */
+export const etcdAdvice = () => findings.find((it) => it.trouble === "store-not-configured")?.advice;
 
 /** Until the agent has responded once, an empty list of problems proves nothing. */
 export const isChecking = () => !hasPolled;
@@ -52,7 +55,7 @@ export async function followAgentProblems() {
 }
 
 function ofFinding(finding) {
-  const isWarning = ["access", "store-degraded"].includes(finding.trouble);
+  const isWarning = ["access", "store-degraded", "restart-required", "recursor"].includes(finding.trouble);
   return { key: `finding ${finding.trouble}`, state: isWarning ? "warning" : "critical", finding };
 }
 
@@ -98,6 +101,16 @@ function ofChecks(node, instance) {
   );
 }
 
+/**
+ * The lowest availability among the services that a problem affects, so that outages are listed first.
+ * @param {{state: string, node: {instances: {service: string}[]}, instance?: {service: string}}} problem
+ * @returns {number}
+ */
+function impactOf({ state, node, instance }) {
+  const affected = ["suspected", "unsteady"].includes(state) ? [] : instance ? [instance] : node.instances;
+  return affected.reduce((lowest, it) => Math.min(lowest, availability(serviceNamed(it.service))), 2);
+}
+
 /** `wrong` has the agent's own findings and then the rest, worst first. Planned work is in `maintenance`. */
 export function findProblems() {
   const all = [];
@@ -109,7 +122,9 @@ export function findProblems() {
       node.instances.forEach((instance) => all.push(ofChecks(node, instance)));
     }
   }
-  const found = all.filter(Boolean).sort(worstFirst);
+  const found = all.filter(Boolean).map((it) => ({ ...it, impact: impactOf(it) }));
+  const isFailed = (it) => Number(it.state === "failed");
+  found.sort((a, b) => isFailed(b) - isFailed(a) || a.impact - b.impact || worstFirst(a, b));
   const isPlanned = (it) => it.state === "maintenance";
   const wrong = [...findings.map(ofFinding), ...found.filter((it) => !isPlanned(it))];
   return { wrong, maintenance: found.filter(isPlanned) };

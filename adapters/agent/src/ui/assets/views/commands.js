@@ -4,6 +4,7 @@ import { elsewhere, token, urlOf } from "../api.js";
 import { cluster } from "../cluster.js";
 import { h } from "../dom.js";
 import { shellWord } from "../format.js";
+import { etcdAdvice } from "../problems.js";
 import { card, command } from "../widgets.js";
 
 /** The token itself never appears on the page. */
@@ -47,6 +48,7 @@ function joinStep() {
 }
 
 export const storeStep = () =>
+  etcdAdvice() ??
   step(
     "To add a store, start one agent in the cluster with -store, or three with -store=3:",
     "tidings agent -store -data-dir=data -http-addr=127.0.0.1:8500 -ui",

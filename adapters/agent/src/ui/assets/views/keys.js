@@ -2,6 +2,7 @@
 
 import { h } from "../dom.js";
 import { byName, count, matcher } from "../format.js";
+import { etcdAdvice } from "../problems.js";
 import { filterValue, href } from "../routes.js";
 import { changesBelow, follow, fromBase64, listFolder, readKey } from "../store.js";
 import {
@@ -24,7 +25,8 @@ import { Editor } from "./editor.js";
 /** The `content` for what was read from the store, or why there is none. */
 export function fromStore({ value, error }, content) {
   if (error?.status === 501) {
-    return h("section.card", empty("This cluster has no store for keys, sessions and locks."), storeStep());
+    const subject = etcdAdvice() ? "agent" : "cluster";
+    return h("section.card", empty(`This ${subject} has no store for keys, sessions and locks.`), storeStep());
   }
   return [
     error && failure(`${value === undefined ? "Could not read from the store" : "Not up to date"}: ${error.message}`),
