@@ -7,6 +7,7 @@ use chrono::{SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Outcome;
+use crate::util::masked_url::MaskedUrl;
 use crate::util::quote::Quoted;
 
 /// Bytes shown from the end of the last run's output.
@@ -56,7 +57,7 @@ impl Counts {
             time: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),
             seconds: took.as_secs_f64(),
             failure: outcome.failure.clone(),
-            output: String::from_utf8_lossy(end).into_owned(),
+            output: MaskedUrl::all_in(&String::from_utf8_lossy(end)),
         });
     }
 }
