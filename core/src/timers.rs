@@ -119,6 +119,8 @@ pub(crate) enum Key {
     Deregister(u64),
     /// The registration log records that the results of probes are current.
     Heartbeat,
+    /// The external nodes whose owner is gone are reviewed.
+    Orphans,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

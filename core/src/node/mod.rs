@@ -364,6 +364,7 @@ impl Node {
             Key::Check(number) => registry.iter_mut().for_each(|it| it.on_check(cx, number)),
             Key::Output(number) => registry.iter_mut().for_each(|it| it.on_output(cx, number)),
             Key::Heartbeat => registry.iter_mut().for_each(|it| it.on_heartbeat(cx)),
+            Key::Orphans => registry.iter_mut().for_each(|it| it.review_orphans(cx, swim)),
             Key::Deregister(number) => {
                 registry.iter_mut().for_each(|it| it.on_critical_too_long(cx, number));
             }
@@ -420,7 +421,11 @@ impl Node {
                     registry.on_member_erased(&name);
                 }
             }
-            Notice::Updated(name) => serf.on_updated(cx, swim, &name),
+            Notice::Updated(name) => {
+                serf.on_updated(cx, swim, &name);
+                registry.iter_mut().for_each(|it| it.orphan_if_without_registry(cx, swim, &name));
+            }
+            Notice::Left(name) => registry.iter_mut().for_each(|it| it.orphan_nodes_of(cx, &name, u64::MAX)),
             Notice::Forgotten(name) => {
                 if let Some(registry) = registry {
                     registry.on_member_forgotten(name);

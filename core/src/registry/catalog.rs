@@ -3,8 +3,8 @@
 //! [`Catalog::update`] applies a node's current members and records, at a cost proportional to the changes, and returns
 //! those. It decides what is visible:
 //!
-//! - Every member is a node until it leaves, and so is every external node whose agent has not left. If two
-//!   agents claim one external node, the later claim is shown, the same on all agents.
+//! - Every member is a node until it leaves, and so is every external node that has an owner or awaits adoption.
+//!   If two agents claim one external node, the later claim is shown, the same on all agents.
 //! - Each member has the check `serfHealth`, which is critical while the member is failed.
 //!
 //! Each change raises the catalog's index. Every entry has the index of its creation and of its last change, for
@@ -111,7 +111,8 @@ impl Node {
         self.claims.first()?.info.as_ref()?.node()
     }
 
-    /// The agent that owns the node's records: the node itself, unless it is external.
+    /// The agent that owns the node's records: the node itself, unless it is external. While an external node
+    /// awaits a new owner, this is a placeholder that names no member.
     #[must_use]
     pub fn owner(&self) -> &Text {
         let owner = self.claims.first().map(|claim| &claim.owner);

@@ -13,7 +13,6 @@ use super::command::{RegistryCommand, RegistryError};
 use super::encoding::RECORD_MAX;
 use super::journal::Waiter;
 use super::limits::at_most;
-use super::record::{Kind, LentKey};
 use super::remote_write::{self, SentWrite, subject};
 use super::service::Text;
 use super::state::Registry;
@@ -51,17 +50,15 @@ impl Registry {
     ///
     /// This looks up one record per member. Only an application's first write about a node costs that: after it
     /// this agent owns the node itself, or the write is forwarded.
-    fn external_owner<'s>(&self, swim: &'s Swim, node: &Text) -> Option<&'s Member> {
-        let claimed = |owner: &str| {
-            let claim = self.table.find(LentKey { owner, node, kind: Kind::Node, id: "" })?;
-            claim.node().map(|info| info.claimed)
-        };
-        if claimed(&swim.me).is_some() {
+    pub(super) fn external_owner<'s>(&self, swim: &'s Swim, node: &Text) -> Option<&'s Member> {
+        let claim = |owner: &str| self.table.claim(owner, node)?.node();
+        if claim(&swim.me).is_some_and(|mine| !mine.is_provisional()) {
             return None;
         }
-        let members = swim.members.trie().iter();
-        let claims = members.filter_map(|member| Some(((claimed(member.name())?, member.name()), member)));
-        claims.max_by_key(|(claim, _)| *claim).map(|(_, member)| member)
+        let members = swim.members.trie().iter().filter(|member| member.can_own_nodes());
+        let claims =
+            members.filter_map(|member| Some(((claim(member.name())?.claimed, member.name()), member)));
+        claims.max_by_key(|(claim, _)| *claim).map(|(_, member)| member).filter(|it| *it.name() != *swim.me)
     }
 
     /// Sends a catalog write to the agent that decides.
@@ -138,7 +135,7 @@ impl Registry {
         };
         swim.streams.set_purpose(id, Purpose::Registry);
         self.remote.serving.insert(id);
-        self.carry_out(cx, Waiter::Peer(id), command);
+        self.carry_out(cx, swim, Waiter::Peer(id), command);
     }
 
     fn read_remote_write(&mut self, members: &Members, updates: &[u8]) -> Result<RegistryCommand, Refusal> {
@@ -168,6 +165,6 @@ impl Registry {
 }
 
 /// The agent of this name, even if it has failed.
-fn agent<'m>(members: &'m Members, name: &str) -> Option<&'m Member> {
+pub(super) fn agent<'m>(members: &'m Members, name: &str) -> Option<&'m Member> {
     members.get(name).filter(|member| !matches!(member.status, Status::None | Status::Left))
 }

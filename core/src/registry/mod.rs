@@ -27,6 +27,7 @@
 //! | `state` | the registry of a node, and the execution of commands |
 //! | `properties` | values of members, replicated as records |
 //! | `forward` | forwards catalog writes to their owner |
+//! | `orphans`, `adoption` | external nodes whose owner is gone, and how they get a new one |
 //! | `view`, [`catalog`] | what readers get, and what they look things up in |
 
 pub mod catalog;
@@ -39,6 +40,7 @@ pub mod service;
 #[doc(hidden)]
 pub mod sketch;
 
+mod adoption;
 pub(crate) mod anti_entropy;
 mod check_state;
 mod forward;
@@ -46,6 +48,7 @@ pub(crate) mod gossip;
 mod interner;
 mod journal;
 mod limits;
+mod orphans;
 mod own;
 mod precedence;
 mod properties;

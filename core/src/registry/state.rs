@@ -1,5 +1,6 @@
 //! The registry of a node: its state, and the execution of commands.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,6 +13,7 @@ use super::gossip::held_back::{HELD_BACK_MAX, HeldBack};
 use super::interner::Interner;
 use super::journal::{self, Journal, Waiter};
 use super::limits::fits;
+use super::orphans::Orphans;
 use super::own::{LocalRecords, OwnCheck};
 use super::record::{Body, Kind, Record, Update};
 use super::remote_write::RemoteWrites;
@@ -26,7 +28,7 @@ use crate::context::{Context, reply};
 use crate::event::Event;
 use crate::holdings::ResourceUsage;
 use crate::input::{CheckId, StreamId};
-use crate::lamport::LamportClock;
+use crate::lamport::{LamportClock, LamportTime};
 use crate::output::Output;
 use crate::swim::Swim;
 
@@ -46,6 +48,7 @@ pub(crate) struct Registry {
     pub(super) fetches: Fetches,
     pub(super) sync: Sync,
     pub(super) remote: RemoteWrites,
+    pub(super) orphans: Option<Box<Orphans>>,
 }
 
 /// Sessions with other members.
@@ -84,10 +87,12 @@ impl Registry {
             fetches: Fetches::default(),
             sync: Sync::default(),
             remote: RemoteWrites::default(),
+            orphans: None,
         };
         let Registry { table, own, texts, clock, .. } = &mut registry;
         own.restore(cx, table, journal::read(log, seed, texts));
-        // A claim made from now on has to be later than those of earlier runs.
+        // A claim made from now on has to be later than those of earlier runs, even if their log is lost.
+        clock.resume(LamportTime(own.generation()));
         let claims = table.of_owner(&own.me).filter(|record| record.key().node != own.me);
         for info in claims.filter_map(Record::node) {
             clock.resume(info.claimed);
@@ -99,8 +104,9 @@ impl Registry {
     }
 
     pub(crate) fn view(&self) -> RegistryView {
+        let records = self.table.records();
         RegistryView {
-            records: self.table.records().clone(),
+            records: self.orphans.as_ref().map_or_else(|| records.clone(), |it| it.combined_with(records)),
             bytes: self.table.bytes(),
             seed: self.table.seed(),
         }
@@ -121,14 +127,16 @@ impl Registry {
     }
 
     /// The usage of each resource that peers can make grow.
-    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 4] {
+    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 5] {
         let limits = &config.registry;
         let records = limits.records_max + limits.own_records_max;
+        let orphaned = self.orphans.as_ref().map_or(0, |orphans| orphans.records());
         [
             ResourceUsage::new("records", self.table.records().len(), records),
             ResourceUsage::new("tombstones", self.table.tombstones(), limits.tombstones_max),
             ResourceUsage::new("records without an owner", self.held_back.len(), HELD_BACK_MAX),
             ResourceUsage::new("records to fetch", self.fetches.len(), TO_FETCH_MAX),
+            ResourceUsage::new("orphaned records", orphaned, limits.records_max),
         ]
     }
 
@@ -141,7 +149,7 @@ impl Registry {
         command: RegistryCommand,
     ) {
         match self.decided_by(swim, &command) {
-            None => self.carry_out(cx, Waiter::Client(token), command),
+            None => self.carry_out(cx, swim, Waiter::Client(token), command),
             Some(to) => {
                 if let Err(error) = self.forward(cx, swim, token, to, command) {
                     reply(cx, token, Err(CommandError::Registry(error)));
@@ -151,8 +159,14 @@ impl Registry {
     }
 
     /// Executes a command, and answers `waiter` when its changes are on disk, if they are kept there.
-    pub(super) fn carry_out(&mut self, cx: &mut Context, waiter: Waiter, command: RegistryCommand) {
-        let result = self.execute(cx, command);
+    pub(super) fn carry_out(
+        &mut self,
+        cx: &mut Context,
+        swim: &Swim,
+        waiter: Waiter,
+        command: RegistryCommand,
+    ) {
+        let result = self.prepare_external_write(cx, swim, &command).and_then(|()| self.execute(cx, command));
         self.answer_when_saved(cx, waiter, result);
     }
 
@@ -213,7 +227,10 @@ impl Registry {
             RegistryCommand::Write(write) if write.node == own.me => own.write_about_me(cx, table, write)?,
             RegistryCommand::Write(write) => own.write_external(cx, table, write, clock.increment())?,
             RegistryCommand::Erase(erase) if erase.node == own.me => own.erase_about_me(cx, table, &erase)?,
-            RegistryCommand::Erase(erase) => own.erase_external(cx, table, &erase),
+            RegistryCommand::Erase(erase) => {
+                own.erase_external(cx, table, &erase);
+                own.confirm_claim(cx, table, &erase.node, clock.increment());
+            }
         }
         Ok(())
     }

@@ -239,7 +239,12 @@ impl Table {
 
     /// An agent's node record.
     pub(crate) fn head(&self, owner: &str) -> Option<&NodeInfo> {
-        self.find(LentKey { owner, node: owner, kind: Kind::Node, id: "" })?.node()
+        self.claim(owner, owner)?.node()
+    }
+
+    /// The record with which an agent claims a node.
+    pub(crate) fn claim(&self, owner: &str, node: &str) -> Option<&Record> {
+        self.find(LentKey { owner, node, kind: Kind::Node, id: "" })
     }
 
     /// Merges an update from another member. Its tombstone, if it is a deletion, is kept until `until`.
@@ -345,7 +350,7 @@ impl Table {
     }
 
     /// The owner whose records a new record makes void, and below which generation.
-    fn floor_raised_by(&self, record: &Record) -> Option<(Text, u64)> {
+    pub(super) fn floor_raised_by(&self, record: &Record) -> Option<(Text, u64)> {
         let key = record.key();
         let floor = record.node().filter(|_| key.node == key.owner)?.floor;
         let before = self.floor(&key.owner);

@@ -35,7 +35,8 @@ impl RegistryView {
         self.records.same(&other.records)
     }
 
-    /// All records.
+    /// All records. Those of an external node whose owner has just departed also appear under a placeholder owner, until
+    /// another member has adopted the node.
     #[must_use]
     pub const fn records(&self) -> &Trie<Record> {
         &self.records

@@ -85,6 +85,8 @@ pub(crate) enum Notice {
     Updated(Name),
     /// SWIM forgets a member that departed long ago; the Serf layer may retain it.
     Forgotten(Name),
+    /// A member has left, or is about to be erased without having left.
+    Left(Name),
     /// A member is forgotten for good.
     Erased(Name),
     /// This node has refuted an accusation.

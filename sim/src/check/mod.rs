@@ -48,7 +48,7 @@
 //! | L10 made up for | Without faults, a member has an update 2 s after a digest advertised it. |
 //! | L11 restarted seed | A process that restarted without state knows a member within 2 s of being probed. |
 //! | L12 retry pace | A seed search counts no more retries than intervals have passed, and jitter adds at most an eighth to each pause. |
-//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. |
+//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node. |
 //! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. |
 //! | R3 TTL not early | A TTL check does not expire until the TTL has passed since the last refresh, by the owner's clock. |
 //! | R4 TTL not late | A TTL check has expired once the owner's clock is past the TTL. Without faults, all members learn of the expiry within the spread bound. |

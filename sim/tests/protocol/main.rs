@@ -4,6 +4,7 @@
 
 mod accidents;
 mod actor_requests;
+mod adoption;
 mod catalog;
 mod channels;
 mod datacenters;

@@ -106,9 +106,10 @@ fn changes_add_up_to_the_complete_overview() {
     follower.until(|nodes| nodes["beta"]["Services"] == json!({}) && nodes["beta"]["Checks"] == json!({}));
     assert_eq!(follower.states("CheckID", "c", &["check"]), ["critical", "passing"]);
 
-    // Its external node vanishes with it.
     put(beta, "/v1/agent/leave", &Value::Null);
-    follower.until(|nodes| nodes["beta"]["State"] == "left" && nodes.get("printer").is_none());
+    follower.until(|nodes| nodes["beta"]["State"] == "left" && nodes["printer"]["State"] == "external");
+    put(addr, "/v1/catalog/deregister", &json!({ "Node": "printer" }));
+    follower.until(|nodes| nodes.get("printer").is_none());
     let states = follower.states("Node", "beta", &["join", "member"]);
     assert_eq!((states[0], states[states.len() - 1]), ("alive", "left"));
 

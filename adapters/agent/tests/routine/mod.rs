@@ -1,6 +1,7 @@
 //! Responses, logs and messages during routine operations. The drill in `slow/drill` combines these operations.
 
 mod duplicate;
+mod external;
 mod input;
 mod lookups;
 mod secrets;

@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 use super::index::{HasSortKey, Sorted, set, within};
 use super::{Catalog, CatalogEntry, Claim, Node, lower};
 use crate::lamport::LamportTime;
+use crate::registry::orphans::NOBODY;
 use crate::registry::record::{Body, Kind, Record};
 use crate::registry::service::Text;
 use crate::swim::table::member::{Member, Status};
@@ -56,7 +57,7 @@ impl Catalog {
     /// Whether the records of an agent are shown.
     fn is_visible_owner(&self, owner: &str) -> bool {
         let member = self.nodes.get(owner).and_then(|node| node.member.as_ref());
-        member.is_some_and(|member| is_visible(member.status()) && !member.identity().lacks_registry())
+        owner == NOBODY || member.is_some_and(Member::can_own_nodes)
     }
 }
 

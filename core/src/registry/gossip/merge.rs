@@ -1,11 +1,11 @@
-//! Merges updates from other members, and resolves competing claims to external nodes.
+//! Merges updates from other members.
 
 use core::time::Duration;
 
 use crate::context::Context;
 use crate::event::Event;
 use crate::lamport::LamportTime;
-use crate::registry::record::{Key, Kind, Record, Update};
+use crate::registry::record::{Kind, Record, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::table::MergeResult;
@@ -19,41 +19,39 @@ impl Registry {
             return MergeResult::Known;
         }
         if update.key().owner == self.own.me || bug!(cx, SpeaksForOthers) {
+            let key = update.key();
+            let is_current = |record: &Record| record.stamp() == update.stamp();
+            if matches!(update, Update::Delete(..))
+                && key.kind == Kind::Node
+                && self.table.get(key).is_some_and(is_current)
+            {
+                // Another agent has deregistered the external node while this one was away.
+                self.own.release_node(cx, &mut self.table, &key.node);
+            }
             self.own.reassert(cx, &mut self.table, &update);
             return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }
-        // A node record about a node other than its owner claims that external node.
-        let claim = match &update {
-            Update::Put(record) if record.key().node != record.key().owner => {
-                record.node().map(|info| (record.key().clone(), info.claimed))
+        // A deletion with version 0 reports that the owner has lost its log. For an external node, wait until the owner's
+        // node record reports that too, because it orphans all records together.
+        if matches!(&update, Update::Delete(key, stamp) if key.is_external() && stamp.version == 0) {
+            return MergeResult::Known;
+        }
+        if let Update::Put(record) = &update
+            && let Some(info) = record.node()
+        {
+            if record.key().is_external() && info.claimed.is_credible() {
+                self.clock.witness(info.claimed);
+            } else if let Some((owner, floor)) = self.table.floor_raised_by(record) {
+                // The owner has restarted without its log.
+                self.orphan_nodes_of(cx, &owner, floor);
             }
-            _ => None,
-        };
+        }
         let retention =
             if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { cx.config.registry.tombstone_for };
         if bug!(cx, TakesOlderRecords) && matches!(update, Update::Put(_)) {
             self.table.take_out(update.key());
         }
-        let merged = self.table.merge(update, cx.now + retention);
-        if let (MergeResult::Applied(_), Some((key, time))) = (&merged, claim) {
-            self.on_claim(cx, &key, time);
-        }
-        merged
-    }
-
-    /// Another agent claims an external node. If this one does too, the later claim wins; a tie goes to the greater
-    /// name.
-    fn on_claim(&mut self, cx: &mut Context, claim: &Key, time: LamportTime) {
-        if time.is_credible() {
-            self.clock.witness(time);
-        }
-        let key = Key::new(&self.own.me, &claim.node, Kind::Node, &"".into());
-        let mine = self.table.get(&key).and_then(Record::node).map(|info| info.claimed);
-        if mine.is_some_and(|mine| (mine, &self.own.me) < (time, &claim.owner))
-            && self.own.release_node(cx, &mut self.table, &claim.node)
-        {
-            cx.event(Event::NodeClaimLost { node: claim.node.clone(), to: claim.owner.clone() });
-        }
+        self.table.merge(update, cx.now + retention)
     }
 
     /// Releases an external node that has become a member.

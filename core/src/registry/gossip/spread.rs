@@ -31,6 +31,9 @@ impl Registry {
     /// Persists and gossips this node's own changes, and answers the agents that forwarded them.
     pub(crate) fn publish(&mut self, cx: &mut Context, swim: &mut Swim) {
         self.save_changes(cx);
+        if let Some(orphans) = &mut self.orphans {
+            orphans.follow(self.table.records());
+        }
         for update in self.take_outbox() {
             cx.trace(|| written(&update));
             self.broadcast(cx, swim, &update, true);
@@ -100,8 +103,12 @@ impl Registry {
             return MergeResult::Known;
         }
         let merged = self.merge(cx, update.clone());
-        if merged == MergeResult::Full {
-            cx.refuse(from, Refusal::Full("the registry"));
+        match &merged {
+            MergeResult::Full => cx.refuse(from, Refusal::Full("the registry")),
+            MergeResult::Applied(old) if update.key().is_external() => {
+                self.on_external_changed(cx, swim, update.key(), old.as_ref());
+            }
+            _ => {}
         }
         self.fetches.arrived(update.key(), update.stamp());
         merged
@@ -178,6 +185,7 @@ impl Registry {
     pub(crate) fn on_member_alive(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
         if *name != self.own.me {
             self.on_agent(cx, name);
+            self.orphan_if_without_registry(cx, swim, name);
         }
         if self.table.restore_owner(name) {
             self.on_owner_returned(cx, swim, name);

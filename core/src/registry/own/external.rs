@@ -10,7 +10,7 @@ use crate::registry::command::{Erase, Erased, RegistryError, Write};
 use crate::registry::encoding::RECORD_MAX;
 use crate::registry::limits::fits;
 use crate::registry::node::NodeInfo;
-use crate::registry::record::{Body, Key, Kind, Record};
+use crate::registry::record::{Body, Key, Kind, Record, Update};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
@@ -24,13 +24,10 @@ impl LocalRecords {
         claimed: LamportTime,
     ) -> Result<(), RegistryError> {
         let Write { node, info, service, mut checks } = write;
-        let node_key = Key::new(&self.me, &node, Kind::Node, &"".into());
-        let known = table.get(&node_key).and_then(Record::node).cloned();
-        let info = match (info, known) {
-            (Some(info), known) => NodeInfo { claimed: known.map_or(claimed, |known| known.claimed), ..info },
-            (None, Some(known)) => known,
-            (None, None) => return Err(RegistryError::NoAddress),
-        };
+        let known = table.claim(&self.me, &node).and_then(Record::node);
+        let claimed = known.filter(|known| !known.is_provisional()).map_or(claimed, |known| known.claimed);
+        let info = info.or_else(|| known.cloned()).ok_or(RegistryError::NoAddress)?;
+        let info = NodeInfo { claimed, floor: 0, ..info };
         for (_, check) in &mut checks {
             let instance = match &service {
                 Some((id, new)) if *id == check.service_id => Some(new),
@@ -54,6 +51,49 @@ impl LocalRecords {
             self.write(cx, table, key, body);
         }
         Ok(())
+    }
+
+    /// Becomes the provisional owner of an external node, given all the records of its former owner.
+    ///
+    /// # Errors
+    /// [`RegistryError::TooMany`].
+    pub(crate) fn adopt(
+        &mut self,
+        cx: &Context,
+        table: &mut Table,
+        records: &[Record],
+    ) -> Result<(), RegistryError> {
+        let me = self.me.clone();
+        let key_of = |record: &Record| Key { owner: me.clone(), ..record.key().clone() };
+        let Some((claim, info)) = records.iter().find_map(|it| Some((key_of(it), it.node()?))) else {
+            return Ok(());
+        };
+        self.has_room(cx, table, records.iter().map(key_of))?;
+        self.release_node(cx, table, &claim.node);
+        for record in records.iter().filter(|record| record.node().is_none()) {
+            // An instance keeps its age, which decides elections.
+            let (key, body, time) = (key_of(record), record.body().clone(), record.registered_at());
+            self.unsaved.insert(key.clone());
+            let copy = Record::with_registration_time(table.seed(), key, self.next_stamp(), body, time);
+            self.put(cx, table, Update::Put(copy));
+        }
+        self.write(cx, table, claim, Body::Node(info.adopted().into()));
+        Ok(())
+    }
+
+    /// Replaces a provisional claim by one that wins over the former owner's.
+    pub(crate) fn confirm_claim(
+        &mut self,
+        cx: &Context,
+        table: &mut Table,
+        node: &Text,
+        claimed: LamportTime,
+    ) {
+        let Some(claim) = table.claim(&self.me, node) else { return };
+        if let Some(info) = claim.node().filter(|info| info.is_provisional()) {
+            let (key, info) = (claim.key().clone(), NodeInfo { claimed, floor: 0, ..info.clone() });
+            self.write(cx, table, key, Body::Node(info.into()));
+        }
     }
 
     /// Removes what this agent wrote about an external node.
@@ -86,8 +126,7 @@ impl LocalRecords {
     /// agent owned it. The node record exists whenever any other record of the node does, so a joining member costs no
     /// search.
     pub(crate) fn release_node(&mut self, cx: &Context, table: &mut Table, node: &Text) -> bool {
-        let there =
-            node != &self.me && table.get(&Key::new(&self.me, node, Kind::Node, &"".into())).is_some();
+        let there = node != &self.me && table.claim(&self.me, node).is_some();
         if there {
             self.erase_external(cx, table, &Erase { node: node.clone(), what: Erased::Node });
         }

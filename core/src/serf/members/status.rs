@@ -185,6 +185,9 @@ impl Serf {
             return;
         }
         cx.metrics.members_reaped += 1;
+        if member.status != Status::Left {
+            swim.notices.push(Notice::Left(name.clone()));
+        }
         swim.notices.push(Notice::Erased(name.clone()));
         if member.state == State::Forgotten {
             self.trace_status(cx, member, Status::None, member.status_ltime);
@@ -209,6 +212,9 @@ impl Serf {
         ltime: LamportTime,
     ) -> Member {
         self.trace_status(cx, member, status, ltime);
+        if status == Status::Left && member.status != Status::Left {
+            swim.notices.push(Notice::Left(member.identity.name.clone()));
+        }
         let member = Member { status, status_ltime: ltime, ..member.clone() };
         swim.members.put(member.clone());
         member

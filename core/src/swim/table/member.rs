@@ -126,6 +126,11 @@ impl Member {
         self.live() && self.identity.on_rings()
     }
 
+    /// Whether the catalog shows the external nodes that the member has registered.
+    pub(crate) fn can_own_nodes(&self) -> bool {
+        !matches!(self.status, Status::None | Status::Left) && !self.identity.lacks_registry()
+    }
+
     /// Unique name.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -1,6 +1,6 @@
 //! What owners have written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tidings_core::registry::record::{Key, Kind, Record, Stamp};
@@ -13,6 +13,8 @@ pub(super) struct Issued {
     pub(super) versions: FastMap<Key, BTreeMap<Stamp, Option<u64>>>,
     /// The highest floor of each owner: the generation below which its records are void.
     floors: FastMap<Arc<str>, u64>,
+    /// The claims to external nodes that other agents have deleted for their departed owners.
+    pub(super) revoked: BTreeSet<(Key, Stamp)>,
 }
 
 impl Issued {
@@ -45,6 +47,7 @@ impl Issued {
     /// Whether the key was deleted at this stamp or later.
     pub(super) fn deleted_since(&self, key: &Key, stamp: Stamp) -> bool {
         self.versions.get(key).is_some_and(|of| of.range(stamp..).any(|(_, digest)| digest.is_none()))
+            || self.revoked.contains(&(key.clone(), stamp))
     }
 
     pub(super) fn last(&self, key: &Key) -> Option<Stamp> {

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use tidings_core::registry::RegistryView;
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::RegistryCommand;
+use tidings_core::registry::record::Kind;
 use tidings_core::{Command, Decision, Event, Input, Node, Output, Status, Time, Token};
 
 use self::duplicates::Duplicates;
@@ -212,6 +213,11 @@ impl Registries {
         healing: impl Fn() -> bool,
     ) -> Option<Violation> {
         match decision {
+            Decision::RecordWritten { key, stamp, digest: None }
+                if *key.owner != *cx.name && key.kind == Kind::Node && key.node != key.owner =>
+            {
+                self.issued.revoked.insert(((**key).clone(), *stamp));
+            }
             Decision::RecordWritten { key, stamp, .. } if *key.owner != *cx.name => {
                 let what = format!(
                     "the node wrote the record {:?} {} (version {stamp}), but only the record's owner, {}, may write \
@@ -253,6 +259,8 @@ impl HostState {
         let mut changes = Vec::new();
         if changed {
             self.view.records().diff(view.records(), |old, new| changes.push((old.cloned(), new.cloned())));
+            // These are a member's private copies, to which the rules of replication do not apply.
+            changes.retain(|(old, new)| !old.iter().chain(new).any(|record| record.key().is_orphaned()));
             self.view = view;
         }
         let scene =

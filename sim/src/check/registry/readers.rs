@@ -60,7 +60,8 @@ impl Readers {
             })?;
         };
         let owner = shown.owner();
-        if matches!(status(owner), Status::None | Status::Left) {
+        let awaits_adoption = key_of(owner, name, Kind::Node, "").is_orphaned();
+        if matches!(status(owner), Status::None | Status::Left) && !awaits_adoption {
             return wrong(
                 "R6 member death",
                 format!(

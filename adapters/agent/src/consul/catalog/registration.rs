@@ -27,14 +27,12 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
     let WriteRequest { datacenter, mut write, skip_node_update, warnings: mut all } =
         read_write(&request.body)?;
     api.check_datacenter(&datacenter)?;
-    if skip_node_update {
-        // A catalog that is still incomplete would make an existing node look new.
-        api.catalog.synced().await;
-        api.catalog.refresh();
-    }
+    wait_for_owner(api, &write.node).await;
     write.node = api.lookups.canonical_name(write.node);
     if skip_node_update {
-        keep_existing_node(api, &mut write);
+        if api.catalog.catalog().node(&write.node).is_some() {
+            write.info = None;
+        }
         if write.info.as_ref().is_some_and(|info| info.address.is_empty()) {
             // If the node does exist, a new one without an address would replace it.
             api.catalog.check_ready().await?;
@@ -46,18 +44,18 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
     Ok(warned(api, true_on_success(answer), all))
 }
 
-/// Makes a write leave its node unchanged, if the node exists.
-fn keep_existing_node(api: &ConsulApi, write: &mut Write) {
-    let catalog = api.catalog.catalog();
-    let Some(node) = catalog.node(&write.node) else { return };
-    // This agent takes over an external node whose owner is gone, and needs the node's record for that.
-    let has_owner = catalog.node(node.owner()).is_some_and(|it| it.membership() == Some(Health::Passing));
-    write.info = node.info().filter(|_| node.membership().is_none() && !has_owner).cloned();
+/// Just after startup, this agent does not know who owns another node, and would take an existing node for a new one.
+async fn wait_for_owner(api: &ConsulApi, node: &str) {
+    if node != api.name() {
+        api.catalog.synced().await;
+        api.catalog.refresh();
+    }
 }
 
 pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (datacenter, erase) = read_erase(&request.body)?;
     api.check_datacenter(&datacenter)?;
+    wait_for_owner(api, &erase.node).await;
     let erase = Erase { node: api.lookups.canonical_name(erase.node), ..erase };
     if erase.what != Erased::Node || !has_failed(api, &erase.node) {
         return Ok(true_on_success(run_command(api, &request.caller, RegistryCommand::Erase(erase)).await));

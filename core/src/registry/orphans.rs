@@ -1,0 +1,103 @@
+//! Orphans: external nodes whose owner is gone, until another agent has adopted them
+//! (`core/docs/registry.md#adoption-of-external-nodes`).
+//!
+//! Each member keeps its own copy of an orphan's records, and shows the copy to readers. The copy is outside the table,
+//! so it is never gossiped, compared or saved.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::record::{Key, Record};
+use super::service::Text;
+use crate::lamport::LamportTime;
+use crate::time::Time;
+use crate::trie::{Record as _, Trie};
+
+/// The owner under which readers see an orphan's records. It sorts last, so that it wins a tie between claims.
+pub(super) const NOBODY: &str = "\u{10ffff}orphan";
+
+impl Key {
+    /// Whether this is a member's private copy of a record about an external node whose owner is gone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_orphaned(&self) -> bool {
+        *self.owner == *NOBODY
+    }
+
+    /// Whether the record is about an external node.
+    pub(super) fn is_external(&self) -> bool {
+        self.node != self.owner && !self.is_property()
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Orphan {
+    pub(super) former_owner: Text,
+    /// The time of the former owner's claim.
+    pub(super) claimed: LamportTime,
+    /// The lowest claim that succeeds the former owner's: the one that an adoption makes.
+    pub(super) adopted: LamportTime,
+    /// When this member found that the owner was gone.
+    pub(super) since: Time,
+    /// All records of the node, including its node record, under the owner [`NOBODY`].
+    pub(super) records: Vec<Record>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Orphans {
+    nodes: BTreeMap<Text, Orphan>,
+    /// The records of `table` and those of all orphans.
+    combined: Trie<Record>,
+    /// The table's records when `combined` was last updated.
+    table: Trie<Record>,
+}
+
+impl Orphans {
+    pub(super) fn new(table: &Trie<Record>) -> Self {
+        Orphans { nodes: BTreeMap::new(), combined: table.clone(), table: table.clone() }
+    }
+
+    pub(super) fn nodes(&self) -> &BTreeMap<Text, Orphan> {
+        &self.nodes
+    }
+
+    /// The number of records of all orphans.
+    pub(super) const fn records(&self) -> usize {
+        self.combined.len() - self.table.len()
+    }
+
+    /// Adds an orphan, unless the node is already an orphan with a later claim.
+    pub(super) fn insert(&mut self, node: Text, orphan: Orphan) {
+        if self.nodes.get(&node).is_some_and(|known| known.claimed > orphan.claimed) {
+            return;
+        }
+        self.remove(&node);
+        for record in &orphan.records {
+            self.combined.upsert(record.clone(), None);
+        }
+        self.nodes.insert(node, orphan);
+    }
+
+    pub(super) fn remove(&mut self, node: &str) {
+        for record in self.nodes.remove(node).into_iter().flat_map(|orphan| orphan.records) {
+            self.combined.remove(record.hash(), record.key(), None);
+        }
+    }
+
+    /// The table's records and those of all orphans. The cost is proportional to the table's changes since the last call
+    /// of [`follow`](Self::follow).
+    pub(super) fn combined_with(&self, table: &Trie<Record>) -> Trie<Record> {
+        let mut combined = self.combined.clone();
+        self.table.diff(table, |old, new| match (old, new) {
+            (_, Some(new)) => drop(combined.upsert(new.clone(), None)),
+            (Some(old), None) => drop(combined.remove(old.hash(), old.key(), None)),
+            (None, None) => {}
+        });
+        combined
+    }
+
+    pub(super) fn follow(&mut self, table: &Trie<Record>) {
+        self.combined = self.combined_with(table);
+        self.table = table.clone();
+    }
+}
