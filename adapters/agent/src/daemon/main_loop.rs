@@ -1,6 +1,7 @@
 //! The main loop of the agent's process: signals, reloads and the exit status
 //! (`adapters/agent/docs/process.md#signals-and-exit-status`).
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,8 +67,10 @@ pub(crate) struct MainLoop<'a> {
     pub(crate) outputs: &'a Outputs,
     pub(crate) log: Log,
     pub(crate) config: &'a AgentConfig,
-    /// The settings at startup, with the current `node_meta`.
+    /// The settings at startup.
     pub(crate) settings: Settings,
+    /// The `node_meta` that is in effect. It is unknown after a failed update, so that the next reload tries again.
+    pub(crate) applied_meta: Option<BTreeMap<String, String>>,
     pub(crate) live: ReloadableConfig,
 }
 
@@ -210,39 +213,42 @@ impl MainLoop<'_> {
                 return Err(error);
             }
         };
-        let mut unapplied =
-            Unapplied { needs_restart: self.settings.keys_needing_restart(&settings), ignored: Vec::new() };
+        let mut unapplied = Unapplied {
+            needs_restart: self.settings.keys_needing_restart(&settings),
+            ..Unapplied::default()
+        };
         if live.encryption != self.live.encryption
             && !encrypt(agent, &self.live.encryption, &live.encryption, &mut unapplied).await
         {
             // The next reload must report it again.
             live.encryption = self.live.encryption.clone();
         }
-        let old_meta = std::mem::replace(&mut self.settings.node_meta, settings.node_meta.clone());
-        if old_meta != settings.node_meta
-            && let Err(error) = set_node_meta(agent, &settings).await
-        {
-            unapplied.ignored.push(format!("Failed to update 'node_meta': {error}"));
+        if self.applied_meta.as_ref() != Some(&settings.node_meta) {
+            let result = set_node_meta(agent, &settings).await;
+            self.applied_meta = result.is_ok().then(|| settings.node_meta.clone());
+            unapplied
+                .ignored
+                .extend(result.err().map(|error| format!("Failed to update 'node_meta': {error}")));
         }
         if self.config.tags_file.is_some() && !settings.tags.is_empty() {
             unapplied
                 .ignored
                 .push("Ignoring 'tags', because the agent keeps its tags in 'tags_file'".to_owned());
         }
-        *lock(&agent.local.unapplied) = unapplied;
-        for warning in agent.local.reload_warnings() {
+        for warning in unapplied.warnings(&agent.local) {
             self.log.warn("agent", format_args!("{warning}"));
         }
         // These are on the console already. The caller needs them too, because an empty file may have removed services.
         let of_files = settings.file_warnings.iter().map(|it| it.trim_start_matches("Warning: ").to_owned());
-        lock(&agent.local.unapplied).ignored.extend(of_files);
+        unapplied.ignored.extend(of_files);
         match &live.log_level {
             Ok(level) => self.log.set_level(*level),
             Err(error) => {
                 self.outputs.out.error(error);
-                lock(&agent.local.unapplied).ignored.push(error.clone());
+                unapplied.ignored.push(error.clone());
             }
         }
+        *lock(&agent.local.unapplied) = unapplied;
         agent.handlers.replace(Arc::clone(&live.handlers));
         let control = agent.control().clone();
         if self.config.tags_file.is_none() {

@@ -215,7 +215,8 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     console.headline("Log data will now stream in as it occurs:");
     console.plain("");
     log.release();
-    let main_loop = MainLoop { flags, outputs, log, live: config.live.clone(), config: &config, settings };
+    let (live, applied_meta) = (config.live.clone(), Some(settings.node_meta.clone()));
+    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta };
     Ok(main_loop.run_until_exit(agent, &mut signals).await)
 }
 

@@ -21,6 +21,12 @@ impl Unapplied {
         let keys = self.needs_restart.join(", ");
         (!keys.is_empty()).then(|| format!("Restart required for changed settings: {keys}"))
     }
+
+    /// What the caller of the reload needs to know.
+    pub(crate) fn warnings(&self, local: &LocalState) -> Vec<String> {
+        let lasting = self.restart_warning().into_iter().chain(local.certificate_problem());
+        lasting.chain(self.ignored.iter().cloned()).collect()
+    }
 }
 
 #[derive(Default)]
@@ -35,11 +41,8 @@ impl LocalState {
         self.certificates.get()?.problem()
     }
 
-    /// What the caller of a successful reload needs to know.
     pub(crate) fn reload_warnings(&self) -> Vec<String> {
-        let unapplied = lock(&self.unapplied);
-        let lasting = unapplied.restart_warning().into_iter().chain(self.certificate_problem());
-        lasting.chain(unapplied.ignored.iter().cloned()).collect()
+        lock(&self.unapplied).warnings(self)
     }
 
     fn recursor_problem(&self) -> Option<String> {
