@@ -149,11 +149,7 @@ impl LiveCatalog {
 
     /// Whether [`check_ready`](Self::check_ready) is known to succeed without waiting.
     pub(crate) fn is_ready(&self) -> bool {
-        *self.0.settled.borrow() && !self.awaits_join()
-    }
-
-    pub(crate) fn awaits_join(&self) -> bool {
-        lock(&self.0.awaited_join).is_some()
+        *self.0.settled.borrow() && lock(&self.0.awaited_join).is_none()
     }
 
     /// Must precede every lookup across nodes. It waits for the first sync, so that a quick restart causes no errors.

@@ -11,6 +11,7 @@ use super::operator::{OperationError, Operator};
 use super::serf::Nothing;
 use crate::access::{Caller, Level, Resource};
 use crate::blued::{App, Blued, RouterJson};
+use crate::catalog::join_state::NotJoined;
 
 /// The error if the REST API is off.
 pub(crate) const OFF: &str = "the REST API for apps is not enabled on this agent; start it with -rest-addr";
@@ -65,12 +66,8 @@ pub(super) async fn list(operator: Operator, _: Nothing) -> Result<AppList, Oper
 }
 
 pub(super) async fn routers(operator: Operator, _: Nothing) -> Result<RouterList, OperationError> {
-    blued(&operator)?
-        .catalog()
-        .check_ready()
-        .await
-        .map_err(|error| OperationError::Failed(error.to_string()))?;
-    let routers = visible_routers(blued(&operator)?, &operator.caller);
+    let routers = visible_routers(blued(&operator)?, &operator.caller).await;
+    let routers = routers.map_err(|error| OperationError::Failed(error.to_string()))?;
     Ok(RouterList { routers: routers.into_iter().map(RouterJson::from).collect() })
 }
 
@@ -96,10 +93,13 @@ pub(crate) async fn read_routers(addr: &str, key: Option<&str>) -> Result<Vec<Ro
     }
 }
 
-pub(crate) fn visible_routers(blued: &Blued, caller: &Caller) -> Vec<Router> {
+/// # Errors
+/// The agent has not joined its cluster, so the list would be incomplete.
+pub(crate) async fn visible_routers(blued: &Blued, caller: &Caller) -> Result<Vec<Router>, NotJoined> {
+    blued.catalog().check_ready().await?;
     let mut routers = blued.routers();
     routers.retain(|router| caller.sees(Resource::Service, &router.service));
-    routers
+    Ok(routers)
 }
 
 /// The apps that provide a service that the client may see, each with only the services that it may see.

@@ -2,8 +2,9 @@
 
 use tidings_client::protocol::{Message as _, Request};
 
-use super::connection::Connection;
-use crate::catalog::join_state::NotJoined;
+use super::connection::{Connection, Done};
+use crate::access::Caller;
+use crate::blued::Blued;
 use crate::operations::apps::{OFF, visible_apps, visible_routers};
 
 impl Connection<'_> {
@@ -11,20 +12,11 @@ impl Connection<'_> {
     pub(super) fn discover(&mut self, seq: u64, request: Request) {
         let blued = self.shared.blued.clone();
         let mut body = Vec::new();
-        let is_early = matches!(request, Request::ListRouters)
-            && blued.as_ref().is_some_and(|it| it.catalog().awaits_join());
-        let blued = blued.filter(|_| !is_early);
         match request {
             Request::ListMicroApps => {
                 blued.as_ref().map(|it| visible_apps(it, &self.caller)).unwrap_or_default().encode(&mut body);
             }
-            Request::ListRouters => {
-                blued
-                    .as_ref()
-                    .map(|it| visible_routers(it, &self.caller))
-                    .unwrap_or_default()
-                    .encode(&mut body);
-            }
+            Request::ListRouters => return self.later(seq, list_routers(blued, self.caller.clone())),
             Request::UpdateRouters(routers) => {
                 if let Some(blued) = &blued {
                     blued.replace_routers(routers);
@@ -32,8 +24,17 @@ impl Connection<'_> {
             }
             other => unreachable!("{other:?} is about neither apps nor routers"),
         }
-        let error = if is_early { &NotJoined.to_string() } else { OFF };
-        self.respond(seq, if blued.is_some() { "" } else { error });
+        self.respond(seq, if blued.is_some() { "" } else { OFF });
         self.append(&body);
     }
+}
+
+async fn list_routers(blued: Option<Blued>, caller: Caller) -> Done {
+    let routers = match blued {
+        Some(blued) => visible_routers(&blued, &caller).await.map_err(|error| error.to_string()),
+        None => Err(OFF.to_owned()),
+    };
+    let mut done = Done { error: routers.as_ref().err().cloned().unwrap_or_default(), ..Done::default() };
+    routers.unwrap_or_default().encode(&mut done.body);
+    done
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::{TcpListener, UdpSocket};
 
 use serde_json::json;
+use tidings_client::Client;
 use tidings_test_support::wait::poll;
 
 use super::{Host, dns_status, get, put};
@@ -51,6 +52,11 @@ fn lookups_fail_and_watchers_wait_until_the_agent_has_joined() {
         );
     }
     assert!(format!("{:?}", host.run_with_stderr(&["routers"])).contains("serve_before_join"));
+    let routers = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async { Client::connect(&host.rpc.to_string(), None).await?.routers().await })
+    };
+    assert!(routers().unwrap_err().to_string().contains("serve_before_join"));
     let seed_ip = seed.gossip.ip().to_string();
     let queries = [&["web.service.consul"][..], &["a.node.consul"], &["q.query.consul"], &["-x", &seed_ip]];
     assert_eq!(queries.map(|words| dns_status(dns, words)), ["SERVFAIL"; 4]);
@@ -60,6 +66,7 @@ fn lookups_fail_and_watchers_wait_until_the_agent_has_joined() {
     fs::write(dir.path().join("web.json"), r#"{"service": {"name": "web", "port": 8123}}"#).unwrap();
     let _seed = seed.start(dir.path(), "a", &["-config-file=web.json"]);
     host.wait_until_ready();
+    routers().unwrap();
     lookups.split(' ').for_each(|path| assert_eq!(get(host, path).status, 200, "{path}"));
     watch.wait_for("8123", 1);
     assert_eq!(queries.map(|words| dns_status(dns, words)), ["NOERROR"; 4]);
