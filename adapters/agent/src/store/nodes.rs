@@ -71,6 +71,10 @@ impl Nodes {
         }
     }
 
+    pub(super) fn has_sessions_on(&self, node: &str) -> bool {
+        self.on.contains_key(node)
+    }
+
     /// The nodes that have sessions.
     pub(super) fn all(&self) -> impl Iterator<Item = &String> {
         self.on.keys()

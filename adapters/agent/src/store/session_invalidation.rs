@@ -89,6 +89,9 @@ async fn follow(catalog: &LiveCatalog, touched: &Touched, backend: &StoreBackend
 
 /// Destroys a node's invalid sessions. Returns `false` if the node must be checked again.
 async fn end_on(catalog: &LiveCatalog, backend: &StoreBackend, node: &Text, log: &Log) -> bool {
+    if !with_indexes(backend, |it| it.has_sessions_on(node)) {
+        return true;
+    }
     let liveness = liveness(catalog, node).await;
     let invalid = with_indexes(backend, |it| it.invalid_sessions(&catalog.catalog(), node, liveness));
     for (id, reason) in invalid {
@@ -100,10 +103,10 @@ async fn end_on(catalog: &LiveCatalog, backend: &StoreBackend, node: &Text, log:
     liveness != Liveness::InGrace
 }
 
-fn with_indexes<T>(backend: &StoreBackend, read: impl FnOnce(&Indexes) -> Vec<T>) -> Vec<T> {
+fn with_indexes<T: Default>(backend: &StoreBackend, read: impl FnOnce(&Indexes) -> T) -> T {
     match backend {
         StoreBackend::Local(it) => it.with_indexes(read),
         StoreBackend::Replicated(it) => it.with_indexes(read),
-        StoreBackend::Etcd(_) => Vec::new(),
+        StoreBackend::Etcd(_) => T::default(),
     }
 }

@@ -68,6 +68,10 @@ impl Indexes {
         self.nodes.all().cloned().collect()
     }
 
+    pub(super) fn has_sessions_on(&self, node: &str) -> bool {
+        self.nodes.has_sessions_on(node)
+    }
+
     /// A node's invalid sessions, each with the reason.
     pub(super) fn invalid_sessions(
         &self,
