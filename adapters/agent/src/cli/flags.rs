@@ -96,10 +96,7 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
         // Invalid UTF-8 becomes an unknown name, or a value that is rejected below.
         let text = word.to_string_lossy();
         let argument = flag_syntax::read(&text, |name| find(command, name), || words.next().cloned());
-        if let Err(SyntaxError::Unknown(_)) = argument {
-            return Err(error(unknown_flags(command, &text, words.as_slice(), order)));
-        }
-        match argument.map_err(|error| syntax_error(command, &text, &error))? {
+        match argument.map_err(|error| syntax_error(command, &text, words.as_slice(), order, &error))? {
             Argument::Flag(name, _) if word.to_str().is_none() => {
                 return Err(error(format!("the value of -{name} is not valid UTF-8")));
             }
@@ -150,25 +147,6 @@ fn find<'a>(command: &'a Command, name: &str) -> Option<(&'a str, bool)> {
     Some((arg.get_long()?, arg.get_num_args().is_some_and(|values| values.min_values() == 0)))
 }
 
-/// One line for the unknown flag `first`, and one for each unknown flag among the words after it.
-fn unknown_flags(command: &Command, first: &str, rest: &[OsString], order: Order) -> String {
-    let mut words = std::iter::once(first).chain(rest.iter().filter_map(|word| word.to_str())).peekable();
-    let mut lines = Vec::new();
-    while let Some(word) = words.next() {
-        match flag_syntax::read(word, |name| find(command, name), || words.next()) {
-            Err(SyntaxError::Unknown(name)) => {
-                lines.push(unknown_flag(command, name));
-                // The next word may be the flag's value.
-                words.next_if(|next| !word.contains('=') && !next.starts_with('-'));
-            }
-            Ok(Argument::EndOfFlags) => break,
-            Ok(Argument::Positional) if order == Order::First => break,
-            _ => {}
-        }
-    }
-    lines.join("\n")
-}
-
 fn unknown_flag(command: &Command, name: &str) -> String {
     let advice = match name {
         "ca-file" | "ca-path" if find(command, "http-ca-file").is_some() => {
@@ -182,11 +160,23 @@ fn unknown_flag(command: &Command, name: &str) -> String {
     format!("flag provided but not defined: -{name}{advice}")
 }
 
-fn syntax_error(command: &Command, word: &str, error: &SyntaxError<'_>) -> FlagError {
+/// Describes the error in `word`. If that is an unknown flag, the unknown flags in `rest` are listed too.
+fn syntax_error(
+    command: &Command,
+    word: &str,
+    rest: &[OsString],
+    order: Order,
+    error: &SyntaxError<'_>,
+) -> FlagError {
     FlagError(Some(match error {
         SyntaxError::Help => return FlagError(None),
         SyntaxError::Malformed => format!("bad flag syntax: {word}"),
-        SyntaxError::Unknown(name) => unknown_flag(command, name),
+        SyntaxError::Unknown(_) => {
+            let words = std::iter::once(word).chain(rest.iter().filter_map(|word| word.to_str()));
+            let is_switch = |name: &str| Some(find(command, name)?.1);
+            let unknown = flag_syntax::unknown_flags(words, is_switch, order == Order::First);
+            Vec::from_iter(unknown.into_iter().map(|(_, name)| unknown_flag(command, name))).join("\n")
+        }
         SyntaxError::MissingValue(name) => format!("flag needs an argument: -{name}"),
     }))
 }

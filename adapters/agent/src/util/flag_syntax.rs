@@ -46,6 +46,29 @@ pub(crate) fn read<'a, Flag, Value: From<&'a str>>(
     }
 }
 
+/// The unknown flags among `words`, each as the whole word and its name, so that one error can list them all.
+/// `is_switch` returns `None` for an unknown name. `stops_at_positional` says whether a positional argument ends the flags.
+pub(crate) fn unknown_flags<'a>(
+    words: impl IntoIterator<Item = &'a str>,
+    is_switch: impl Fn(&str) -> Option<bool>,
+    stops_at_positional: bool,
+) -> Vec<(&'a str, &'a str)> {
+    let (mut words, mut unknown) = (words.into_iter().peekable(), Vec::new());
+    while let Some(word) = words.next() {
+        match read(word, |name| Some(((), is_switch(name)?)), || words.next()) {
+            Err(SyntaxError::Unknown(name)) => {
+                unknown.push((word, name));
+                // The next word may be the flag's value.
+                words.next_if(|next| !word.contains('=') && !next.starts_with('-'));
+            }
+            Ok(Argument::EndOfFlags) => break,
+            Ok(Argument::Positional) if stops_at_positional => break,
+            _ => {}
+        }
+    }
+    unknown
+}
+
 /// Whether `c` is a hyphen, or a look-alike that word processors, web pages and input methods put in its place.
 pub(crate) const fn is_dash(c: char) -> bool {
     matches!(

@@ -131,7 +131,7 @@ impl Flags {
     ) -> Result<Flags, RejectedFlags> {
         let (mut flags, known) = (Flags::default(), Flags::all());
         let mut words = words.into_iter();
-        let (mut previous, mut unknown) = (None, Vec::new());
+        let mut previous = None;
         while let Some(word) = words.next() {
             let word = word.as_ref();
             if word.is_empty() {
@@ -142,13 +142,15 @@ impl Flags {
                 |name: &str| known.iter().find(|it| it.name == name).map(|it| (it, it.value.is_empty()));
             let next = || words.next().map(|value| value.as_ref().to_owned());
             let argument = match flag_syntax::read(word, find, next) {
-                Err(SyntaxError::Unknown(name)) => {
-                    unknown.push(unknown_flag(word, name));
-                    continue;
+                Err(SyntaxError::Unknown(_)) => {
+                    let rest: Vec<S> = words.collect();
+                    let all = std::iter::once(word).chain(rest.iter().map(S::as_ref));
+                    let unknown = flag_syntax::unknown_flags(all, |name| Some(find(name)?.1), false);
+                    let lines =
+                        Vec::from_iter(unknown.into_iter().map(|(word, name)| unknown_flag(word, name)));
+                    return Err(FlagError::Usage(lines.join("\n")).into());
                 }
-                Err(SyntaxError::Help) if unknown.is_empty() => return Err(FlagError::Help.into()),
-                // This may be the value of an unknown flag, so only further unknown flags are reported.
-                _ if !unknown.is_empty() => continue,
+                Err(SyntaxError::Help) => return Err(FlagError::Help.into()),
                 Err(SyntaxError::MissingValue(name)) => {
                     return Err(FlagError::Usage(format!("flag needs an argument: -{name}")).into());
                 }
@@ -169,7 +171,7 @@ impl Flags {
                 Argument::Positional => return Err(surplus(word, previous).into()),
             }
         }
-        if unknown.is_empty() { Ok(flags) } else { Err(FlagError::Usage(unknown.join("\n")).into()) }
+        Ok(flags)
     }
 
     fn set(&mut self, flag: &Flag, value: String) -> Result<(), RejectedFlags> {
