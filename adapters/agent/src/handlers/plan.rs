@@ -59,12 +59,21 @@ impl Action {
         WebhookUrl::parse(url).map(Action::Http)
     }
 
-    /// Its key in an object, and its value as it may be shown: without the secrets in URLs.
-    fn shown(&self) -> (&'static str, String) {
+    /// Its key in an object.
+    const fn key(&self) -> &'static str {
         match self {
-            Action::Script(script) => ("script", MaskedUrl::all_in(script)),
-            Action::Http(url) => ("http", url.shown()),
-            Action::Socket(path) => ("socket", path.display().to_string()),
+            Action::Script(_) => "script",
+            Action::Http(_) => "http",
+            Action::Socket(_) => "socket",
+        }
+    }
+
+    /// Its value in an object, without the secrets in URLs.
+    fn shown(&self) -> String {
+        match self {
+            Action::Script(script) => MaskedUrl::all_in(script),
+            Action::Http(url) => url.shown(),
+            Action::Socket(_) => self.value(),
         }
     }
 
@@ -100,9 +109,8 @@ impl Action {
 impl fmt::Display for Action {
     /// The flag syntax, without the secrets in URLs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (key, value) = self.shown();
-        f.write_str(if key == "socket" { "unix:" } else { "" })?;
-        f.write_str(&value)
+        f.write_str(if matches!(self, Action::Socket(_)) { "unix:" } else { "" })?;
+        f.write_str(&self.shown())
     }
 }
 
@@ -175,16 +183,17 @@ impl HandlerSpec {
 
     /// The object form for display, without the secrets in URLs.
     pub(crate) fn shown(&self) -> Map<String, Value> {
-        let (key, value) = self.action.shown();
-        let mut object = self.bounds();
-        object.insert(key.to_owned(), value.into());
-        object
+        self.object_with(self.action.shown())
     }
 
     /// The object form, which parses back to this handler.
     pub(crate) fn object(&self) -> Map<String, Value> {
-        let mut object = self.shown();
-        object.insert(self.action.shown().0.to_owned(), self.action.value().into());
+        self.object_with(self.action.value())
+    }
+
+    fn object_with(&self, action: String) -> Map<String, Value> {
+        let mut object = self.bounds();
+        object.insert(self.action.key().to_owned(), action.into());
         object
     }
 
@@ -205,7 +214,7 @@ impl HandlerSpec {
     pub(super) fn is_meant_by(&self, other: &HandlerSpec) -> bool {
         // Clients may send back the displayed form.
         let same = self.action.is_same_as(&other.action)
-            || self.action.shown() == (other.action.shown().0, other.action.value());
+            || self.action.key() == other.action.key() && self.action.shown() == other.action.value();
         same && (other.bounds().is_empty() || self.bounds() == other.bounds())
     }
 }
