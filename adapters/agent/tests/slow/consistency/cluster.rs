@@ -202,7 +202,7 @@ impl Cluster {
                 }
                 Trouble::Fill => drop(fs::remove_file(self.filler())),
                 Trouble::Cut | Trouble::Deafen | Trouble::Mute | Trouble::Lose => {
-                    sandbox::mend(&self.server(&fault.target).host);
+                    sandbox::heal(&self.server(&fault.target).host);
                 }
                 _ => {}
             }

@@ -118,7 +118,7 @@ pub(crate) fn cut(host: &Host, cut: Cut) {
 }
 
 /// No packet of a host is dropped any more.
-pub(crate) fn mend(host: &Host) {
+pub(crate) fn heal(host: &Host) {
     let output = host.command("nft").args(["flush", "ruleset"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }

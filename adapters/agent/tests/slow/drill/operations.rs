@@ -110,7 +110,7 @@ fn reboot(fleet: &mut Fleet, at: usize, downtime: Duration) {
     sleep(downtime);
     let server = &mut fleet.machines[at].agent.server;
     server.uptime = Some(-(now() / 1_000_000_000).cast_signed());
-    sandbox::mend(&server.host);
+    sandbox::heal(&server.host);
     power_on(fleet, at, fleet.machines[at].ports());
 }
 
@@ -190,7 +190,7 @@ fn late_seeds(fleet: &mut Fleet, at: usize) {
     sandbox::cut(&machine.agent.server.host, Cut::All);
     machine.agent.come_back();
     sleep(7 * SECOND);
-    sandbox::mend(&machine.agent.server.host);
+    sandbox::heal(&machine.agent.server.host);
     machine.wait_until_ready();
     fleet.expected.set(&machine.ports(), Expect::Offered, SPREAD);
 }
