@@ -53,6 +53,8 @@ class Kubelet:
         run("ip", "route", "add", "default", "dev", "pods")
         for node in NODES:
             run("kubectl", "create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node}}))
+        # The DaemonSet's controller skips a tainted node unless the agent tolerates the taint.
+        run("kubectl", "taint", "node", NODES[-1], "dedicated=gpu:NoSchedule")
 
     def sync(self) -> None:
         """Starts, probes and stops the pods that the controllers have asked for."""

@@ -5,6 +5,7 @@ mod external;
 mod input;
 mod lookups;
 mod secrets;
+mod unit;
 
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;

@@ -152,6 +152,30 @@ fn the_cloud_recipes_join_a_cluster() {
     agent(dir.path(), "b", &["-config-file=a.json"]).wait_for("docs/cloud.md has recipes", 1);
 }
 
+/// `az` evaluates `--query` with Python's JMESPath library.
+#[test]
+fn the_azure_queries_accept_both_spellings_of_the_address() {
+    const SEARCH: &str =
+        "import jmespath, json, sys; print(*jmespath.search(sys.argv[1], json.loads(sys.argv[2])))";
+    let python = || Command::new("/usr/bin/python3");
+    if !python().args(["-c", "import jmespath"]).output().is_ok_and(|it| it.status.success()) {
+        return crate::support::skipped("python3-jmespath", "Python's JMESPath library is not installed");
+    }
+    let recipes = include_str!("../../docs/cloud.md").lines().filter(|line| line.contains("exec=az "));
+    let queries =
+        recipes.map(|line| line.split_once("--query ").unwrap().1.split_once(" --output").unwrap().0);
+    let queries: Vec<&str> = queries.map(|query| query.trim_matches(['\\', '"', '\''])).collect();
+    assert_eq!(queries.len(), 2);
+    for (query, field) in
+        queries.into_iter().flat_map(|it| [(it, "privateIPAddress"), (it, "privateIpAddress")])
+    {
+        let nic = |ip| json!({"tags": {"tidings": "prod"}, "ipConfigurations": [{field: ip}]});
+        let nics = json!([nic("10.0.0.2"), nic("10.0.0.1")]).to_string();
+        let output = python().args(["-c", SEARCH, query, &nics]).output().unwrap();
+        assert_eq!(output.stdout, b"10.0.0.1 10.0.0.2\n", "{query} with {field}: {output:?}");
+    }
+}
+
 /// The first name server in the list is down. Forty more records make the response too large for UDP.
 const SRV: &str = r#"
 printf 'nameserver 127.0.0.9\nnameserver 127.0.0.1\nsearch other.test corp.test\noptions ndots:2\n' > /etc/resolv.conf
