@@ -1,9 +1,8 @@
 //! Runs shell scripts on a simulated host, which has only a loopback interface and its own mounts.
 
-use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use crate::support::{Process, is_here};
+use crate::support::{Process, is_here, skipped};
 
 /// DNS queries go to a closed port on the loopback, where the kernel counts them.
 const PRELUDE: &str = r#"
@@ -29,8 +28,7 @@ pub(super) fn run(script: &str) -> Option<String> {
         return None;
     }
     if !unshare("ip link add v0 type veth peer name v1").status().is_ok_and(|status| status.success()) {
-        // No package helps, so CI does not fail for it.
-        std::io::stderr().write_all(b"SKIPPED: `unshare --net --mount` is not allowed here\n").unwrap();
+        skipped("namespaces", "`unshare --net --mount` is not allowed");
         return None;
     }
     let dir = tempfile::tempdir().unwrap();
