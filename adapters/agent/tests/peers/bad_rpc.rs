@@ -1,7 +1,7 @@
 //! Hostile bytes on the RPC port.
 
 use std::io::Write;
-use std::net::TcpStream;
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use tidings_core::wire::msgpack::{Dialect, Writer};
@@ -37,23 +37,53 @@ const HUGE: [&[u8]; 5] = [
     &[0xc9, 0xff, 0xff, 0xff, 0xff, 0x01],
 ];
 
+/// Reads until the agent closes the connection, and returns the sequence numbers of the requests that succeeded.
+fn succeeded(stream: TcpStream) -> Vec<u64> {
+    let bytes = read_to_end(stream);
+    let mut rest = &bytes[..];
+    let objects = std::iter::from_fn(|| rmpv::decode::read_value(&mut rest).ok());
+    objects.filter(|it| it["Error"].as_str() == Some("")).filter_map(|it| it["Seq"].as_u64()).collect()
+}
+
+/// Sends the bytes and ends the input, so that the agent does not wait for the rest of a request.
+fn send_all(addr: SocketAddr, bytes: &[u8]) -> TcpStream {
+    let stream = send(addr, bytes);
+    let _ = stream.shutdown(Shutdown::Write);
+    stream
+}
+
 #[test]
-fn random_and_damaged_requests_are_refused() {
+fn random_and_damaged_requests_are_rejected() {
     let target = Target::start(&[]);
     let addr = target.victim.rpc;
     let mut draw = Draw::new(3);
     for round in 0..300 {
         let len = draw.below(600);
-        let mut bytes = draw.bytes(len);
-        if round % 2 == 0 {
-            bytes = [handshake(), bytes].concat();
-        }
-        drop(send(addr, &bytes));
+        let (start, expected) = if round % 2 == 0 { (handshake(), vec![0]) } else { (vec![], vec![]) };
+        assert_eq!(succeeded(send_all(addr, &[start, draw.bytes(len)].concat())), expected, "round {round}");
     }
+    target.victim.wait_for("failed to decode request", 1);
+
     let body = rpc(|w| {
         w.map(3).str("Name").str("n").str("Payload").bytes(b"p").str("Coalesce").bool(true);
     });
-    let whole = [handshake(), request("event", 1), body, request("members", 2), request("stats", 3)].concat();
+    let requests =
+        [handshake(), [request("event", 1), body].concat(), request("members", 2), request("stats", 3)];
+    let whole = requests.concat();
+    assert_eq!(succeeded(send_all(addr, &whole)), [0, 1, 2, 3]);
+    let mut start = 0;
+    for (seq, request) in (0..).zip(&requests) {
+        let earlier: Vec<u64> = (0..seq).collect();
+        for end in start..start + request.len() {
+            assert_eq!(succeeded(send_all(addr, &whole[..end])), earlier, "cut off after {end} bytes");
+        }
+        // MessagePack never uses this byte.
+        let mut invalid = whole.clone();
+        invalid[start] = 0xc1;
+        assert_eq!(succeeded(send(addr, &invalid)), earlier, "request {seq} is invalid");
+        start += request.len();
+    }
+    // A flipped bit can leave a request valid, so these only have to do no harm.
     for _ in 0..300 {
         drop(send(addr, &draw.damaged(&whole)));
     }
@@ -96,16 +126,17 @@ fn claims_of_gigabytes_are_not_believed() {
 }
 
 #[test]
-fn a_list_of_too_many_addresses_is_refused() {
+fn a_list_of_too_many_addresses_is_rejected() {
     let target = Target::start(&[]);
-    // A claim that the bytes bear out in part.
+    // A million empty addresses, which fit within the size limit of a request.
     let mut body = rpc(|w| {
         w.map(1).str("Existing");
     });
     body.extend([0xdd, 0, 0x10, 0, 0]);
     body.extend(std::iter::repeat_n(0xa0, 1 << 20));
     let stream = send(target.victim.rpc, &[handshake(), request("join", 1), body].concat());
-    drop(stream);
+    assert_eq!(succeeded(stream), [0]);
+    target.victim.wait_for("decode of join failed", 1);
     target.has_survived(false);
 }
 
