@@ -18,17 +18,22 @@ jobs:
       image: rust:1.95-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup target add {x86_64,aarch64}-{unknown-linux-musl,apple-darwin}
         shell: bash
+      # A release compiles everything from source, so this only restores downloads.
+      - uses: actions/cache@v5
+        with:
+          path: /usr/local/cargo/registry/cache
+          key: downloads-${{ hashFiles('Cargo.lock') }}
       - run: .ci/packages
       - run: .ci/release
         env:
           TIDINGS_TAG: ${{ github.ref_name }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: release-files
           path: target/release-files
@@ -41,7 +46,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: release-files
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "Each archive contains the changelog." ./*
