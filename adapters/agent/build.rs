@@ -8,8 +8,16 @@ use std::{env, fs};
 /// Digits of a commit that are shown.
 const DIGITS: usize = 12;
 /// The files whose change rebuilds the program anyway.
-const SOURCES: [&str; 7] =
-    ["build.rs", "src", "../client/src", "../net/src", "../replica/src", "../tokio/src", "../../core/src"];
+const SOURCES: [&str; 8] = [
+    "build.rs",
+    "src",
+    "../client/src",
+    "../net/src",
+    "../replica/src",
+    "../replica/histogram/src",
+    "../tokio/src",
+    "../../core/src",
+];
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
