@@ -63,7 +63,7 @@ pub fn own_addr() -> SocketAddr {
 /// A port that no other test has, at an address that others use: 127.0.0.1 or `::1`.
 pub fn own_port(ip: impl Into<IpAddr>) -> SocketAddr {
     let ip = ip.into();
-    // The port before it is the claim.
+    // The port before it is the claim. Both addresses share the claims, because some programs listen on both.
     let ports = (CLAIM..CLAIM + 10_000).step_by(2);
-    claim(ports.map(|port| (SocketAddr::new(ip, port), SocketAddr::new(ip, port + 1))))
+    claim(ports.map(|port| ((Ipv4Addr::LOCALHOST, port).into(), SocketAddr::new(ip, port + 1))))
 }
