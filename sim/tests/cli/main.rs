@@ -1,5 +1,6 @@
 //! The command line, as people and machines use it.
 
+mod statistics;
 mod traces;
 
 use std::path::PathBuf;
