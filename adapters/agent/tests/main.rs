@@ -1,4 +1,4 @@
-//! The agent and its commands, one file a topic: one program, since each holds the whole agent and waits for real time.
+//! Tests of the agent and its commands. They share one program, so that tests that wait overlap with tests that compute.
 
 mod access;
 mod availability;
@@ -33,6 +33,7 @@ mod mdns;
 mod monitoring;
 mod packages;
 mod page;
+mod peers;
 mod prepared_queries;
 mod query_end;
 mod registry;
@@ -53,3 +54,33 @@ mod tls;
 mod usage;
 mod versions;
 mod watching;
+
+// These mostly wait. Tests start in alphabetical order, so one module for all of these would keep them apart from the rest.
+#[path = "slow/alone.rs"]
+mod alone;
+#[path = "slow/backup/mod.rs"]
+mod backup;
+#[path = "slow/clients.rs"]
+mod clients;
+#[path = "slow/cluster/mod.rs"]
+mod cluster;
+#[path = "slow/commands.rs"]
+mod commands;
+#[path = "slow/consistency/mod.rs"]
+mod consistency;
+#[path = "slow/discovery/mod.rs"]
+mod discovery;
+#[path = "slow/drill/mod.rs"]
+mod drill;
+#[path = "slow/etcd/mod.rs"]
+mod etcd;
+#[path = "slow/kills.rs"]
+mod kills;
+#[path = "slow/leading.rs"]
+mod leading;
+#[path = "slow/moved.rs"]
+mod moved;
+#[path = "slow/replicated/mod.rs"]
+mod replicated;
+#[path = "slow/restarts.rs"]
+mod restarts;

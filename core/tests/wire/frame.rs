@@ -11,7 +11,7 @@ use tidings_core::wire::msgpack::{Dialect, Writer};
 use tidings_core::wire::{compress, seal};
 use tidings_core::{Config, Malformed, Refusal, State, Versions};
 
-use crate::vectors::{bytes, lines, text};
+use crate::wire::vectors::{bytes, lines, text};
 
 fn config() -> Config {
     Config::lan("test", "127.0.0.1:7946".parse().unwrap())

@@ -5,7 +5,7 @@ use tidings_core::Malformed;
 use tidings_core::wire::lzw::{decode, encode};
 use weezl::BitOrder;
 
-use crate::vectors::{bytes, lines, text};
+use crate::wire::vectors::{bytes, lines, text};
 
 fn encoded(input: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();

@@ -6,7 +6,7 @@ use rmpv::Value;
 use tidings_core::Malformed;
 use tidings_core::wire::msgpack::{Dialect, Reader, Scanner, Writer};
 
-use crate::vectors::{bytes, lines, text};
+use crate::wire::vectors::{bytes, lines, text};
 
 /// A value of any shape the protocols use, three levels deep at most.
 #[derive(Clone, Debug)]

@@ -10,8 +10,8 @@ use tidings_core::wire::serf_message::{Filter, Filters, encode_filters};
 use tidings_core::wire::{Keyring, compress, label};
 use tidings_core::{Config, Malformed, Refusal};
 
-use crate::recorded::{config, keys};
-use crate::vectors::{bytes, lines, text};
+use crate::wire::recorded::{config, keys};
+use crate::wire::vectors::{bytes, lines, text};
 
 fn strict() -> Config {
     Config::lan("test", "127.0.0.1:7946".parse().unwrap())

@@ -11,7 +11,7 @@ use tidings_core::wire::serf_message::{PushPull, Query, QueryResponse, Relay, Se
 use tidings_core::wire::{Keyring, compress};
 use tidings_core::{Config, Malformed, Refusal};
 
-use crate::vectors::{bytes, lines, text, unhex};
+use crate::wire::vectors::{bytes, lines, text, unhex};
 
 /// Every recorded file.
 const FILES: [&str; 15] = [

@@ -1,7 +1,7 @@
 //! The reference codec reads and writes what real agents do.
 
-use crate::reference::{self as wire, V};
-use crate::vectors::unhex;
+use crate::wire::reference::{self as wire, V};
+use crate::wire::vectors::unhex;
 
 #[test]
 fn the_naive_writer_writes_what_real_agents_write() {

@@ -9,8 +9,8 @@ use tidings_core::wire::seal::{StreamAd, open, seal};
 use tidings_core::wire::{KeyError, Keyring};
 use tidings_core::{Config, Refusal};
 
-use crate::recorded::config;
-use crate::vectors::{bytes, lines, text};
+use crate::wire::recorded::config;
+use crate::wire::vectors::{bytes, lines, text};
 
 fn labelled(line: &Value) -> Config {
     let mut config = config();

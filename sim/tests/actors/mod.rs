@@ -4,7 +4,7 @@
 mod example;
 #[allow(unreachable_pub, reason = "it is written for a crate of its own")]
 #[path = "../../../core/examples/actors/hits.rs"]
-mod hits;
+pub(crate) mod hits;
 
 mod calls;
 mod history;

@@ -7,7 +7,7 @@ use tidings_core::wire::message::Suspect;
 use tidings_core::{Cause, Decision, Input, Output, State};
 use tidings_sim::{Cluster, FaultKind, ForgedMessage, LinkPick, Observation, Pick, address};
 
-use crate::history::{History, assert_finds};
+use crate::invariants::history::{History, assert_finds};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)

@@ -12,7 +12,7 @@ use tidings_core::{
 };
 use tidings_sim::{Cluster, Observation, address};
 
-use crate::history::{History, assert_finds, name};
+use crate::invariants::history::{History, assert_finds, name};
 
 fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut payload = Vec::new();

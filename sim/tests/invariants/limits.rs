@@ -10,7 +10,7 @@ use tidings_core::{
 };
 use tidings_sim::{Cluster, Observation, address};
 
-use crate::history::{History, assert_finds, name};
+use crate::invariants::history::{History, assert_finds, name};
 
 const fn millis(n: u64) -> Duration {
     Duration::from_millis(n)

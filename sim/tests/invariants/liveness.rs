@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Command, Config, Event, Reply, State, Status, Time};
 use tidings_sim::{Checks, Cluster, FaultKind, LinkPick, Observation, Pick, Task, Work, address};
 
-use crate::history::{History, assert_finds};
+use crate::invariants::history::{History, assert_finds};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)

@@ -11,7 +11,7 @@ use tidings_core::{
 };
 use tidings_sim::{Cluster, Observation, address};
 
-use crate::history::{History, assert_finds, name};
+use crate::invariants::history::{History, assert_finds, name};
 
 #[test]
 fn who_suspects_counts_once_and_never_lengthens_the_suspicion() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Command, CommandError, Event, MemberEventKind, Seeds, Status, Time};
 use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Start, address, each_seed};
 
-use crate::{assert_never_reported, draw, ms, node, secs};
+use crate::protocol::{assert_never_reported, draw, ms, node, secs};
 
 const VICTIM: HostId = 1;
 

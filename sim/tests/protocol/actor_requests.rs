@@ -9,7 +9,7 @@ use tidings_core::actor::{
 use tidings_core::requests::REQUEST_MAX;
 use tidings_sim::{ActorRider, Cluster};
 
-use crate::{ms, secs};
+use crate::protocol::{ms, secs};
 
 type Outcome = Result<Bytes, RequestError>;
 

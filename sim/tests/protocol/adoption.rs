@@ -6,8 +6,8 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Config, Status};
 use tidings_sim::{Cluster, RestartMode, each_seed};
 
-use crate::registry::{agree, web, write};
-use crate::{force_leave, node, secs};
+use crate::protocol::registry::{agree, web, write};
+use crate::protocol::{force_leave, node, secs};
 
 const HOSTS: usize = 6;
 const OWNER: usize = 1;

@@ -6,8 +6,8 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Command, CommandError, Event, Status};
 use tidings_sim::Cluster;
 
-use crate::registry::{cluster, instances, knows, refused, web, write};
-use crate::{node, secs};
+use crate::protocol::registry::{cluster, instances, knows, refused, web, write};
+use crate::protocol::{node, secs};
 
 /// A write about a node that is no agent.
 fn printer(service: Option<&str>) -> RegistryCommand {

@@ -7,7 +7,7 @@ use tidings_core::requests::{CHANNEL_WRITE_MAX, RequestCommand, RequestEvent, Re
 use tidings_core::{Command, Node, Time, Token};
 use tidings_sim::{Cluster, HostId, Rider, RiderInput, RiderOutput};
 
-use crate::secs;
+use crate::protocol::secs;
 
 /// Upgrades every request, and writes numbered parts as fast as its credit allows.
 #[derive(Clone, Debug, Default)]

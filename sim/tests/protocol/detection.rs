@@ -7,8 +7,8 @@ use tidings_core::{Command, Decision, MemberEventKind, State, Status};
 use tidings_sim::run::run_watched;
 use tidings_sim::{Cluster, FaultKind, HostId, Pick, RestartMode, Script, each_seed};
 
-use crate::fail::decisions;
-use crate::{assert_never_reported, draw, ms, node, secs};
+use crate::protocol::fail::decisions;
+use crate::protocol::{assert_never_reported, draw, ms, node, secs};
 
 const VICTIM: HostId = 1;
 

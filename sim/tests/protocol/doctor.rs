@@ -4,7 +4,7 @@ use tidings_core::diagnosis::{Diagnosis, Evidence, diagnose};
 use tidings_core::{Command, Reply};
 use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick};
 
-use crate::{ms, secs};
+use crate::protocol::{ms, secs};
 
 fn evidence(cluster: &mut Cluster, by: HostId) -> Evidence {
     match cluster.ask(by, Command::Examine) {

@@ -3,8 +3,8 @@
 use tidings_core::{Command, Config, Status};
 use tidings_sim::{Cluster, HostId, Start};
 
-use crate::registry::{instances, knows, register, web};
-use crate::{ms, secs};
+use crate::protocol::registry::{instances, knows, register, web};
+use crate::protocol::{ms, secs};
 
 const HOLDER: HostId = 1;
 const DUPLICATE: HostId = 4;

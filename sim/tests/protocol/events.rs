@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tidings_core::{Command, CommandError, LamportTime, Reply};
 use tidings_sim::{Cluster, address};
 
-use crate::{ms, node, outsider, secs, wire};
+use crate::protocol::{ms, node, outsider, secs, wire};
 
 fn send(name: &str, payload: Vec<u8>) -> Command {
     Command::UserEvent { name: name.into(), payload: Bytes::from(payload), coalesce: false }

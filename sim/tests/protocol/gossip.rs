@@ -6,8 +6,8 @@ use rmpv::Value;
 use tidings_core::{Command, Event, MemberEventKind, Output, Persist, Status};
 use tidings_sim::{Cluster, Latency, Packet};
 
-use crate::wire::{self, Read};
-use crate::{cut_datagrams, draw, ms, node, secs};
+use crate::protocol::wire::{self, Read};
+use crate::protocol::{cut_datagrams, draw, ms, node, secs};
 
 /// Sends one event in a quiet cluster of `n`; how long until all had it, and how many datagrams
 /// carried it that would not have been sent anyway.

@@ -3,8 +3,10 @@
 use tidings_core::{Event, LamportTime, MemberEventKind, Refusal, State, Status, StreamEvent, StreamId};
 use tidings_sim::{Cluster, address};
 
-use crate::wire::{self, NodeState, QueryMessage, V};
-use crate::{assert_no_open_streams, draw, ms, node, outsider, random_bytes, reported_members, secs};
+use crate::protocol::wire::{self, NodeState, QueryMessage, V};
+use crate::protocol::{
+    assert_no_open_streams, draw, ms, node, outsider, random_bytes, reported_members, secs,
+};
 
 /// Datagrams and stream halves recorded between real agents.
 fn recorded(proto: &str) -> Vec<Vec<u8>> {

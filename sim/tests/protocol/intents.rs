@@ -4,7 +4,7 @@ use tidings_core::config::Coalesce;
 use tidings_core::{Command, CommandError, Event, LamportTime, MemberEventKind, Status, Tags};
 use tidings_sim::{Cluster, address};
 
-use crate::{assert_reported_once, held, ms, node, outsider, reported_members, secs, wire};
+use crate::protocol::{assert_reported_once, held, ms, node, outsider, reported_members, secs, wire};
 
 #[test]
 fn an_intent_may_come_before_its_member() {

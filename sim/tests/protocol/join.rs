@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use tidings_core::{Command, CommandError, Config, MemberEventKind, Reply, Status, Tags, Time, Versions};
 use tidings_sim::{Cluster, HostId, Latency, address};
 
-use crate::{
+use crate::protocol::{
     assert_never_reported, assert_no_open_streams, assert_reported_once, ms, node, reported_members, secs,
 };
 

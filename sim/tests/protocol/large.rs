@@ -6,8 +6,8 @@ use bytes::Bytes;
 use tidings_core::{Command, CommandError, Event, QueryId, QueryParams, Reply};
 use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick};
 
-use crate::wire::{QueryMessage, V, raw};
-use crate::{ms, node, outsider, secs};
+use crate::protocol::wire::{QueryMessage, V, raw};
+use crate::protocol::{ms, node, outsider, secs};
 
 const SIZE: usize = 64 << 10;
 /// What an application may put in one message.

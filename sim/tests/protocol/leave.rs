@@ -3,7 +3,9 @@
 use tidings_core::{Command, CommandError, MemberEventKind, Reply, State, Status};
 use tidings_sim::{Cluster, address};
 
-use crate::{assert_never_reported, assert_reported_once, force_leave, held, node, outsider, secs, wire};
+use crate::protocol::{
+    assert_never_reported, assert_reported_once, force_leave, held, node, outsider, secs, wire,
+};
 
 #[test]
 fn a_leave_is_seen_as_one() {

@@ -3,8 +3,8 @@
 use tidings_core::{Command, Event, MemberEventKind, Refusal, Status};
 use tidings_sim::{Cluster, HostId, Start, address};
 
-use crate::registry::{cluster as with_registry, register, web};
-use crate::{assert_never_reported, node, outsider, secs, wire};
+use crate::protocol::registry::{cluster as with_registry, register, web};
+use crate::protocol::{assert_never_reported, node, outsider, secs, wire};
 
 /// Host 3 of `n` crashes and is back at another address after a while, knowing one member. It keeps its old address as
 /// well, or that is unused now: then it was given to the last host, which does not run.
@@ -63,13 +63,14 @@ fn its_services_move_with_it() {
     for _ in 0..1000 {
         cluster.run(secs(1) / 100);
         for host in [0, 1, 2, 4] {
-            let tag = crate::registry::instances(&cluster, host).first().map(|(.., tag)| tag.clone());
+            let tag =
+                crate::protocol::registry::instances(&cluster, host).first().map(|(.., tag)| tag.clone());
             let moved = cluster.member(host, 3).unwrap().addr() == address(77);
             assert!(moved || tag.as_deref() == Some("old"), "n{host} has {tag:?} at the old address");
         }
     }
     assert!(is_there(&cluster, 5));
-    assert_eq!(crate::registry::instances(&cluster, 0)[0].2, "new");
+    assert_eq!(crate::protocol::registry::instances(&cluster, 0)[0].2, "new");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Command, Event, EventReceipts, LamportTime, Reply};
 use tidings_sim::{Checks, Cluster, HostId, Plan, SeededRng, each_seed};
 
-use crate::{draw, ms, secs};
+use crate::protocol::{draw, ms, secs};
 
 /// Members that keep order and a snapshot, as agents do.
 fn faithful(n: usize) -> Plan {

@@ -3,7 +3,7 @@
 use tidings_core::{Event, MemberEventKind};
 use tidings_sim::{Cluster, HostId, each_seed};
 
-use crate::{ms, node, reported_members, secs};
+use crate::protocol::{ms, node, reported_members, secs};
 
 fn cluster(seed: u64) -> Cluster {
     // With and without rings and fast detection.

@@ -8,8 +8,8 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Command, CommandError, Event, Reply};
 use tidings_sim::{Cluster, HostId, each_seed};
 
-use crate::registry::cluster;
-use crate::{force_leave, node, secs};
+use crate::protocol::registry::cluster;
+use crate::protocol::{force_leave, node, secs};
 
 fn set(cluster: &mut Cluster, host: HostId, key: &str, value: Option<&str>) -> Result<Reply, CommandError> {
     cluster.ask(host, Command::SetProperty { key: key.into(), value: value.map(Into::into) })

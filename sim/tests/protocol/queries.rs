@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tidings_core::{Command, CommandError, Event, LamportTime, QueryId, QueryParams, Reply};
 use tidings_sim::{Answers, Cluster, HostId};
 
-use crate::{cut_datagrams, ms, node, outsider, secs, wire};
+use crate::protocol::{cut_datagrams, ms, node, outsider, secs, wire};
 
 fn named(name: &str) -> QueryParams {
     QueryParams { name: name.into(), ..QueryParams::default() }

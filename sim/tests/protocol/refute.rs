@@ -3,8 +3,8 @@
 use tidings_core::{Command, MemberEventKind, State, Status};
 use tidings_sim::{Cluster, HostId, Packet, Start, address};
 
-use crate::wire::{self, Read};
-use crate::{assert_never_reported, assert_reported_once, node, secs};
+use crate::protocol::wire::{self, Read};
+use crate::protocol::{assert_never_reported, assert_reported_once, node, secs};
 
 fn is_suspected(cluster: &Cluster, of: HostId) -> bool {
     cluster.living().iter().any(|at| cluster.state(*at, of) == Some(State::Suspect))

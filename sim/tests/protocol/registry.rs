@@ -7,7 +7,7 @@ use tidings_core::registry::service::Service;
 use tidings_core::{Command, Reply, Status};
 use tidings_sim::{Cluster, FaultKind, LinkPick, Pick, Plan};
 
-use crate::{assert_no_open_streams, force_leave, ms, node, outsider, secs};
+use crate::protocol::{assert_no_open_streams, force_leave, ms, node, outsider, secs};
 
 /// Members that all keep a registry. They join, since a preset member list brings no records.
 pub(crate) fn cluster(n: usize) -> Cluster {

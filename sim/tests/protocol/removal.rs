@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tidings_core::{Command, CommandError, MemberEventKind, RemovalReport, Reply, Status};
 use tidings_sim::{Cluster, HostId, each_seed};
 
-use crate::{assert_never_reported, cut_datagrams, draw, force_leave, ms, node, secs};
+use crate::protocol::{assert_never_reported, cut_datagrams, draw, force_leave, ms, node, secs};
 
 fn removal(node: &str, prune: bool) -> Command {
     Command::Remove { node: node.into(), prune }

@@ -11,7 +11,7 @@ use tidings_core::requests::{
 use tidings_core::{Command, CommandError, Node, Reply, Time, Token};
 use tidings_sim::{Cluster, HostId, Rider, RiderInput, RiderOutput};
 
-use crate::{ms, secs};
+use crate::protocol::{ms, secs};
 
 /// Answers requests by their body, and notes what becomes of its own requests.
 #[derive(Clone, Debug, Default)]

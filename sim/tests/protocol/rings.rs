@@ -7,7 +7,7 @@ use tidings_core::wire::digest;
 use tidings_core::{Event, MemberEventKind, Output, QueryParams, Status};
 use tidings_sim::{Cluster, FaultKind, HostId, Latency, LinkPick, Pick, Plan, address};
 
-use crate::{ms, node, secs};
+use crate::protocol::{ms, node, secs};
 
 /// A cluster whose members from `rings` on know of rings.
 fn mixed(members: usize, old: usize) -> Plan {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use tidings_core::{Event, Output};
 use tidings_sim::{Cluster, FaultKind, LinkPick, Observation, World};
 
-use crate::{ms, node, secs};
+use crate::protocol::{ms, node, secs};
 
 /// Counts the members in delivered events, from now on.
 fn announced(cluster: &mut Cluster) -> Rc<Cell<usize>> {

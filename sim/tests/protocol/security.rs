@@ -9,7 +9,7 @@ use tidings_core::{
 };
 use tidings_sim::{Cluster, FaultKind, HostId, Pick, address};
 
-use crate::{assert_never_reported, assert_reported_once, held, ms, node, outsider, secs, wire};
+use crate::protocol::{assert_never_reported, assert_reported_once, held, ms, node, outsider, secs, wire};
 
 fn key(fill: u8, size: usize) -> Bytes {
     vec![fill; size].into()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Command, Event, Seeds, SeedsTried, Status};
 use tidings_sim::{Cluster, FaultKind, HostId, Pick, Shape, Start, address};
 
-use crate::{held, node, secs};
+use crate::protocol::{held, node, secs};
 
 /// A host looks for the cluster at these addresses.
 fn seek(cluster: &mut Cluster, host: HostId, addresses: &[String]) {

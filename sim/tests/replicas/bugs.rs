@@ -5,9 +5,9 @@ use std::time::Duration;
 use tidings_core::store::Condition;
 use tidings_replica::{Bug, Error, ProposalFate};
 
-use crate::clients::{acquire, session_id};
-use crate::world::{World, secs};
-use crate::{next_leader, random, three_voters};
+use crate::replicas::clients::{acquire, session_id};
+use crate::replicas::world::{World, secs};
+use crate::replicas::{next_leader, random, three_voters};
 
 type Scenario = fn(&mut World) -> Result<(), String>;
 

@@ -11,8 +11,8 @@ use tidings_sim::SeededRng;
 use tidings_test_support::linear::{Call, FENCED, KEYS, LOCK, Request, Returned, Version};
 use tokio::time::{sleep, timeout};
 
-use crate::host::Shared;
-use crate::world::secs;
+use crate::replicas::host::Shared;
+use crate::replicas::world::secs;
 
 /// Clients stop once their history has this many calls.
 const CALLS_MAX: usize = 120;

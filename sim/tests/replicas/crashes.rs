@@ -5,8 +5,8 @@ use std::time::Duration;
 use tidings_core::store::Condition;
 use tidings_replica::Level;
 
-use crate::world::{Dump, World, secs};
-use crate::{converted, single_store, three_voters};
+use crate::replicas::world::{Dump, World, secs};
+use crate::replicas::{converted, single_store, three_voters};
 
 /// Runs `scenario` with a crash at each of its steps. A node that has crashed is started again by [`settle`].
 fn crash_at_each_step(setup: fn() -> World, scenario: fn(&mut World)) {

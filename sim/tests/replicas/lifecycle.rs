@@ -5,10 +5,10 @@ use std::time::Duration;
 use tidings_core::store::Condition;
 use tidings_replica::{Error, File, Level, Role, Survivor};
 
-use crate::clients::{acquire, session_id};
-use crate::host::EPOCH_MILLIS;
-use crate::world::{World, secs};
-use crate::{converted, next_leader, single_store, three_voters};
+use crate::replicas::clients::{acquire, session_id};
+use crate::replicas::host::EPOCH_MILLIS;
+use crate::replicas::world::{World, secs};
+use crate::replicas::{converted, next_leader, single_store, three_voters};
 
 fn role(world: &World, node: usize) -> Role {
     world.status(node).unwrap().role

@@ -8,9 +8,9 @@ use tidings_replica::{Bug, Level, ProposalFate};
 use tidings_sim::{Purpose, SeededRng, each_seed_parallel};
 use tidings_test_support::linear::{self, Returned};
 
-use crate::clients::{Client, Hold, Record};
-use crate::world::{World, secs};
-use crate::{converted, single_store};
+use crate::replicas::clients::{Client, Hold, Record};
+use crate::replicas::world::{World, secs};
+use crate::replicas::{converted, single_store};
 
 const FAULT_TIME: Duration = secs(25);
 const HISTORIES: usize = 3;
@@ -179,7 +179,7 @@ fn a_seed_gives_the_same_result_in_two_processes() {
     }
     let mut child = std::process::Command::new(std::env::current_exe().unwrap());
     child
-        .args(["--exact", "random::a_seed_gives_the_same_result_in_two_processes", "--nocapture"])
+        .args(["--exact", "replicas::random::a_seed_gives_the_same_result_in_two_processes", "--nocapture"])
         .env(CHILD, "1");
     let output = String::from_utf8(child.output().unwrap().stdout).unwrap();
     assert!(output.contains(&digests), "{digests}, but the other process printed {output}");

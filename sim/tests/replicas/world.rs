@@ -11,7 +11,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::task::JoinHandle;
 
-use crate::host::{Disk, Event, Job, Node, Shared, SimHost, State, name};
+use crate::replicas::host::{Disk, Event, Job, Node, Shared, SimHost, State, name};
 
 /// All processes advance by this much in turn. No message is faster.
 const TICK: Duration = Duration::from_millis(5);

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use tidings_core::{Node, Time};
 use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng};
 
-use crate::linear::{KEYS, Request, Returned, Version};
-use crate::paper::Shared;
+use crate::store::linear::{KEYS, Request, Returned, Version};
+use crate::store::paper::Shared;
 
 /// After so long without an answer a client goes on.
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -9,9 +9,9 @@ use tidings_core::store::{Change, Commit, Condition, Entry, Operation, Outcome, 
 use tidings_core::{Node, Time};
 use tidings_sim::{Rider, RiderInput, RiderOutput};
 
-use crate::durable::{DiskMistake, DurableStore};
-use crate::linear::{FENCED, KEYS, LOCK, Request, Returned, Version};
-use crate::paper::{LOCK_DELAY, Shared, TTL, Turn, id};
+use crate::store::linear::{FENCED, KEYS, LOCK, Request, Returned, Version};
+use crate::store::paper::{LOCK_DELAY, Shared, TTL, Turn, id};
+use crate::support::durable::{DiskMistake, DurableStore};
 
 /// What a keeper may do wrong on purpose, to prove that it is found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::store::SessionId;
 
-use crate::linear::{Call, Request, Returned};
+use crate::store::linear::{Call, Request, Returned};
 
 pub(crate) const TTL: Duration = Duration::from_secs(5);
 pub(crate) const LOCK_DELAY: Duration = Duration::from_secs(4);

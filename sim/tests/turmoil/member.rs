@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tracing::span::{Attributes, Id, Record};
 use turmoil::{IpVersion, Sim};
 
-use crate::{builder, config, hash_in_flight, secs};
+use crate::turmoil::{builder, config, hash_in_flight, secs};
 
 /// Logs each call, and sends a request to the member that the call names. It never responds to a request.
 struct Silent;

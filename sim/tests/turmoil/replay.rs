@@ -13,9 +13,9 @@ use tidings_tokio::Options;
 use tokio::time::{sleep, timeout};
 use turmoil::Sim;
 
-use crate::hits::Hits;
-use crate::services::{hit_by_grpc, hit_by_http, serve_grpc, serve_http};
-use crate::{builder, config, hash_in_flight, secs};
+use crate::actors::hits::Hits;
+use crate::turmoil::services::{hit_by_grpc, hit_by_http, serve_grpc, serve_http};
+use crate::turmoil::{builder, config, hash_in_flight, secs};
 
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 const CLIENTS: [&str; 2] = ["http", "grpc"];
@@ -155,7 +155,7 @@ fn two_processes_produce_the_same_hashes() {
     }
     let children = ["ascending", "descending"].map(|order| {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["replay::two_processes_produce_the_same_hashes", "--exact", "--nocapture"]);
+        command.args(["turmoil::replay::two_processes_produce_the_same_hashes", "--exact", "--nocapture"]);
         command.env(ORDER, order).stdout(Stdio::piped()).spawn().unwrap()
     });
     let [first, second] = children.map(|child| child.wait_with_output().unwrap()).map(|output| {

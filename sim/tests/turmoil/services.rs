@@ -20,7 +20,7 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 use turmoil::net::{TcpListener, TcpStream};
 
-use crate::hits::Hits;
+use crate::actors::hits::Hits;
 
 const HTTP_PORT: u16 = 80;
 const GRPC_PORT: u16 = 50051;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use tidings_test_support::loopback::own_addr;
 
-use crate::harness::{Agent, BOTH, Tidings, all_alive, all_see, serf_is_here, wait_until};
+use crate::peers::harness::{Agent, BOTH, Tidings, all_alive, all_see, serf_is_here, wait_until};
 
 #[test]
 fn a_new_agent_that_is_joined_runs_old_events_only_with_replay() {

@@ -4,8 +4,8 @@ use std::fs;
 
 use tidings_test_support::process::Process;
 
-use crate::harness::wait_until;
-use crate::network::Network;
+use crate::peers::harness::wait_until;
+use crate::peers::network::Network;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
 const JOIN: &str = "-retry-join=10.77.0.1";

@@ -8,8 +8,8 @@ use tidings_core::wire::msgpack::Writer;
 use tidings_core::wire::serf_message::SerfType;
 use tidings_core::wire::{Keyring, compress, crc, lzw, seal};
 
-use crate::harness::{Agent, Serf, serf_is_here};
-use crate::hostile::{Draw, Target, many_connections, pack, read_to_end, recorded};
+use crate::peers::harness::{Agent, Serf, serf_is_here};
+use crate::peers::hostile::{Draw, Target, many_connections, pack, read_to_end, recorded};
 
 const COMPOUND: u8 = MessageType::Compound as u8;
 const USER: u8 = MessageType::User as u8;

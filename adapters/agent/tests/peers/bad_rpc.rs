@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings_core::wire::msgpack::{Dialect, Writer};
 
-use crate::hostile::{Draw, Target, many_connections, read_to_end, send};
+use crate::peers::hostile::{Draw, Target, many_connections, read_to_end, send};
 
 fn rpc(write: impl FnOnce(&mut Writer<'_, Vec<u8>>)) -> Vec<u8> {
     let mut bytes = Vec::new();

@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use tidings_test_support::loopback::{many_ips_or_skip, own_ip};
 
-use crate::harness::{Agent, Outcome, Tidings};
+use crate::peers::harness::{Agent, Outcome, Tidings};
 
 fn agent(flags: &[&str]) -> Outcome {
     let ip = own_ip();

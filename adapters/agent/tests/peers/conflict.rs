@@ -1,6 +1,6 @@
 //! Two agents of one name: the majority keeps the one it knows.
 
-use crate::harness::{Agent, BOTH, Program, Serf, Tidings, all_see, serf_is_here};
+use crate::peers::harness::{Agent, BOTH, Program, Serf, Tidings, all_see, serf_is_here};
 
 /// A cluster whose first member's name a newcomer takes; the newcomer ends by itself.
 fn newcomer_loses(incumbent: Program, newcomer: Program) {

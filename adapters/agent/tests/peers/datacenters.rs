@@ -12,8 +12,8 @@ use tempfile::TempDir;
 use tidings_test_support::process::Process;
 use tidings_test_support::skip::{is_here, skipped};
 
-use crate::harness::wait_until;
-use crate::network::succeeds;
+use crate::peers::harness::wait_until;
+use crate::peers::network::succeeds;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
 /// One way, on the link of each datacenter.

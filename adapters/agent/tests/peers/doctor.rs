@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
+use crate::peers::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
 
 #[test]
 fn serf_s_agents_are_tried_without_a_word_and_named_when_they_hang() {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
+use crate::peers::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
 
 const KEY: &str = "T0xET0xET0xET0xET0xEIQ==";
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, wait_until};
+use crate::peers::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, wait_until};
 
 /// How often the agent is killed, unless the environment sets another number.
 const KILLS: usize = 20;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tidings_core::wire::msgpack::{Dialect, Writer};
 use tidings_test_support::loopback::own_addr;
 
-use crate::harness::{Agent, Tidings, all_alive, wait_until};
+use crate::peers::harness::{Agent, Tidings, all_alive, wait_until};
 
 /// The most an agent under attack may ever hold, in KiB.
 const MEMORY_MAX: u64 = 100 << 10;

@@ -1,6 +1,6 @@
 //! Clusters of both programs: each joins each, and all see the same.
 
-use crate::harness::{Agent, Program, Serf, Tidings, all_alive, all_see, serf_is_here, wait_until};
+use crate::peers::harness::{Agent, Program, Serf, Tidings, all_alive, all_see, serf_is_here, wait_until};
 
 const KEY: &str = "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 

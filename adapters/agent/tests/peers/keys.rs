@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here};
+use crate::peers::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here};
 
 const OLD: &str = "T0xET0xET0xET0xET0xEIQ==";
 const NEW: &str = "TkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkU=";
@@ -27,7 +27,7 @@ fn cluster(dir: &tempfile::TempDir) -> (Vec<Agent>, Vec<PathBuf>) {
 
 /// Retries until all members have responded: key queries are gossip, which may miss a member.
 fn act(agent: &Agent, by: Program, flag: &str, done: &str) {
-    crate::harness::wait_until(flag, || {
+    crate::peers::harness::wait_until(flag, || {
         let outcome = agent.run_command(by, &["keys", flag]);
         let is_done = outcome.status == Some(0) && outcome.stdout.ends_with(done);
         assert!(!outcome.stdout.contains("reported failure"), "{outcome:?}");
@@ -39,7 +39,7 @@ fn act(agent: &Agent, by: Program, flag: &str, done: &str) {
 fn lists(agent: &Agent, by: Program, keys: &[&str]) {
     let mut expected: Vec<String> = keys.iter().map(|key| format!("{key} [4/4]")).collect();
     expected.sort();
-    crate::harness::wait_until("the keys", || {
+    crate::peers::harness::wait_until("the keys", || {
         let outcome = agent.run_command(by, &["keys", "-list"]);
         let rows = outcome.stdout.lines().filter(|line| line.ends_with(']'));
         let mut rows: Vec<String> =
@@ -63,7 +63,7 @@ fn a_cluster_takes_a_new_key_from_any_member() {
         act(installer, by, &format!("-install={NEW}"), "==> Successfully installed key!\n");
         lists(user, Tidings, &[OLD, NEW]);
         act(user, by, &format!("-use={NEW}"), "==> Successfully changed primary key!\n");
-        crate::harness::wait_until("everybody to refuse", || {
+        crate::peers::harness::wait_until("everybody to refuse", || {
             let refused = installer.run_command(by, &["keys", &format!("-remove={NEW}")]);
             assert_eq!(refused.status, Some(1), "{refused:?}");
             let refusals = refused.stdout.matches("Removing the primary key is not allowed").count();

@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, wait_until};
+use crate::peers::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, wait_until};
 
 const SIZE: usize = 60_000;
 

@@ -1,6 +1,8 @@
 //! Leaving, dying and returning, seen from both programs.
 
-use crate::harness::{Agent, BOTH, Program, Serf, Tidings, all_alive, all_see, serf_is_here, wait_until};
+use crate::peers::harness::{
+    Agent, BOTH, Program, Serf, Tidings, all_alive, all_see, serf_is_here, wait_until,
+};
 
 /// Two that stay, one of each program, and one that goes.
 fn two_and(program: Program) -> [Agent; 3] {

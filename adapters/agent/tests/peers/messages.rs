@@ -5,8 +5,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::harness::{Agent, BOTH, Serf, Tidings, serf_is_here, wait_until};
-use crate::join::four;
+use crate::peers::harness::{Agent, BOTH, Serf, Tidings, serf_is_here, wait_until};
+use crate::peers::join::four;
 
 const GREET: &str =
     "-event-handler=query:greet=echo \"$SERF_SELF_NAME ($SERF_TAG_ROLE): $SERF_QUERY_NAME $(cat)\"";
@@ -46,7 +46,7 @@ fn events_of_any_member_reach_all_once() {
 /// The members' acks and responses in one query by each program to each agent.
 fn answers(
     agent: &Agent,
-    program: crate::harness::Program,
+    program: crate::peers::harness::Program,
     flags: &[&str],
     seconds: u32,
 ) -> (BTreeSet<String>, Vec<String>) {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tidings_test_support::process::Process;
 use tidings_test_support::skip::{is_here, skipped};
 
-use crate::harness::wait_until;
+use crate::peers::harness::wait_until;
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 /// The host that is queried. Firewall rules are set on the others.

@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here};
+use crate::peers::harness::{Agent, Serf, Tidings, all_alive, serf_is_here};
 
 /// Long enough for some ten probes of each member by each other.
 const WHILE: Duration = Duration::from_secs(28);

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tidings_test_support::loopback::many_ips_or_skip;
 use tidings_test_support::loopback::own_ip;
 
-use crate::harness::{Agent, Tidings, all_alive, all_see, wait_until};
+use crate::peers::harness::{Agent, Tidings, all_alive, all_see, wait_until};
 
 const NOT_REPLAYED: [(&str, &str); 13] = [
     ("agent-syslog-no-daemon", "Serf exits, we retry: containers.rs starts the daemon late"),

@@ -8,8 +8,8 @@ use serde_json::Value;
 use tidings_core::Restored;
 use tidings_test_support::loopback::many_ips_or_skip;
 
-use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, unused_ip};
-use crate::recorded::{normal, recorded};
+use crate::peers::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, unused_ip};
+use crate::peers::recorded::{normal, recorded};
 
 /// Starts an agent with this snapshot at an address of its own, which stands in the snapshot for the recorded one.
 fn start(program: Program, name: &str, there: &str, dir: &tempfile::TempDir, flags: &[&str]) -> Agent {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::harness::{Agent, BOTH, Program, Serf, Tidings, all_alive, all_see, serf_is_here};
+use crate::peers::harness::{Agent, BOTH, Program, Serf, Tidings, all_alive, all_see, serf_is_here};
 
 fn four_and(program: Program) -> [Agent; 5] {
     let all = [

@@ -7,7 +7,7 @@ use serde_json::json;
 use tidings_test_support::loopback::many_ips_or_skip;
 use tidings_test_support::server::{self, Server};
 
-use crate::harness::{Program, Serf, Tidings, serf_is_here, unused_ip, wait_until};
+use crate::peers::harness::{Program, Serf, Tidings, serf_is_here, unused_ip, wait_until};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const KEY: &str = "ZWlnaHQgYW5kIGVpZ2h0IQ==";

@@ -2,7 +2,7 @@
 
 use tidings_test_support::loopback::own_addr;
 
-use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
+use crate::peers::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
 
 /// What a member is to the registry's commands: its HTTP address as a flag.
 struct Site(String);

@@ -5,7 +5,7 @@ use std::fs;
 use tidings_test_support::loopback::many_ips_or_skip;
 use tidings_test_support::loopback::own_ip;
 
-use crate::harness::{Agent, Program, Tidings, all_alive, wait_until};
+use crate::peers::harness::{Agent, Program, Tidings, all_alive, wait_until};
 
 /// What the first steps use: one address, three ports each.
 fn node(number: u16, ip: &str, log: &std::path::Path) -> Agent {

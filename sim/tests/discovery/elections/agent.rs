@@ -15,8 +15,8 @@ use super::api::{self, Call, SessionFields, answer};
 use super::connection::{Request, Response};
 use super::etcd::{self, Etcd};
 use super::history::{Shared, Stage};
-use crate::clock::Clock;
-use crate::durable::DurableStore;
+use crate::discovery::clock::Clock;
+use crate::support::durable::DurableStore;
 
 /// How long a reader waits for a change.
 const WAIT: Duration = Duration::from_secs(55);

@@ -14,7 +14,7 @@ use tidings_core::{StreamAction, StreamEvent};
 use tidings_net::http::{HttpError, Reply};
 use tidings_sim::{RiderOutput, RiderStream};
 
-use crate::time;
+use crate::discovery::time;
 
 pub(super) struct Request {
     pub(super) method: Method,

@@ -15,8 +15,8 @@ use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng, address};
 use super::connection::Connection;
 use super::history::{Shared, Stage};
 use super::{Setup, relay_of};
-use crate::clock::Clock;
-use crate::time;
+use crate::discovery::clock::Clock;
+use crate::discovery::time;
 
 /// What a contender may do wrong on purpose, to prove that it is found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

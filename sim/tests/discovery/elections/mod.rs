@@ -24,7 +24,7 @@ use self::contender::Contender;
 use self::faults::{FOR_EVER, Loss};
 use self::history::Shared;
 use self::relay::Relay;
-use crate::roles::Role;
+use crate::support::roles::Role;
 
 /// The agent with the store is on host 0. Agents without one are on the next hosts, and contenders behind them.
 const RELAYS: usize = 2;

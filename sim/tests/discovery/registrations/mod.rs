@@ -15,7 +15,7 @@ use tidings_sim::{
 
 use self::program::Program;
 use self::store::{Records, Store};
-use crate::roles::Role;
+use crate::support::roles::Role;
 
 /// The store is on host 0.
 const PROGRAMS: usize = 4;

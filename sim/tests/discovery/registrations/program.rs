@@ -7,7 +7,7 @@ use tidings_core::{Node, Time};
 use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng};
 
 use super::{Request, TTL, decode};
-use crate::clock::Clock;
+use crate::discovery::clock::Clock;
 
 pub(super) struct Program {
     store: SocketAddr,

@@ -1,15 +1,11 @@
 //! The store of keys, sessions and locks on a host that is killed, loses its power and runs out of disk, with clients
 //! behind a network that loses, delays and parts. Whatever happens, each answer is true.
 //!
-//! `TIDINGS_SIM_SEEDS=0..5000 cargo test -p tidings-sim-tests --test store` tries more seeds.
+//! `TIDINGS_SIM_SEEDS=0..5000 cargo test -p tidings-sim-tests --test simulator store::` tries more seeds.
 
 mod client;
-#[path = "../support/durable.rs"]
-mod durable;
 mod keeper;
 mod paper;
-#[path = "../support/roles.rs"]
-mod roles;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -22,11 +18,11 @@ use tidings_sim::{
 use tidings_test_support::linear;
 
 use self::client::Client;
-use self::durable::DiskMistake;
 use self::keeper::{Keeper, Mistake};
 use self::linear::{Call, Request, Returned};
 use self::paper::{LOCK_DELAY, Paper, Shared, Turn};
-use self::roles::Role;
+use crate::support::durable::DiskMistake;
+use crate::support::roles::Role;
 
 /// The store is on host 0.
 const CLIENTS: usize = 3;

@@ -1,9 +1,5 @@
 //! Embedded members inside turmoil, through the `turmoil` feature of `tidings-tokio`.
 
-#[allow(unreachable_pub, reason = "it is written for a crate of its own")]
-#[path = "../../../core/examples/actors/hits.rs"]
-mod hits;
-
 mod member;
 mod replay;
 mod services;

@@ -1,6 +1,6 @@
 //! The replicated store in virtual time, with the real consensus library and the real file formats.
 //!
-//! `TIDINGS_SIM_SEEDS=0..2000 cargo test --release -p tidings-sim-tests --test replicas random_faults` tries more seeds.
+//! `TIDINGS_SIM_SEEDS=0..2000 cargo test --release -p tidings-sim-tests --test simulator replicas::random` tries more seeds.
 
 mod bugs;
 mod clients;

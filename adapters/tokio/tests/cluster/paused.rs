@@ -14,7 +14,7 @@ use tidings_tokio::{ActorHandle, Handle, Options, SpawnError, actor, node};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
 
-use crate::until;
+use super::until;
 
 const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)

@@ -1,0 +1,10 @@
+//! The driver's integration tests.
+
+#[cfg(feature = "rt")]
+mod cluster;
+#[cfg(feature = "rt")]
+mod conformance;
+mod fairness;
+mod honest;
+#[cfg(feature = "rt")]
+mod lifecycle;

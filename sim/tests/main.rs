@@ -1,0 +1,24 @@
+//! Tests of the simulator, and tests that run the rest of Tidings in it.
+
+mod actors;
+mod bugs;
+mod determinism;
+mod discovery;
+mod example;
+mod explain;
+mod failures;
+mod faults;
+mod fork;
+mod found;
+mod hostile;
+mod invariants;
+mod liveness;
+mod properties;
+mod protocol;
+mod replicas;
+mod report;
+mod shrink;
+mod store;
+mod story;
+mod support;
+mod turmoil;
