@@ -18,6 +18,7 @@ use crate::store::announce::HostedStore;
 use crate::store::tracker::StoreTracker;
 use crate::util::files;
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// A shared handle that sends commands to the agent's node, and logs them.
 #[derive(Clone)]
@@ -280,7 +281,7 @@ impl Control {
         change: impl FnOnce(BTreeMap<String, String>) -> Option<BTreeMap<String, String>> + Send + 'static,
     ) -> Result<(), String> {
         let control = self.clone();
-        let changed = tokio::spawn(async move {
+        let changed = task::spawn(async move {
             let _guard = control.0.tags_lock.lock().await;
             match change(control.tags()) {
                 Some(tags) => control.set_tags(tags).await,

@@ -57,6 +57,7 @@ use crate::persist::data_dir::APPS;
 use crate::util::errors::ListenError;
 use crate::util::listen;
 use crate::util::socket::Listener;
+use crate::util::task;
 use crate::web::{Limits, Style, serve};
 
 /// Number of locks that app addresses are hashed to.
@@ -412,8 +413,8 @@ impl Rest {
         let addr = listener.local_addr()?;
         let events = blued.0.control.node().subscribe();
         let tasks = [
-            tokio::spawn(blued.clone().listen(events)),
-            tokio::spawn(blued.clone().sweep()),
+            task::spawn(blued.clone().listen(events)),
+            task::spawn(blued.clone().sweep()),
             serve(Listener::Tcp(listener), Arc::new(blued.clone()), limits, Style { pretty: false }, None),
         ];
         Ok(Rest { blued, addr, tasks })

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::join_state::{JoinState, NotJoined, Readiness};
 use crate::util::mutex::lock;
+use crate::util::task;
 use crate::util::unix_time;
 
 /// A part of the catalog whose changes a request can wait for.
@@ -129,7 +130,7 @@ impl LiveCatalog {
     pub(crate) fn delay_until_synced(&self) {
         self.0.settled.send_replace(false);
         let directory = self.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let compared = || directory.node().inspect(|node| node.has_compared_registry());
             let all = async {
                 while let Ok(false) = compared().await {

@@ -16,6 +16,7 @@ use tidings_net::tls::{self, Connection, Trust};
 use tokio::time::{Instant, timeout_at};
 
 use super::outcome::Outcome;
+use crate::util::task;
 
 /// Maximum bytes of a response, which contains only a status.
 const ANSWER_MAX: usize = 4096;
@@ -79,7 +80,7 @@ async fn fetch(
     let (mut sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.map_err(failed)?;
     // It ends when the sender is dropped.
-    tokio::spawn(connection);
+    task::spawn(connection);
     let request = Request::post(format!("{scheme}://{address}{METHOD}"))
         .header("content-type", "application/grpc")
         .header("te", "trailers")

@@ -28,6 +28,7 @@ use crate::catalog::{LiveCatalog, base_action, with_default_host};
 use crate::config::AgentConfig;
 use crate::control::Control;
 use crate::util::masked_url::MaskedUrl;
+use crate::util::task;
 
 /// Capacity of the probe queue; further probes fail.
 const PROBES: usize = 4096;
@@ -48,7 +49,7 @@ impl ProbeQueue {
     /// Runs the probes in the background until the node stops.
     pub(crate) async fn serve(self, config: &AgentConfig, catalog: &LiveCatalog, control: &Control) {
         let forbidden = forbidden::remove(control, config).await;
-        tokio::spawn(run_all(self.0, catalog.clone(), forbidden));
+        task::spawn(run_all(self.0, catalog.clone(), forbidden));
     }
 }
 
@@ -71,10 +72,10 @@ async fn run_all(
                 Some(CheckRequest { spec, reply, .. }) => {
                     let permits = if is_script(&spec) { scripts.clone() } else { probes.clone() };
                     let catalog = catalog.clone();
-                    running.spawn(async move {
+                    running.spawn(task::boxed(async move {
                         let Outcome { status, output } = run(&spec, &permits, &catalog).await;
                         reply.done(status, output);
-                    });
+                    }));
                 }
                 None => return,
             },

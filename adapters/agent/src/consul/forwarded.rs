@@ -18,6 +18,7 @@ use crate::store::forward::frames::CHANNEL_PATH;
 use crate::store::forward::upload::SNAPSHOT;
 use crate::store::forward::{leader_search, read_request, write_answer};
 use crate::store::replicated::{status, transport};
+use crate::util::task;
 use crate::web::request::Request;
 use crate::web::response::{self, Response};
 
@@ -35,7 +36,7 @@ pub(super) async fn serve_all<F>(
     loop {
         tokio::select! {
             request = requests.recv() => match request {
-                Some(request) => drop(under_way.spawn(serve(request))),
+                Some(request) => drop(under_way.spawn(task::boxed(serve(request)))),
                 None => return,
             },
             Some(_) = under_way.join_next() => {}

@@ -35,6 +35,7 @@ use crate::tls::{CertificateError, Certificates};
 use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
 use crate::util::socket::Listener;
+use crate::util::task;
 use crate::util::unix_time;
 use crate::web::{Style, serve, serve_with_https};
 
@@ -127,11 +128,11 @@ impl MemberRequests {
         let shared = (Arc::clone(api), Arc::new(WaitLimits::new(api, self.bounds.open_max)));
         let lan = self.lan.map(|requests| {
             let (api, limits) = shared.clone();
-            tokio::spawn(serve_all(requests, move |it| forwarded::answer(api.clone(), limits.clone(), it)))
+            task::spawn(serve_all(requests, move |it| forwarded::answer(api.clone(), limits.clone(), it)))
         });
         let wan = self.wan.map(|requests| {
             let (api, limits) = shared;
-            tokio::spawn(serve_all(requests, move |it| {
+            task::spawn(serve_all(requests, move |it| {
                 gateway_server::answer(api.clone(), limits.clone(), it)
             }))
         });
@@ -202,7 +203,7 @@ impl Server {
         );
         let listeners = Listeners { http: Some(Listener::Tcp(listener)), https: None };
         let mut server = Server::start_with(listeners, setup, members, None, Arc::new(lookups))?;
-        server.tasks.push(tokio::spawn(tracking));
+        server.tasks.push(task::spawn(tracking));
         Ok(server)
     }
 
@@ -229,14 +230,14 @@ impl Server {
             store,
             ..
         } = setup;
-        let mut tasks = vec![tokio::spawn(directory.clone().follow())];
+        let mut tasks = vec![task::spawn(directory.clone().follow())];
         let process = operator.as_ref().map_or_else(|| Process::new(reload), |it| it.process.clone());
         let events = EventLog::new();
-        tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
+        tasks.push(task::spawn(events.clone().follow(directory.clone())));
         let history = History::new(unix_time::millis());
         // Without a socket only other datacenters can read it.
         if http.is_some() || https.is_some() || members.wan.is_some() {
-            tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
+            tasks.push(task::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
         let forwarder = Forwarder::new(
@@ -268,7 +269,7 @@ impl Server {
             operator,
         });
         tasks.extend(members.serve(&api));
-        tasks.push(tokio::spawn(replication::follow(Arc::clone(&api))));
+        tasks.push(task::spawn(replication::follow(Arc::clone(&api))));
         match (http, https, certificates.clone()) {
             (Some(http), Some(https), Some(tls)) => {
                 tasks.extend(serve_with_https(http, https, api, limits, style, tls));

@@ -19,6 +19,7 @@ use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority}
 use crate::store::forward::limits::{IN_FLIGHT_MAX, watch_weight};
 use crate::store::forward::{read_request, wait_options, write_answer};
 use crate::store::{ReadTarget, WaitOptions};
+use crate::util::task;
 use crate::web::request::Request;
 
 /// Responses that are being built or written for one agent, in each of the three classes of [`Peer`].
@@ -152,13 +153,14 @@ impl Server {
                 let permit = self.limits.watch_permit(watch_weight(&body));
                 let permit = permit.map_err(|error| Message::Body(id, write_answer(error.into())))?;
                 Running {
-                    task: self.tasks.spawn(peer.watch(id, request, target, since, permit)),
+                    task: self.tasks.spawn(task::boxed(peer.watch(id, request, target, since, permit))),
                     bytes: None,
                 }
             }
             None => {
                 self.load = (self.load.0 + 1, self.load.1 + body.len());
-                let task = self.tasks.spawn(async move { peer.execute(id, request, None).await });
+                let task =
+                    self.tasks.spawn(task::boxed(async move { peer.execute(id, request, None).await }));
                 Running { task, bytes: Some(body.len()) }
             }
         };

@@ -21,6 +21,7 @@ use crate::catalog::LiveCatalog;
 use crate::config::Defined;
 use crate::util::errors::FileError;
 use crate::util::files;
+use crate::util::task;
 
 /// Concurrent registrations, which share disk writes.
 const CONCURRENCY: usize = 256;
@@ -160,11 +161,11 @@ impl ConfigServices {
                 && let Some((what, command)) = commands.next()
             {
                 let node = self.catalog.node().clone();
-                running.spawn(async move {
+                running.spawn(task::boxed(async move {
                     node.register(RegistryCommand::Configured(command.into()))
                         .await
                         .map_err(|error| Refused { what, error })
-                });
+                }));
             }
             match running.join_next().await {
                 None => break,

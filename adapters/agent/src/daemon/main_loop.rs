@@ -22,6 +22,7 @@ use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
 use crate::operations::examine::local::Unapplied;
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Time-out of a graceful leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -254,7 +255,7 @@ impl MainLoop<'_> {
         if self.config.tags_file.is_none() {
             let (tags, log) = (live.tags.clone(), self.log.clone());
             // This waits for the broadcast, which must not delay signals.
-            tokio::spawn(async move {
+            task::spawn(async move {
                 if let Err(error) = control.replace_tags(tags).await {
                     log.error("agent", format_args!("Failed to update tags: {error}"));
                 }

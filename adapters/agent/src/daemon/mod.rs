@@ -47,6 +47,7 @@ use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
 use crate::util::listen::{self, RpcListener};
+use crate::util::task;
 use crate::{consul, dns};
 
 /// Time at shutdown for the last events to reach the log and the streams.
@@ -174,7 +175,7 @@ impl Agent {
         let mut dispatcher =
             Dispatcher::new(control.clone(), Arc::clone(&handlers), hub.clone(), coalesce, lost, is_embedded);
         dispatcher.begin(&mut events).await;
-        let dispatcher = tokio::spawn(dispatcher.run(events));
+        let dispatcher = task::spawn(dispatcher.run(events));
         let setup = rpc::Setup {
             control: control.clone(),
             hub,

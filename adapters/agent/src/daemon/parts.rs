@@ -36,6 +36,7 @@ use crate::store::local::Local;
 use crate::store::replicated::Replicated;
 use crate::store::replicated::transport::STREAMS_MAX;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
+use crate::util::task;
 use crate::util::version;
 use crate::{blued, dns};
 
@@ -141,20 +142,22 @@ impl BoundParts {
             catalog.require_join(Arc::clone(control.join_state()));
             // Otherwise an agent that gets its first lookup while it is leaving would reject it.
             let catalog = catalog.clone();
-            parts.tasks.spawn(async move { catalog.ready().await });
+            parts.tasks.spawn(task::boxed(async move { catalog.ready().await }));
         }
         let known_store = registry.data_dir.as_ref().map(|dir| dir.join(tracker::FILE));
         let (store, single) = (parts.store.as_ref(), self.store.single);
-        parts.tasks.spawn(control.track_store(catalog.clone(), store, single, known_store));
+        parts.tasks.spawn(task::boxed(control.track_store(catalog.clone(), store, single, known_store)));
         if let Some(replica) = parts.replica() {
             let publishing = replica.start(catalog.clone(), control.store().clone(), control.gate().clone());
-            parts.tasks.spawn(publishing);
+            parts.tasks.spawn(task::boxed(publishing));
         }
-        parts.tasks.spawn(operator.federation.follow(catalog.clone(), log.clone()));
+        parts.tasks.spawn(task::boxed(operator.federation.follow(catalog.clone(), log.clone())));
         parts.services = Some(ConfigServices::new(catalog.clone(), registry.data_dir.as_deref()));
         if let Some(store) = parts.store.clone() {
-            parts.tasks.spawn(backup::report_unfinished_restore(Arc::clone(&store), log.clone()));
-            parts.tasks.spawn(session_invalidation::run(catalog.clone(), store, log.clone()));
+            parts
+                .tasks
+                .spawn(task::boxed(backup::report_unfinished_restore(Arc::clone(&store), log.clone())));
+            parts.tasks.spawn(task::boxed(session_invalidation::run(catalog.clone(), store, log.clone())));
         }
         checks.serve(config, &catalog, control).await;
         // Before any server answers, or clients would treat these services as removed.
@@ -183,7 +186,7 @@ impl BoundParts {
             *slot = Some(server.map_err(StartError::listen(Interface::Http))?);
         } else {
             // Otherwise the HTTP server updates the catalog.
-            parts.tasks.spawn(catalog.follow());
+            parts.tasks.spawn(task::boxed(catalog.follow()));
         }
         Ok(parts)
     }

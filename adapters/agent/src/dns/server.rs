@@ -26,6 +26,7 @@ use crate::config::{DnsConfig, RegistryConfig};
 use crate::log::{Level, Log};
 use crate::lookup::Lookups;
 use crate::util::errors::ListenError;
+use crate::util::task;
 
 /// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;
@@ -184,8 +185,8 @@ impl Server {
             limits,
         });
         let tasks = [
-            tokio::spawn(datagrams(Arc::new(Datagrams::new(udp)?), Arc::clone(&serving))),
-            tokio::spawn(streams(tcp, Arc::clone(&serving))),
+            task::spawn(datagrams(Arc::new(Datagrams::new(udp)?), Arc::clone(&serving))),
+            task::spawn(streams(tcp, Arc::clone(&serving))),
         ];
         Ok(Server { addr, serving, domain, datacenter, tasks })
     }
@@ -320,7 +321,7 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
             accepted = listener.accept() => match accepted {
                 Ok((stream, client)) if open.len() < serving.limits.streams => {
                     // An error only closes the connection: the client disconnected, timed out or sent garbage.
-                    open.spawn(serve_connection(stream, client.ip(), Arc::clone(&serving)));
+                    open.spawn(task::boxed(serve_connection(stream, client.ip(), Arc::clone(&serving))));
                 }
                 Ok(_) => {}
                 // Probably temporary: no file descriptors are left, or the client has disconnected.

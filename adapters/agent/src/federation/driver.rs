@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use crate::store::first_index;
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Time for a gateway to accept a request.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -124,7 +125,7 @@ impl Driver {
         while let Some(output) = state.border.poll_output() {
             match output {
                 BorderOutput::Send { id, gateway, body } => {
-                    let task = tokio::spawn(self.clone().send(id, gateway, body));
+                    let task = task::spawn(self.clone().send(id, gateway, body));
                     state.sends.insert(id, task.abort_handle());
                 }
                 BorderOutput::Cancel(id) => state.sends.remove(&id).iter().for_each(AbortHandle::abort),

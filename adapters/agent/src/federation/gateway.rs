@@ -17,6 +17,7 @@ use crate::config::GatewayConfig;
 use crate::control::Control;
 use crate::log::{ConditionLog, Log};
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Time after the start for which questions about unknown datacenters wait for the first join.
 const JOIN_TIME: Duration = Duration::from_secs(3);
@@ -140,7 +141,7 @@ impl Gateway {
             // A tag update is acknowledged only after its broadcast, and the routes must not wait for that. Yielding
             // keeps the commands in order.
             let node = self.node.clone();
-            tokio::spawn(async move { node.command(command).await });
+            task::spawn(async move { node.command(command).await });
             tokio::task::yield_now().await;
         }
         self.warn_of_strangers(catalog, federation.datacenter(), &mut logged.strangers);

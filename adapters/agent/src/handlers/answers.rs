@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::log::Log;
+use crate::util::task;
 
 /// A handler's index, and its response if it has one.
 type IndexedResponse = (usize, Option<Bytes>);
@@ -48,7 +49,7 @@ impl Drop for Reply {
 pub(super) fn replies(query: &Query, count: usize, declines: bool, node: &Handle, log: &Log) -> Vec<Reply> {
     let (replies, mut answers) = channels(count, node.time_until(query.deadline) / 2);
     let (id, name, node, log) = (query.id, query.name.clone(), node.clone(), log.clone());
-    tokio::spawn(async move {
+    task::spawn(async move {
         while let Some(answer) = answers.next().await {
             if let Err(error) = node.respond(id, answer).await {
                 log.warn("agent", format_args!("Failed to respond to query 'query: {name}': {error}"));

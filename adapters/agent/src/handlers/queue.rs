@@ -24,6 +24,7 @@ use crate::util::duration;
 use crate::util::masked_url::MaskedUrl;
 use crate::util::mutex::lock;
 use crate::util::quote::EscapedText;
+use crate::util::task;
 
 /// Bytes of script output that are retained.
 const OUTPUT_MAX: usize = 8192;
@@ -115,7 +116,7 @@ impl Queue {
             state.running += 1;
             drop(state);
             let (queue, mut ending) = (Arc::clone(self), self.context.ending.clone());
-            tokio::spawn(async move {
+            task::spawn(async move {
                 tokio::select! {
                     () = queue.work(queued) => {}
                     // A running script continues; queued events are dropped.

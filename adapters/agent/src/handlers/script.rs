@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 use super::outcome::Outcome;
 use crate::util::output::OutputTail;
-use crate::util::{child_process, duration};
+use crate::util::{child_process, duration, task};
 
 const SHELL: &str = "/bin/sh";
 /// Bytes read at a time.
@@ -137,7 +137,7 @@ fn read_on(mut pipe: OutputPipe) {
         pipe.0 = None;
         return;
     };
-    tokio::spawn(async move {
+    task::spawn(async move {
         let _permit = permit;
         let mut chunk = [0; CHUNK];
         while let Ok(1..) = pipe.read(&mut chunk).await {}

@@ -21,6 +21,7 @@ use super::services::{self, Subscription};
 use crate::catalog::LiveCatalog;
 use crate::log::Log;
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Handlers that clients may add.
 const ADDED_MAX: usize = 256;
@@ -117,7 +118,7 @@ impl Handlers {
 
     /// Runs handlers on the changes of services in this catalog, until they are dropped.
     pub(crate) fn follow_services(&self, directory: LiveCatalog, datacenter: String) {
-        tokio::spawn(services::follow(directory, datacenter, lock(&self.state).subscriptions.subscribe()));
+        task::spawn(services::follow(directory, datacenter, lock(&self.state).subscriptions.subscribe()));
     }
 
     /// Queues an event for each matching handler.

@@ -13,6 +13,7 @@ use crate::config::AgentConfig;
 use crate::control::Control;
 use crate::persist::SnapshotMembers;
 use crate::util::quote::EscapedText;
+use crate::util::task;
 
 /// Members that are retried while this agent is alone.
 const SEEDS: usize = 32;
@@ -28,10 +29,10 @@ pub(crate) fn spawn(control: &Control, config: &AgentConfig, members: SnapshotMe
     let SnapshotMembers { known, late } = members;
     if !known.is_empty() {
         let seeds = seeds(config, &known);
-        tokio::spawn(run(control.clone(), known, seeds));
+        task::spawn(run(control.clone(), known, seeds));
     }
     if let Some(members) = late {
-        tokio::spawn(run_late(control.clone(), members, config.retry_interval));
+        task::spawn(run_late(control.clone(), members, config.retry_interval));
     }
 }
 

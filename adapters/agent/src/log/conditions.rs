@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::logger::Log;
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// A condition that was not met for this long has ended.
 const QUIET: Duration = Duration::from_secs(10);
@@ -41,7 +42,7 @@ impl ConditionLog {
         }
         self.log.warn(self.source, format_args!("Refusing requests: {reason}"));
         let (conditions, reason) = (self.clone(), reason.to_owned());
-        tokio::spawn(async move {
+        task::spawn(async move {
             while !conditions.end(&reason, Instant::now()) {
                 tokio::time::sleep(QUIET / 2).await;
             }

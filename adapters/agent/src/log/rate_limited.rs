@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::logger::{Level, Log};
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Lines per window; further ones are only counted.
 const LINES_MAX: u64 = 10;
@@ -36,7 +37,7 @@ impl RateLimitedLog {
         };
         if number == 1 {
             let client_log = self.clone();
-            tokio::spawn(async move {
+            task::spawn(async move {
                 tokio::time::sleep(WINDOW).await;
                 client_log.sum_up();
             });

@@ -4,6 +4,7 @@ use tidings_tokio::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::control::Control;
+use crate::util::task;
 
 /// A client's request to reload the configuration: the channel for the result.
 pub type ReloadRequest = oneshot::Sender<Result<(), String>>;
@@ -41,7 +42,7 @@ impl Process {
         let (reply, result) = oneshot::channel();
         let (answering, answered) = oneshot::channel();
         let (control, left) = (control.clone(), self.left.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let outcome = control.leave().await;
             let has_left = outcome.is_ok();
             let _ = reply.send(outcome.map(|()| answering));

@@ -19,6 +19,7 @@ use crate::access::{Need, Resource};
 use crate::handlers::EventFilter;
 use crate::log::{Level, Line, Subscription};
 use crate::util::duration;
+use crate::util::task;
 
 /// Lines buffered for a slow client, before the source's own queue fills.
 const LINES_WAITING: usize = 64;
@@ -40,7 +41,7 @@ pub(super) async fn stream(operator: Operator, request: Stream) -> Result<Lines,
         .map_err(|_| OperationError::Invalid("Invalid event filter".to_owned()))?;
     let mut events = operator.hub.subscribe(filters, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
-    tokio::spawn(async move {
+    task::spawn(async move {
         while let Some(Some(event)) = unless_closed(&sender, events.recv()).await {
             if !caller.keeps(authorize::require_stream) {
                 return;
@@ -70,7 +71,7 @@ pub(super) async fn monitor(operator: Operator, request: Monitor) -> Result<Line
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     let mut caller = operator.caller;
     let render = |it: Line| line(json!({"log": &*it.text}));
-    tokio::spawn(async move {
+    task::spawn(async move {
         for it in backlog {
             if sender.send(render(it)).await.is_err() {
                 return;
@@ -118,7 +119,7 @@ pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, O
     };
     let mut answers = operator.control.query(params).await?;
     let (sender, lines) = mpsc::channel(LINES_WAITING);
-    tokio::spawn(async move {
+    task::spawn(async move {
         while let Some(Some(item)) = unless_closed(&sender, answers.next()).await {
             if let Some(record) = answer_record(item)
                 && sender.send(line(record)).await.is_err()

@@ -14,6 +14,7 @@ use crate::config::render_keyring;
 use crate::log::Log;
 use crate::util::errors::FileError;
 use crate::util::files;
+use crate::util::task;
 
 /// Capacity of the write queue; further writes fail.
 const WRITES: usize = 4096;
@@ -35,7 +36,7 @@ impl Writer {
         if self.keyring.is_some() || self.registrations.is_some() || self.snapshot.is_some() {
             let (sender, requests) = mpsc::channel(WRITES);
             options.persist = Some(sender);
-            tokio::spawn(self.write_all(requests));
+            task::spawn(self.write_all(requests));
         }
     }
 

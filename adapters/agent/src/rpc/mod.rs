@@ -28,6 +28,7 @@ use crate::operations::{Operator, Process};
 use crate::util::clients::Clients;
 use crate::util::listen::{NOWHERE, RpcListener};
 use crate::util::socket::Listener;
+use crate::util::task;
 use crate::util::text::constant_time_eq;
 
 /// Concurrent clients, above which idle ones are evicted. Together with gossip streams this stays below the default limit
@@ -135,7 +136,7 @@ impl Server {
             closing: watch::Sender::new(false),
             process,
         });
-        let acceptor = listener.map(|listener| tokio::spawn(accept(listener, Arc::clone(&shared))));
+        let acceptor = listener.map(|listener| task::spawn(accept(listener, Arc::clone(&shared))));
         Ok(Server { shared, acceptor, local_addr })
     }
 
@@ -226,7 +227,7 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
         shared.accepted.fetch_add(1, Ordering::Relaxed);
         shared.control.log().info("agent.ipc", format_args!("Accepted client: {from}"));
         let (client, shared) = (shared.clients.add(from), Arc::clone(&shared));
-        tokio::spawn(async move {
+        task::spawn(async move {
             connection::serve(&socket, &client, &shared).await;
         });
     }

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 
 use crate::log::{Line, Subscription};
 use crate::operations::members;
+use crate::util::task;
 
 /// Streams, monitors and queries of one connection at the same time.
 pub(super) const STREAMS_MAX: usize = 256;
@@ -53,7 +54,7 @@ impl RecordStream {
     /// Answers are forwarded by a task that ends with the query or the connection.
     pub(super) fn query(seq: u64, mut query: QueryStream) -> RecordStream {
         let (records, receiver) = mpsc::channel(ANSWERS_WAITING);
-        tokio::spawn(async move {
+        task::spawn(async move {
             while let Some(item) = query.next().await {
                 let Some(record) = query_record(item) else { continue };
                 if records.send(record).await.is_err() {

@@ -23,6 +23,7 @@ use crate::daemon::signals::{self, AgentSignal, Signals};
 use crate::log::{Console, Format, Level, Log, Syslog};
 pub use crate::persist::DataError;
 use crate::util::child_process;
+use crate::util::task;
 
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
@@ -142,7 +143,7 @@ fn refuse(outputs: &Outputs, rejected: &RejectedFlags) -> u8 {
 /// Runs an agent until it stops, and returns the exit status.
 async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> Result<u8, StartError> {
     if std::process::id() == 1 {
-        tokio::spawn(child_process::reap_orphans());
+        task::spawn(child_process::reap_orphans());
     }
     let console = &outputs.out;
     let mut config =
@@ -156,7 +157,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     }
     let log = Log::new(config.live.log_level.clone().unwrap_or(Level::Info), Some(console.clone()));
     if let Some(facility) = config.syslog {
-        tokio::spawn(Syslog::new(facility).follow(log.clone()));
+        task::spawn(Syslog::new(facility).follow(log.clone()));
     }
     banner::starting(console);
     if console.format() == Format::Json {

@@ -17,6 +17,7 @@ pub(crate) mod output;
 pub mod quote;
 pub(crate) mod socket;
 pub(crate) mod spelling;
+pub(crate) mod task;
 pub(crate) mod text;
 pub(crate) mod unix_time;
 pub(crate) mod uuid;

@@ -26,6 +26,7 @@ use crate::access::ProofCache;
 use crate::tls::Certificates;
 use crate::util::mutex::lock;
 use crate::util::socket::{Listener, Socket};
+use crate::util::task;
 
 /// Time after which an idle connection is closed. Clients close theirs sooner (Go's after 90 s): a request
 /// that meets the closing is lost.
@@ -42,7 +43,7 @@ pub(crate) fn serve<A: Api>(
     certificates: Option<Arc<Certificates>>,
 ) -> JoinHandle<()> {
     let admission = Admission::new(limits.connections_per_client, api.log().clone());
-    tokio::spawn(accept(listener, api, admission, limits, style, certificates))
+    task::spawn(accept(listener, api, admission, limits, style, certificates))
 }
 
 /// Like [`serve`], with plain HTTP on one listener and TLS on another. A client's connections to both count toward the
@@ -57,8 +58,8 @@ pub(crate) fn serve_with_https<A: Api>(
 ) -> [JoinHandle<()>; 2] {
     let admission = Admission::new(limits.connections_per_client, api.log().clone());
     [
-        tokio::spawn(accept(http, Arc::clone(&api), Arc::clone(&admission), limits, style, None)),
-        tokio::spawn(accept(https, api, admission, limits, style, Some(certificates))),
+        task::spawn(accept(http, Arc::clone(&api), Arc::clone(&admission), limits, style, None)),
+        task::spawn(accept(https, api, admission, limits, style, Some(certificates))),
     ]
 }
 
@@ -80,7 +81,7 @@ async fn accept<A: Api>(
                 Ok((stream, _)) => {
                     if let Some(admitted) = stream.peer_addr().ok().and_then(|from| admission.admit(&stream, from)) {
                         let tls = certificates.as_ref().map(|it| it.current());
-                        connections.spawn(connection(stream, tls, api.clone(), limits, style, admitted));
+                        connections.spawn(task::boxed(connection(stream, tls, api.clone(), limits, style, admitted)));
                     }
                 }
                 // Out of descriptors, or the client has disconnected: a later accept may succeed.

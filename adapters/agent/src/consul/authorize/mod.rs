@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 
 use crate::access::{Caller, Level, Need, Resource};
 use crate::catalog::Watch;
+use crate::util::task;
 use crate::web::response::Response;
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
@@ -78,7 +79,7 @@ pub(super) fn while_allowed<T: Send + 'static>(
     need: Need,
 ) -> mpsc::Receiver<T> {
     let (sender, items) = mpsc::channel(16);
-    tokio::spawn(async move {
+    task::spawn(async move {
         loop {
             let item = tokio::select! {
                 item = source.recv() => item,

@@ -13,6 +13,7 @@ use crate::log::Log;
 use crate::store::backup::archive::{self, ArchiveError};
 use crate::store::backup::{RestoreReport, last, offload};
 use crate::store::{StoreBackend, StoreError};
+use crate::util::task;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::{Body, GZIP, Response};
@@ -44,7 +45,7 @@ async fn restore(api: &ConsulApi, request: &Request) -> Result<Response, Respons
     let (datacenter, log) = (api.registry.datacenter.clone(), api.control.log().clone());
     let working = Arc::clone(&api.snapshots.working).lock_owned().await;
     // A separate task, because this one is cancelled when the client or the forwarding agent goes away.
-    let task = tokio::spawn(async move {
+    let task = task::spawn(async move {
         let _working = working;
         let result = restore_file(&store, file, is_forced, &datacenter, &log).await;
         if let Err(Response { body: Body::Text(why), .. }) = &result {

@@ -50,6 +50,7 @@ use self::records::KeyLayout;
 use self::session_cache::SessionCache;
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
 use crate::log::Log;
+use crate::util::task;
 
 /// Time-out for destroying this node's sessions at a leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -95,7 +96,7 @@ impl Etcd {
             key_locks: Arc::default(),
             leases: Arc::new(Leases::new()),
         };
-        let heartbeat = tokio::spawn(heartbeat::run(backend.clone()));
+        let heartbeat = task::spawn(heartbeat::run(backend.clone()));
         Etcd { backend, heartbeat }
     }
 

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::message::{STORE_ID, write_request};
 use crate::store::tracker::{Claim, Location, StoreTracker};
 use crate::util::mutex::lock;
+use crate::util::task;
 use crate::web::params::Params;
 use crate::web::request::Request;
 
@@ -32,7 +33,7 @@ impl LeaderSearch {
     pub(super) fn start(&self, node: &Handle, tracker: &StoreTracker) {
         let mut running = lock(&self.0);
         if running.as_ref().is_none_or(JoinHandle::is_finished) {
-            *running = Some(tokio::spawn(search(node.clone(), tracker.clone())));
+            *running = Some(task::spawn(search(node.clone(), tracker.clone())));
         }
     }
 }

@@ -19,6 +19,7 @@ use super::limits::Kind;
 use super::message::{STORE_ID, write_request};
 use crate::store::tracker::{Location, StoreTracker};
 use crate::util::mutex::lock;
+use crate::util::task;
 use crate::web::params::Params;
 use crate::web::request::Request;
 
@@ -130,7 +131,7 @@ impl Link {
         let ((states, state), (commands, received)) =
             (watch::channel(State::Opening), mpsc::unbounded_channel());
         let opening = write_request(&self.opening, &Params::default().with(STORE_ID, store_id));
-        tokio::spawn(Task::new(host, Arc::clone(&self.contact)).run(
+        task::spawn(Task::new(host, Arc::clone(&self.contact)).run(
             self.node.clone(),
             opening,
             self.tracker.clone(),

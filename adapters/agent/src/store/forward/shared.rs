@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Reads that further clients can join, by request. Clones share them.
 pub(super) struct SharedReads<T>(Arc<Mutex<OpenReads<T>>>);
@@ -67,7 +68,7 @@ impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
         open.next += 1;
         let reading = read(JoinWindow { reads: self.clone(), request: request.clone(), number });
         let (sender, result) = watch::channel(None);
-        let task = tokio::spawn(async move {
+        let task = task::spawn(async move {
             let result = reading.await;
             // The last client may have disconnected.
             let _ = sender.send(Some(result));

@@ -15,6 +15,7 @@ use crate::access::Credentials;
 use crate::store::backup::limits::FILE_BYTES_MAX;
 use crate::store::types::StoreError;
 use crate::util::mutex::lock;
+use crate::util::task;
 use crate::util::uuid;
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -107,7 +108,7 @@ impl UploadSlot {
         let (mut slot, deadline) = (lock(&self.0), Instant::now() + PAUSE_MAX);
         if slot.is_none() && offset == 0 {
             *slot = Some(Upload { id: id.to_owned(), bytes: Vec::new(), deadline });
-            tokio::spawn(expire(Arc::clone(&self.0), id.to_owned()));
+            task::spawn(expire(Arc::clone(&self.0), id.to_owned()));
         }
         let Some(upload) = slot.as_mut().filter(|upload| upload.id == id && offset <= upload.bytes.len())
         else {

@@ -27,6 +27,7 @@ use super::or_empty;
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index};
 use crate::counters::family::Family;
 use crate::log::Log;
+use crate::util::task;
 
 /// Pause between attempts to expire sessions while writes fail.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -78,7 +79,7 @@ impl Local {
         store.apply(Time::ZERO, Commit { index: first, changes: Vec::new() });
         let mut local = Local::start(Instant::now(), store.clone(), Some(store));
         local.shared.lock().skipped = last + 1..=first;
-        let writer = tokio::spawn(writer::run(Arc::clone(&local.shared), disk, log));
+        let writer = task::spawn(writer::run(Arc::clone(&local.shared), disk, log));
         local.writer = Mutex::new(Some(writer));
         Ok(local)
     }
@@ -89,7 +90,7 @@ impl Local {
         let state = State { working, durable, skipped: 0..=0, pending, indexes, disk };
         let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
         let shared = Arc::new(shared);
-        let timer = tokio::spawn(expire_sessions(Arc::clone(&shared)));
+        let timer = task::spawn(expire_sessions(Arc::clone(&shared)));
         Local { shared, timer, writer: Mutex::new(None) }
     }
 

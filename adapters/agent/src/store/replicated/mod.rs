@@ -41,6 +41,7 @@ use crate::catalog::LiveCatalog;
 use crate::counters::family::{Family, Reading};
 use crate::log::Log;
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Time for a replica to stop. It is longer only if its disk hangs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -93,7 +94,7 @@ impl Replicated {
         gate: Gate,
     ) -> impl Future<Output = ()> + use<> {
         let (publishing, replica) = (self.host.attach(catalog, tracker, gate), self.replica.clone());
-        *lock(&self.running) = Some(tokio::spawn(async move { replica.run().await }));
+        *lock(&self.running) = Some(task::spawn(async move { replica.run().await }));
         publishing
     }
 

@@ -27,6 +27,7 @@ use crate::store::forward::link::Link;
 use crate::store::forward::write_request;
 use crate::util::mutex::lock;
 use crate::util::quote::Quoted;
+use crate::util::task;
 use crate::web::params::Params;
 use crate::web::request::Request;
 
@@ -182,12 +183,12 @@ async fn serve_channel(host: &Arc<AgentHost>, replica: &Replica, from: Arc<str>,
                         Err(error) => return drop(host.transport.reject(&from, &error)),
                     };
                     let (host, replica, from) = (Arc::clone(host), replica.clone(), Arc::clone(&from));
-                    in_progress.spawn(async move {
+                    in_progress.spawn(task::boxed(async move {
                         match host.transport.handle(&replica, &from, body).await {
                             Ok(response) => Message::Body(id, response),
                             Err(reason) => Message::Refused(id, reason),
                         }
-                    });
+                    }));
                 }
             }
             Some(response) = in_progress.join_next() => {

@@ -28,6 +28,7 @@ use crate::cli::signals::Signals;
 use crate::cli::terminal::{Failure, Terminal};
 use crate::util::errors::not_started;
 use crate::util::quote::EscapedText;
+use crate::util::task;
 
 /// Time between SIGTERM and SIGKILL for the command.
 const GRACE: Duration = Duration::from_secs(5);
@@ -170,7 +171,7 @@ async fn run_on_changes(
         };
         // A separate task, since the command need not read its input.
         let (input, line) = (process.stdin.take(), format!("{json}\n"));
-        let writer = tokio::spawn(async move { input?.write_all(line.as_bytes()).await.ok() });
+        let writer = task::spawn(async move { input?.write_all(line.as_bytes()).await.ok() });
         let status = tokio::select! {
             ended = process.wait() => child::status(&ended),
             _ = signals.wait() => {
