@@ -13,8 +13,11 @@ use hyper_util::rt::TokioIo;
 use thiserror::Error;
 use tokio::time::{Instant, timeout};
 
+use crate::BoxFuture;
 use crate::dial::{self, DialError};
 use crate::tls::{Connection, Security};
+
+type Sender = SendRequest<Full<Bytes>>;
 
 /// Idle connections in the pool.
 const IDLE_MAX: usize = 4;
@@ -31,7 +34,7 @@ struct Inner {
     headers: HeaderMap,
     answer_max: usize,
     /// With the moment at which each was used last.
-    idle: Mutex<Vec<(Instant, SendRequest<Full<Bytes>>)>>,
+    idle: Mutex<Vec<(Instant, Sender)>>,
 }
 
 /// An answer, whatever its status.
@@ -50,7 +53,7 @@ pub struct Reply {
 pub struct StreamingReply {
     response: Response<Incoming>,
     /// Keeps the connection open.
-    _sender: SendRequest<Full<Bytes>>,
+    _sender: Sender,
 }
 
 impl StreamingReply {
@@ -188,33 +191,37 @@ impl Client {
     }
 
     /// Sends a request, and waits for the response's headers.
-    async fn start(
-        &self,
+    #[inline(never)]
+    fn start<'a>(
+        &'a self,
         method: Method,
-        path: &str,
+        path: &'a str,
         body: Bytes,
         time_limit: Duration,
-    ) -> Result<(SendRequest<Full<Bytes>>, Response<Incoming>), HttpError> {
-        let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
-        let mut request = Request::builder().method(method).uri(path).header("host", host);
-        if let Some(headers) = request.headers_mut() {
-            headers.extend(self.0.headers.clone());
-        }
-        let mut request = request.body(Full::new(body)).map_err(|error| HttpError::Protocol(error.into()))?;
-        loop {
-            let (mut sender, is_new) = match self.idle() {
-                Some(sender) => (sender, false),
-                None => (self.connect(Instant::now() + time_limit).await?, true),
-            };
-            match sender.try_send_request(request).await {
-                Ok(response) => return Ok((sender, response)),
-                Err(mut error) => match error.take_message() {
-                    // The server had closed it, and has seen nothing of this request.
-                    Some(unsent) if !is_new => request = unsent,
-                    _ => return Err(self.classify(error.into_error())),
-                },
+    ) -> BoxFuture<'a, Result<(Sender, Response<Incoming>), HttpError>> {
+        Box::pin(async move {
+            let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
+            let mut request = Request::builder().method(method).uri(path).header("host", host);
+            if let Some(headers) = request.headers_mut() {
+                headers.extend(self.0.headers.clone());
             }
-        }
+            let mut request =
+                request.body(Full::new(body)).map_err(|error| HttpError::Protocol(error.into()))?;
+            loop {
+                let (mut sender, is_new) = match self.idle() {
+                    Some(sender) => (sender, false),
+                    None => (self.connect(Instant::now() + time_limit).await?, true),
+                };
+                match sender.try_send_request(request).await {
+                    Ok(response) => return Ok((sender, response)),
+                    Err(mut error) => match error.take_message() {
+                        // The server had closed it, and has seen nothing of this request.
+                        Some(unsent) if !is_new => request = unsent,
+                        _ => return Err(self.classify(error.into_error())),
+                    },
+                }
+            }
+        })
     }
 
     async fn exchange(
@@ -249,13 +256,13 @@ impl Client {
         self.0.addr.strip_prefix("unix://")
     }
 
-    fn idle(&self) -> Option<SendRequest<Full<Bytes>>> {
+    fn idle(&self) -> Option<Sender> {
         let mut idle = self.0.idle.lock().unwrap_or_else(PoisonError::into_inner);
         idle.retain(|(used, sender)| used.elapsed() < IDLE_TIME && !sender.is_closed());
         idle.pop().map(|(_, sender)| sender)
     }
 
-    async fn connect(&self, deadline: Instant) -> Result<SendRequest<Full<Bytes>>, HttpError> {
+    async fn connect(&self, deadline: Instant) -> Result<Sender, HttpError> {
         let addr = &self.0.addr;
         let stream: Connection = match (self.socket(), &self.0.security) {
             (Some(_), Some(_)) => {

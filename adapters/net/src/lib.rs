@@ -20,3 +20,7 @@ pub mod grpc;
 pub mod http;
 pub mod text;
 pub mod tls;
+
+/// An `async fn` is compiled again in each crate and codegen unit that awaits it. A function that returns this type, and
+/// is neither generic nor inlined, is compiled once.
+type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

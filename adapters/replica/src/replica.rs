@@ -14,7 +14,7 @@ use tokio::sync::{Notify, OwnedRwLockReadGuard, oneshot};
 use tokio::time::sleep;
 
 use crate::files::{self, Found};
-use crate::host::{File, Host, Level, Settings, bug, lock, offload};
+use crate::host::{BoxFuture, File, Host, Level, Settings, bug, lock, offload};
 use crate::leader::Leader;
 use crate::machine::Contents;
 use crate::member::{self, Ended, Member};
@@ -82,6 +82,16 @@ impl Replica {
 
     /// Runs the replica until [`stop`](Self::stop) is called. It needs a tokio runtime with a single thread.
     pub async fn run(&self) {
+        self.run_boxed().await;
+    }
+
+    /// An `async fn` is compiled in each crate that awaits it. Boxing keeps the consensus library's code in this one.
+    #[inline(never)]
+    fn run_boxed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.run_until_stopped())
+    }
+
+    async fn run_until_stopped(&self) {
         let shared = &self.0;
         runtime::seed(shared.host.random());
         while !shared.is_stopping() {
@@ -111,7 +121,7 @@ impl Replica {
     pub async fn handle(&self, message: &[u8]) -> Result<Bytes, Rejected> {
         let (envelope, request) = Request::decode(message)?;
         if let Some(member) = self.member() {
-            return member.handle(&envelope, request).await;
+            return member.handle_boxed(&envelope, request).await;
         }
         let not_running = || Rejected::Unavailable(io::Error::other("it is not running"));
         let (accepted, receiver) = oneshot::channel();

@@ -15,6 +15,8 @@ use rand::{Rng as _, SeedableRng as _};
 use tokio::sync::Notify;
 use tokio::{task, time};
 
+use crate::host::BoxFuture;
+
 thread_local! {
     /// The library asks for a generator without passing any context.
     static RNG: RefCell<SmallRng> = RefCell::new(SmallRng::seed_from_u64(0));
@@ -46,7 +48,8 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        tokio::spawn(future)
+        // Tokio compiles several thousand lines of code for each type that it spawns.
+        tokio::spawn(Box::pin(future) as BoxFuture<'static, T::Output>)
     }
 
     fn sleep(duration: Duration) -> time::Sleep {

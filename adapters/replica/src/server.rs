@@ -7,7 +7,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use thiserror::Error;
 use tidings_core::Malformed;
 
-use crate::host::Lane;
+use crate::host::{BoxFuture, Lane};
 use crate::machine::SnapshotData;
 use crate::member::Member;
 use crate::message::{Envelope, Request, Response};
@@ -28,7 +28,17 @@ pub enum Rejected {
 }
 
 impl Member {
-    pub(crate) async fn handle(&self, envelope: &Envelope, request: Request) -> Result<Bytes, Rejected> {
+    /// Boxed, so that it is compiled in this crate.
+    #[inline(never)]
+    pub(crate) fn handle_boxed<'a>(
+        &'a self,
+        envelope: &'a Envelope,
+        request: Request,
+    ) -> BoxFuture<'a, Result<Bytes, Rejected>> {
+        Box::pin(self.handle(envelope, request))
+    }
+
+    async fn handle(&self, envelope: &Envelope, request: Request) -> Result<Bytes, Rejected> {
         let identity = self.machine.identity();
         if envelope.store != identity.store.id {
             return Err(Rejected::OtherStore);

@@ -16,6 +16,7 @@ use prost::Message;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
+use crate::BoxFuture;
 use crate::dial;
 use crate::grpc::{self, framed, unframed};
 use crate::tls::{Connection, Security};
@@ -104,48 +105,61 @@ impl Channel {
         self.sender.is_closed()
     }
 
-    /// Sends the first message of a call, and returns as soon as the answer begins.
+    /// Sends the first message of a call, which is already framed, and returns as soon as the answer begins.
     ///
     /// # Errors
     /// The call failed.
-    pub(super) async fn call(
-        &self,
-        method: &str,
-        message: &impl Message,
+    #[inline(never)]
+    pub(super) fn call<'a>(
+        &'a self,
+        method: &'a str,
+        message: &'a Bytes,
         requests: Requests,
-        metadata: &Metadata,
-    ) -> Result<ResponseStream, CallError> {
-        let mut request = Request::post(format!("{}{method}", self.base))
-            .header("content-type", "application/grpc")
-            .header("te", "trailers")
-            .header("user-agent", concat!("tidings/", env!("CARGO_PKG_VERSION")));
-        if let Some(token) = &metadata.token {
-            request = request.header("token", token);
-        }
-        if metadata.needs_leader {
-            request = request.header("hasleader", "true");
-        }
-        let (body, open) = RequestBody::new(framed(message), requests);
-        let request = request.body(body);
-        let request = request.map_err(|error| CallError::NotSent(error.to_string()))?;
-        let mut sender = self.sender.clone();
-        sender.ready().await.map_err(|error| CallError::NotSent(cause(&error)))?;
-        let response = sender.try_send_request(request).await.map_err(|mut error| {
-            let words = cause(error.error());
-            // It comes back if nothing of it was sent.
-            if error.take_message().is_some() { CallError::NotSent(words) } else { CallError::Lost(words) }
-        })?;
-        let (head, body) = response.into_parts();
-        if head.status != StatusCode::OK {
-            // From a proxy: etcd itself always returns 200.
-            return Err(CallError::Lost(format!(
-                "received HTTP status {} instead of a gRPC response",
-                head.status.as_u16()
-            )));
-        }
-        // Without a message the status is in the headers.
-        refused(&head.headers)?;
-        Ok(ResponseStream { body, received: BytesMut::new(), failover: None, _sender: sender, _open: open })
+        metadata: &'a Metadata,
+    ) -> BoxFuture<'a, Result<ResponseStream, CallError>> {
+        Box::pin(async move {
+            let mut request = Request::post(format!("{}{method}", self.base))
+                .header("content-type", "application/grpc")
+                .header("te", "trailers")
+                .header("user-agent", concat!("tidings/", env!("CARGO_PKG_VERSION")));
+            if let Some(token) = &metadata.token {
+                request = request.header("token", token);
+            }
+            if metadata.needs_leader {
+                request = request.header("hasleader", "true");
+            }
+            let (body, open) = RequestBody::new(message.clone(), requests);
+            let request = request.body(body);
+            let request = request.map_err(|error| CallError::NotSent(error.to_string()))?;
+            let mut sender = self.sender.clone();
+            sender.ready().await.map_err(|error| CallError::NotSent(cause(&error)))?;
+            let response = sender.try_send_request(request).await.map_err(|mut error| {
+                let words = cause(error.error());
+                // It comes back if nothing of it was sent.
+                if error.take_message().is_some() {
+                    CallError::NotSent(words)
+                } else {
+                    CallError::Lost(words)
+                }
+            })?;
+            let (head, body) = response.into_parts();
+            if head.status != StatusCode::OK {
+                // From a proxy: etcd itself always returns 200.
+                return Err(CallError::Lost(format!(
+                    "received HTTP status {} instead of a gRPC response",
+                    head.status.as_u16()
+                )));
+            }
+            // Without a message the status is in the headers.
+            refused(&head.headers)?;
+            Ok(ResponseStream {
+                body,
+                received: BytesMut::new(),
+                failover: None,
+                _sender: sender,
+                _open: open,
+            })
+        })
     }
 
     /// A call with one answer.
@@ -158,7 +172,7 @@ impl Channel {
         message: &impl Message,
         metadata: &Metadata,
     ) -> Result<A, CallError> {
-        let mut answers = self.call(method, message, Requests::Single, metadata).await?;
+        let mut answers = self.call(method, &framed(message), Requests::Single, metadata).await?;
         answers
             .next()
             .await?

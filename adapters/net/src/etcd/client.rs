@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use bytes::Bytes;
 use prost::Message;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -15,6 +16,8 @@ use super::error::{EtcdError, Recovery};
 use super::messages::{AuthenticateRequest, AuthenticateResponse, StatusRequest, StatusResponse};
 use super::race::first_success;
 use super::settings::EtcdConfig;
+use crate::BoxFuture;
+use crate::grpc::framed;
 use crate::tls::Security;
 
 const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
@@ -168,7 +171,7 @@ impl Client {
         message: &impl Message,
         retry: RetryPolicy,
     ) -> Result<A, EtcdError> {
-        self.within_time(method, message, Requests::Single, retry).await.map(|(answer, _)| answer)
+        self.within_time(method, &framed(message), Requests::Single, retry).await.map(|(answer, _)| answer)
     }
 
     #[doc(hidden)]
@@ -193,13 +196,13 @@ impl Client {
         message: &impl Message,
         retry: RetryPolicy,
     ) -> Result<(A, ResponseStream), EtcdError> {
-        self.within_time(method, message, Requests::Stream, retry).await
+        self.within_time(method, &framed(message), Requests::Stream, retry).await
     }
 
     async fn within_time<A: Message + Default>(
         &self,
         method: &str,
-        message: &impl Message,
+        message: &Bytes,
         requests: Requests,
         retry: RetryPolicy,
     ) -> Result<(A, ResponseStream), EtcdError> {
@@ -213,7 +216,7 @@ impl Client {
     async fn with_retries<A: Message + Default>(
         &self,
         method: &str,
-        message: &impl Message,
+        message: &Bytes,
         requests: Requests,
         retry: RetryPolicy,
         deadline: Instant,
@@ -236,7 +239,7 @@ impl Client {
     async fn attempt<A: Message + Default>(
         &self,
         method: &str,
-        message: &impl Message,
+        message: &Bytes,
         requests: Requests,
         retry: RetryPolicy,
         deadline: Instant,
@@ -254,7 +257,7 @@ impl Client {
         &self,
         link: &Arc<ServerConnection>,
         method: &str,
-        message: &impl Message,
+        message: &Bytes,
         requests: Requests,
         retry: RetryPolicy,
         deadline: Instant,
@@ -302,85 +305,91 @@ impl Client {
     }
 
     /// The current connection, or a new one to the first member that accepts it.
-    async fn link(&self) -> Result<Arc<ServerConnection>, EtcdError> {
-        let Inner { config, listener, state, .. } = &*self.inner;
-        let mut state = state.lock().await;
-        if let Some(link) = state.link.as_ref().filter(|link| link.is_good()) {
-            return Ok(link.clone());
-        }
-        state.link = None;
-        if let Some((until, error)) = &state.unavailable
-            && Instant::now() < *until
-        {
-            return Err(error.clone());
-        }
-        let (first, count) = (state.next, config.endpoints.len());
-        // Advance first, so that a caller that cancels tries the next endpoint.
-        state.next += 1;
-        let attempts = (first..first + count).map(|index| async move {
-            self.open(index % count).await.map_err(|error| (&config.endpoints[index % count], error))
-        });
-        let mut failures = match first_success(attempts, CONNECT_STAGGER).await {
-            Ok(link) => {
-                let link = Arc::new(link);
-                self.inner.switch_to(&mut state, link.clone());
-                return Ok(link);
+    #[inline(never)]
+    fn link(&self) -> BoxFuture<'_, Result<Arc<ServerConnection>, EtcdError>> {
+        Box::pin(async move {
+            let Inner { config, listener, state, .. } = &*self.inner;
+            let mut state = state.lock().await;
+            if let Some(link) = state.link.as_ref().filter(|link| link.is_good()) {
+                return Ok(link.clone());
             }
-            Err(failures) => failures,
-        };
-        // A fixed order keeps the message the same, so that callers do not report one outage repeatedly.
-        failures.sort_by_key(|(endpoint, _)| *endpoint);
-        let (mut silent, mut refused) = (Vec::new(), None);
-        for (endpoint, error) in failures {
-            match error {
-                CallError::Status(status) if status.remedy() == Recovery::None => {
-                    refused = Some(EtcdError::Refused(format!("{} ({endpoint})", status.words)));
-                }
-                CallError::NotSent(words) | CallError::Lost(words) => {
-                    silent.push(format!("{endpoint}: {words}"));
-                }
-                CallError::Status(status) => silent.push(format!("{endpoint}: {}", status.words)),
+            state.link = None;
+            if let Some((until, error)) = &state.unavailable
+                && Instant::now() < *until
+            {
+                return Err(error.clone());
             }
-        }
-        let error = refused.unwrap_or_else(|| EtcdError::Away(silent.join("; ")));
-        if !state.is_outage_reported {
-            listener(ConnectionEvent::Away(&error));
-            state.is_outage_reported = true;
-        }
-        state.unavailable = Some((Instant::now() + state.pause, error.clone()));
-        state.pause = (state.pause * 2).min(PAUSE_MAX);
-        Err(error)
+            let (first, count) = (state.next, config.endpoints.len());
+            // Advance first, so that a caller that cancels tries the next endpoint.
+            state.next += 1;
+            let attempts = (first..first + count).map(|index| async move {
+                self.open(index % count).await.map_err(|error| (&config.endpoints[index % count], error))
+            });
+            let mut failures = match first_success(attempts, CONNECT_STAGGER).await {
+                Ok(link) => {
+                    let link = Arc::new(link);
+                    self.inner.switch_to(&mut state, link.clone());
+                    return Ok(link);
+                }
+                Err(failures) => failures,
+            };
+            // A fixed order keeps the message the same, so that callers do not report one outage repeatedly.
+            failures.sort_by_key(|(endpoint, _)| *endpoint);
+            let (mut silent, mut refused) = (Vec::new(), None);
+            for (endpoint, error) in failures {
+                match error {
+                    CallError::Status(status) if status.remedy() == Recovery::None => {
+                        refused = Some(EtcdError::Refused(format!("{} ({endpoint})", status.words)));
+                    }
+                    CallError::NotSent(words) | CallError::Lost(words) => {
+                        silent.push(format!("{endpoint}: {words}"));
+                    }
+                    CallError::Status(status) => silent.push(format!("{endpoint}: {}", status.words)),
+                }
+            }
+            let error = refused.unwrap_or_else(|| EtcdError::Away(silent.join("; ")));
+            if !state.is_outage_reported {
+                listener(ConnectionEvent::Away(&error));
+                state.is_outage_reported = true;
+            }
+            state.unavailable = Some((Instant::now() + state.pause, error.clone()));
+            state.pause = (state.pause * 2).min(PAUSE_MAX);
+            Err(error)
+        })
     }
 
     /// Connects to the endpoint with this index, and checks that it is etcd.
-    async fn open(&self, endpoint: usize) -> Result<ServerConnection, CallError> {
-        let deadline = Instant::now() + self.inner.open_time();
-        let security = self.inner.config.security.as_ref();
-        let channel = Channel::open(&self.inner.config.endpoints[endpoint], security, deadline).await;
-        let channel = channel.map_err(CallError::NotSent)?;
-        let no_answer = |words: &str| {
-            let hint = match security {
-                None => "; if it requires TLS, use etcds://",
-                Some(Security { identity: None, .. }) => {
-                    "; if it requires a client certificate, configure one"
-                }
-                Some(_) => "",
+    #[inline(never)]
+    fn open(&self, endpoint: usize) -> BoxFuture<'_, Result<ServerConnection, CallError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.inner.open_time();
+            let security = self.inner.config.security.as_ref();
+            let channel = Channel::open(&self.inner.config.endpoints[endpoint], security, deadline).await;
+            let channel = channel.map_err(CallError::NotSent)?;
+            let no_answer = |words: &str| {
+                let hint = match security {
+                    None => "; if it requires TLS, use etcds://",
+                    Some(Security { identity: None, .. }) => {
+                        "; if it requires a client certificate, configure one"
+                    }
+                    Some(_) => "",
+                };
+                CallError::NotSent(format!("the server did not respond like etcd: {words}{hint}"))
             };
-            CallError::NotSent(format!("the server did not respond like etcd: {words}{hint}"))
-        };
-        let metadata = Metadata::default();
-        let response = channel.unary(STATUS, &StatusRequest {}, &metadata);
-        let status: Result<StatusResponse, _> = timeout_at(deadline, response)
-            .await
-            .map_err(|_| no_answer("timed out waiting for a response"))?;
-        let version = match status {
-            Ok(status) => status.version,
-            Err(CallError::NotSent(words) | CallError::Lost(words)) => return Err(no_answer(&words)),
-            // The status may require authentication.
-            Err(CallError::Status(_)) => "of an unknown version".to_owned(),
-        };
-        let token = Mutex::new(self.authenticate(&channel).await?);
-        Ok(ServerConnection { channel, endpoint, version, token, is_left: AtomicBool::new(false) })
+            let metadata = Metadata::default();
+            let response = channel.unary(STATUS, &StatusRequest {}, &metadata);
+            let status: Result<StatusResponse, _> = timeout_at(deadline, response)
+                .await
+                .map_err(|_| no_answer("timed out waiting for a response"))?;
+            let version = match status {
+                Ok(status) => status.version,
+                Err(CallError::NotSent(words) | CallError::Lost(words)) => return Err(no_answer(&words)),
+                // The status may require authentication.
+                Err(CallError::Status(_)) => "of an unknown version".to_owned(),
+            };
+            let token = Mutex::new(self.authenticate(&channel).await?);
+            Ok(ServerConnection { channel, endpoint, version, token, is_left: AtomicBool::new(false) })
+        })
     }
 
     /// Gets a token, if credentials are configured.
@@ -403,35 +412,38 @@ impl Client {
     }
 
     /// Replaces a refused token, unless another request has already done so.
-    async fn renew_token(
-        &self,
-        link: &Arc<ServerConnection>,
+    #[inline(never)]
+    fn renew_token<'a>(
+        &'a self,
+        link: &'a Arc<ServerConnection>,
         refused: Option<String>,
         words: String,
-    ) -> Attempt {
-        if self.inner.config.login.is_none() {
-            return Attempt::Last(EtcdError::Refused(format!(
-                "{words}: etcd requires a user name and password"
-            )));
-        }
-        let mut token = link.token.lock().await;
-        if *token != refused {
-            return Attempt::Again(EtcdError::Refused(words));
-        }
-        match self.authenticate(&link.channel).await {
-            Ok(renewed) => {
-                *token = renewed;
-                Attempt::Again(EtcdError::Refused(words))
+    ) -> BoxFuture<'a, Attempt> {
+        Box::pin(async move {
+            if self.inner.config.login.is_none() {
+                return Attempt::Last(EtcdError::Refused(format!(
+                    "{words}: etcd requires a user name and password"
+                )));
             }
-            Err(CallError::Status(status)) if status.remedy() == Recovery::None => {
-                Attempt::Last(status.error())
+            let mut token = link.token.lock().await;
+            if *token != refused {
+                return Attempt::Again(EtcdError::Refused(words));
             }
-            Err(_) => {
-                drop(token);
-                link.leave();
-                Attempt::Again(EtcdError::Away(words))
+            match self.authenticate(&link.channel).await {
+                Ok(renewed) => {
+                    *token = renewed;
+                    Attempt::Again(EtcdError::Refused(words))
+                }
+                Err(CallError::Status(status)) if status.remedy() == Recovery::None => {
+                    Attempt::Last(status.error())
+                }
+                Err(_) => {
+                    drop(token);
+                    link.leave();
+                    Attempt::Again(EtcdError::Away(words))
+                }
             }
-        }
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use bytes::Bytes;
 use prost::Message;
 use tokio::time::{Instant, timeout_at};
 
@@ -34,7 +35,7 @@ impl Client {
     pub(super) async fn with_hedging<A: Message + Default>(
         &self,
         method: &str,
-        message: &impl Message,
+        message: &Bytes,
         requests: Requests,
         retry: RetryPolicy,
         deadline: Instant,
