@@ -201,6 +201,10 @@ impl Candidate {
             {
                 self.confirmed = None;
             }
+            // A longer pause could end leadership although the store has long been back.
+            (ElectionRequest::Hold, _) if matches!(self.standing, ElectionState::Leading { .. }) => {
+                self.due = self.backoff.retry(sent).min(sent + self.ttl / RENEWALS).max(now);
+            }
             _ => self.due = self.backoff.retry(sent).max(now),
         }
         self.lose_in_time(now);

@@ -113,6 +113,24 @@ fn leadership_counts_from_the_sending_of_a_renewal() {
 }
 
 #[test]
+fn a_leader_survives_an_outage_that_ends_one_renewal_interval_before_its_deadline() {
+    for seed in 0..=u8::MAX {
+        let mut candidate = Candidate::new(TTL, [seed; 32], at(0.0));
+        assert_eq!(candidate.poll_request(at(0.0)), Some(ElectionRequest::Stand));
+        candidate.handle_outcome(at(0.0), Outcome::Done);
+        assert_eq!(candidate.poll_request(at(0.0)), Some(ElectionRequest::Turn));
+        candidate.handle_turn(at(0.0), Ok(7));
+        let mut now = at(0.0);
+        while now < at(6.9) {
+            now = candidate.poll_timeout().unwrap();
+            assert_eq!(candidate.poll_request(now), Some(ElectionRequest::Hold), "seed {seed} at {now}");
+            candidate.handle_outcome(now, if now < at(6.9) { Outcome::Failed } else { Outcome::Done });
+        }
+        assert!(matches!(candidate.standing(at(10.0)), ElectionState::Leading { .. }), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_lease_is_released_once_the_work_has_ended() {
     let mut candidate = leading();
     candidate.work_ended(at(9.9));
