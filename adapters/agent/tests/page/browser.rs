@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
+use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -13,10 +14,34 @@ use crate::support::{Process, is_here};
 /// The longest anything is awaited.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// More browsers at once would starve the tests that run beside them.
+const BROWSERS_MAX: usize = 4;
+
+static OPEN: Mutex<usize> = Mutex::new(0);
+static CLOSED: Condvar = Condvar::new();
+
+/// Permission to run one browser.
+struct Permit;
+
+impl Permit {
+    fn acquire() -> Permit {
+        *CLOSED.wait_while(OPEN.lock().unwrap(), |open| *open >= BROWSERS_MAX).unwrap() += 1;
+        Permit
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        *OPEN.lock().unwrap() -= 1;
+        CLOSED.notify_one();
+    }
+}
+
 pub(super) struct Browser {
     _driver: Process,
     addr: SocketAddr,
     session: String,
+    _permit: Permit,
 }
 
 /// Sends a request to the driver, which keeps connections open.
@@ -49,6 +74,7 @@ impl Browser {
         if !is_here("chromedriver", "--version", "chromium-driver") {
             return None;
         }
+        let permit = Permit::acquire();
         // With `--port=0`, the driver picks a port that is free on `::1` and exits if it is in use on 127.0.0.1.
         let addr = own_port([127, 0, 0, 1]);
         let driver = Process::spawn(Command::new("chromedriver").arg(format!("--port={}", addr.port())));
@@ -72,7 +98,7 @@ impl Browser {
         } } });
         let answer = command(addr, "POST", "/session", &capabilities);
         let session = answer["sessionId"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned();
-        Some(Browser { _driver: driver, addr, session })
+        Some(Browser { _driver: driver, addr, session, _permit: permit })
     }
 
     pub(super) fn send(&self, what: &str, body: &Value) -> Value {

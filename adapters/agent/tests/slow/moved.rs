@@ -180,7 +180,8 @@ fn export_in_pages(store: &str) {
     for (key, size) in sizes.clone().chain([("o".to_owned(), 1), ("q".to_owned(), 1)]) {
         assert_eq!(request(http, "PUT", &format!("/v1/kv/{key}"), &"abc".repeat(size)).status, 200);
     }
-    assert!(request(http, "GET", "/v1/kv/p/?recurse&page=", "").headers.contains_key("x-tidings-next-page"));
+    let page = request(http, "GET", "/v1/kv/p/?recurse&page=", "");
+    assert!(page.headers.contains_key("x-tidings-next-page"), "{} {:.200}", page.status, page.text());
     let entries: Vec<Value> = serde_json::from_str(&run(http, &["kv", "export", "p/"]).0).unwrap();
     assert_eq!(entries.len(), 140);
     for (entry, (key, size)) in entries.iter().zip(sizes) {
