@@ -4,14 +4,15 @@
 //! *provisional* until a client writes to the node. A provisional claim loses to the former owner's, because that owner
 //! may only have been cut off, and may have newer records.
 
-use alloc::boxed::Box;
+mod cancel;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::command::{Erased, RegistryCommand, RegistryError};
 use super::forward::agent;
-use super::orphans::{NOBODY, Orphan, Orphans};
+use super::orphans::{NOBODY, ORPHAN_TIMEOUT, Orphan, Orphans};
 use super::record::{Key, Kind, Record, Update};
 use super::remote_write::subject;
 use super::service::Text;
@@ -29,8 +30,6 @@ use crate::{hash, timers};
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 /// Time between the turns of the first and the second member. It covers the gossip of an adoption.
 const TURN: Duration = Duration::from_secs(2);
-/// How long readers see an orphan at most. It covers all turns in the largest cluster, and anti-entropy after that.
-const ORPHAN_TIMEOUT: Duration = Duration::from_secs(180);
 
 impl Registry {
     /// Makes orphans of the external nodes that `owner` wrote before `generation`.
@@ -46,10 +45,7 @@ impl Registry {
         let (nobody, seed) = (Text::from(NOBODY), self.table.seed());
         for (node, records) in nodes {
             let Some(info) = records.iter().find_map(|record| record.node()) else { continue };
-            let orphans = self.orphans.get_or_insert_with(|| Box::new(Orphans::new(self.table.records())));
-            if !cx.timers.is_set(&timers::Key::Orphans) {
-                cx.timers.set(timers::Key::Orphans, cx.now);
-            }
+            let orphans = Orphans::under_review(&mut self.orphans, cx, self.table.records());
             if orphans.records() + records.len() > cx.config.registry.records_max {
                 continue;
             }
@@ -77,8 +73,19 @@ impl Registry {
     /// Drops the orphans that have a new owner, and adopts the others if it is this member's turn.
     pub(crate) fn review_orphans(&mut self, cx: &mut Context, swim: &Swim) {
         let Some(mut orphans) = self.orphans.take() else { return };
-        let successors = successors(&self.table, swim, &orphans);
-        let wait = self.time_until_turn(cx, swim, &orphans);
+        if !orphans.nodes().is_empty() {
+            self.settle_orphans(cx, swim, &mut orphans);
+        }
+        orphans.expire_cancellations(cx.now);
+        if !orphans.nodes().is_empty() || orphans.cancellations() > 0 {
+            cx.timers.set(timers::Key::Orphans, cx.now + REVIEW_INTERVAL);
+            self.orphans = Some(orphans);
+        }
+    }
+
+    fn settle_orphans(&mut self, cx: &Context, swim: &Swim, orphans: &mut Orphans) {
+        let successors = successors(&self.table, swim, orphans);
+        let wait = self.time_until_turn(cx, swim, orphans);
         let mut settled = Vec::new();
         for (node, orphan) in orphans.nodes() {
             let age = cx.now.since(orphan.since);
@@ -96,10 +103,6 @@ impl Registry {
             }
         }
         settled.iter().for_each(|node| orphans.remove(node));
-        if !orphans.nodes().is_empty() {
-            cx.timers.set(timers::Key::Orphans, cx.now + REVIEW_INTERVAL);
-            self.orphans = Some(orphans);
-        }
     }
 
     /// How long this member leaves an orphan to others. `None` if it must not adopt any.
@@ -138,6 +141,7 @@ impl Registry {
         let Some(node) = subject(command).filter(|node| **node != self.own.me) else { return Ok(()) };
         if matches!(command, RegistryCommand::Erase(erase) if erase.what == Erased::Node) {
             self.revoke_claims(cx, swim, node);
+            self.cancel_adoption(cx, node);
         } else if let Some(records) = self.records_to_adopt(swim, node) {
             self.own.adopt(cx, &mut self.table, &records)?;
         }
@@ -181,6 +185,9 @@ impl Registry {
         key: &Key,
         old: Option<&Record>,
     ) {
+        if key.kind == Kind::Node {
+            self.repeat_cancellation(cx, key);
+        }
         let theirs = self.table.claim(&key.owner, &key.node).and_then(Record::node);
         if key.kind == Kind::Node && theirs.is_none() {
             self.orphans.iter_mut().for_each(|orphans| orphans.remove(&key.node));

@@ -4,17 +4,23 @@
 //! Each member keeps its own copy of an orphan's records, and shows the copy to readers. The copy is outside the table,
 //! so it is never gossiped, compared or saved.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::record::{Key, Record};
 use super::service::Text;
+use crate::context::Context;
 use crate::lamport::LamportTime;
 use crate::time::Time;
+use crate::timers;
 use crate::trie::{Record as _, Trie};
 
 /// The owner under which readers see an orphan's records. It sorts last, so that it wins a tie between claims.
 pub(super) const NOBODY: &str = "\u{10ffff}orphan";
+/// How long readers see an orphan at most. It covers all turns in the largest cluster, and anti-entropy after that.
+pub(super) const ORPHAN_TIMEOUT: Duration = Duration::from_secs(180);
 
 impl Key {
     /// Whether this is a member's private copy of a record about an external node whose owner is gone.
@@ -46,6 +52,8 @@ pub(super) struct Orphan {
 #[derive(Clone, Debug)]
 pub(super) struct Orphans {
     nodes: BTreeMap<Text, Orphan>,
+    /// For each deregistered node: the claim that must not be adopted, and when this entry expires.
+    canceled: BTreeMap<Text, (LamportTime, Time)>,
     /// The records of `table` and those of all orphans.
     combined: Trie<Record>,
     /// The table's records when `combined` was last updated.
@@ -53,8 +61,19 @@ pub(super) struct Orphans {
 }
 
 impl Orphans {
-    pub(super) fn new(table: &Trie<Record>) -> Self {
-        Orphans { nodes: BTreeMap::new(), combined: table.clone(), table: table.clone() }
+    /// The orphans in `slot`, which is filled if necessary. Schedules their next review.
+    pub(super) fn under_review<'a>(
+        slot: &'a mut Option<Box<Orphans>>,
+        cx: &mut Context,
+        table: &Trie<Record>,
+    ) -> &'a mut Orphans {
+        if !cx.timers.is_set(&timers::Key::Orphans) {
+            cx.timers.set(timers::Key::Orphans, cx.now);
+        }
+        slot.get_or_insert_with(|| {
+            let (nodes, canceled) = Default::default();
+            Box::new(Orphans { nodes, canceled, combined: table.clone(), table: table.clone() })
+        })
     }
 
     pub(super) fn nodes(&self) -> &BTreeMap<Text, Orphan> {
@@ -66,9 +85,11 @@ impl Orphans {
         self.combined.len() - self.table.len()
     }
 
-    /// Adds an orphan, unless the node is already an orphan with a later claim.
+    /// Adds an orphan, unless the node was deregistered, or is already an orphan with a later claim.
     pub(super) fn insert(&mut self, node: Text, orphan: Orphan) {
-        if self.nodes.get(&node).is_some_and(|known| known.claimed > orphan.claimed) {
+        if self.is_canceled(&node, orphan.adopted)
+            || self.nodes.get(&node).is_some_and(|known| known.claimed > orphan.claimed)
+        {
             return;
         }
         self.remove(&node);
@@ -76,6 +97,28 @@ impl Orphans {
             self.combined.upsert(record.clone(), None);
         }
         self.nodes.insert(node, orphan);
+    }
+
+    /// Drops the orphan with this adopted claim, and rejects it until `until`. At most `max` nodes are remembered.
+    pub(super) fn cancel(&mut self, node: &Text, adopted: LamportTime, until: Time, max: usize) {
+        if self.nodes.get(node).is_some_and(|orphan| orphan.adopted == adopted) {
+            self.remove(node);
+        }
+        if self.canceled.len() < max {
+            self.canceled.insert(node.clone(), (adopted, until));
+        }
+    }
+
+    pub(super) fn is_canceled(&self, node: &str, adopted: LamportTime) -> bool {
+        self.canceled.get(node).is_some_and(|(canceled, _)| *canceled == adopted)
+    }
+
+    pub(super) fn cancellations(&self) -> usize {
+        self.canceled.len()
+    }
+
+    pub(super) fn expire_cancellations(&mut self, now: Time) {
+        self.canceled.retain(|_, (_, until)| now < *until);
     }
 
     pub(super) fn remove(&mut self, node: &str) {

@@ -225,9 +225,14 @@ impl LocalRecords {
         if table.get(&key).is_some() {
             self.configured.remove(&key);
             self.unsaved.insert(key.clone());
-            let stamp = self.next_stamp();
-            self.put(cx, table, Update::Delete(key, stamp));
+            self.announce_deletion(cx, table, key);
         }
+    }
+
+    /// Gossips the deletion of a key, even if it has no record.
+    pub(crate) fn announce_deletion(&mut self, cx: &Context, table: &mut Table, key: Key) {
+        let stamp = self.next_stamp();
+        self.put(cx, table, Update::Delete(key, stamp));
     }
 
     fn put(&mut self, cx: &Context, table: &mut Table, update: Update) {

@@ -65,18 +65,17 @@ fn fail(cluster: &mut Cluster, host: usize) {
     cluster.crash(host).eventually(secs(60), |c| c.all_hold(host, Some(Status::Failed)));
 }
 
+fn remove(cluster: &mut Cluster, prune: bool) {
+    fail(cluster, OWNER);
+    force_leave(cluster, 0, "n1", prune).unwrap();
+}
+
 type Departure = fn(&mut Cluster);
 
 const DEPARTURES: [(&str, Departure); 6] = [
     ("leave", |c| leave(c, OWNER)),
-    ("force-leave", |c| {
-        fail(c, OWNER);
-        force_leave(c, 0, "n1", false).unwrap();
-    }),
-    ("prune", |c| {
-        fail(c, OWNER);
-        force_leave(c, 0, "n1", true).unwrap();
-    }),
+    ("force-leave", |c| remove(c, false)),
+    ("prune", |c| remove(c, true)),
     ("reap", |c| _ = c.crash(OWNER).run(secs(200))),
     ("empty disk", |c| _ = c.crash_for(OWNER, secs(1), RestartMode::Afresh).run(secs(2))),
     ("no registry", |c| {
@@ -108,6 +107,49 @@ fn no_lookup_misses_an_instance_however_its_owner_departs() {
             assert_eq!(age(&cluster), registered_at, "{name}");
         }
     });
+}
+
+/// Deregisters the node as soon as `host` has found that the owner is gone. Other members may be ahead or behind.
+#[test]
+fn a_deregistration_during_the_adoption_is_final() {
+    let departures: [Departure; 6] = [
+        |c| _ = c.leave(OWNER),
+        |c| remove(c, false),
+        |c| remove(c, true),
+        |c| _ = c.crash(OWNER),
+        |c| _ = c.crash_for(OWNER, secs(1), RestartMode::Afresh),
+        |c| _ = c.crash(OWNER).reconfigure(OWNER, |it| it.registry.enabled = false).restart(OWNER),
+    ];
+    for (depart, (name, _)) in departures.into_iter().zip(DEPARTURES) {
+        for (host, durable) in [0, 2, 3, 4, 5].into_iter().flat_map(|host| [(host, false), (host, true)]) {
+            println!("{name}, through n{host}, durable: {durable}");
+            let mut cluster = cluster(host as u64, |_, config| {
+                config.members.reconnect_timeout = secs(120);
+                config.registry.durable = durable;
+            });
+            depart(&mut cluster);
+            cluster.eventually(secs(300), |c| &**catalog(c, host).node("db").unwrap().owner() != "n1");
+            erase(&mut cluster, host, Erased::Node);
+            cluster.run(secs(5)).crash(OWNER);
+            assert_offered(&mut cluster, &[]);
+            // The cancellation does not apply to a new registration.
+            register(&mut cluster, host, "c");
+            leave(&mut cluster, host);
+            assert_offered(&mut cluster, &["c"]);
+        }
+    }
+}
+
+#[test]
+fn a_member_that_misses_a_deregistration_gives_the_node_up() {
+    let mut cluster = cluster(0, |_, config| config.registry.durable = false);
+    remove(&mut cluster, true);
+    cluster.run(secs(1)).partition(&[3]);
+    erase(&mut cluster, 0, Erased::Node);
+    cluster.run(secs(20));
+    assert_eq!(owner(&cluster, 3), 3);
+    cluster.heal().run(secs(60));
+    assert_offered(&mut cluster, &[]);
 }
 
 #[test]

@@ -80,6 +80,7 @@ impl Registry {
             match item {
                 Item::Update(update) => {
                     if let MergeResult::Applied(_) = self.on_update(cx, swim, from, &update) {
+                        self.apply_cancellation(cx, &update);
                         self.broadcast(cx, swim, &update, false);
                     }
                 }
