@@ -212,9 +212,17 @@ impl Registries {
         decision: &Decision,
         healing: impl Fn() -> bool,
     ) -> Option<Violation> {
+        let is_alive = |name: &str| {
+            let member =
+                world.host(cx.host).node().and_then(|node| node.members().get(name).map(|it| it.status()));
+            member == Some(Status::Alive)
+        };
         match decision {
             Decision::RecordWritten { key, stamp, digest: None }
-                if *key.owner != *cx.name && key.kind == Kind::Node && key.node != key.owner =>
+                if *key.owner != *cx.name
+                    && key.kind == Kind::Node
+                    && key.node != key.owner
+                    && !is_alive(&key.owner) =>
             {
                 self.issued.revoked.insert(((**key).clone(), *stamp));
             }
