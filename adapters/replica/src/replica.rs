@@ -81,13 +81,9 @@ impl Replica {
     }
 
     /// Runs the replica until [`stop`](Self::stop) is called. It needs a tokio runtime with a single thread.
-    pub async fn run(&self) {
-        self.run_boxed().await;
-    }
-
-    /// An `async fn` is compiled in each crate that awaits it. Boxing keeps the consensus library's code in this one.
+    // An `async fn` is compiled in each crate that awaits it. Boxing keeps the consensus library's code in this one.
     #[inline(never)]
-    fn run_boxed(&self) -> BoxFuture<'_, ()> {
+    pub fn run(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.run_until_stopped())
     }
 
@@ -121,7 +117,7 @@ impl Replica {
     pub async fn handle(&self, message: &[u8]) -> Result<Bytes, Rejected> {
         let (envelope, request) = Request::decode(message)?;
         if let Some(member) = self.member() {
-            return member.handle_boxed(&envelope, request).await;
+            return member.handle(&envelope, request).await;
         }
         let not_running = || Rejected::Unavailable(io::Error::other("it is not running"));
         let (accepted, receiver) = oneshot::channel();

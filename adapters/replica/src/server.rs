@@ -30,52 +30,52 @@ pub enum Rejected {
 impl Member {
     /// Boxed, so that it is compiled in this crate.
     #[inline(never)]
-    pub(crate) fn handle_boxed<'a>(
+    pub(crate) fn handle<'a>(
         &'a self,
         envelope: &'a Envelope,
         request: Request,
     ) -> BoxFuture<'a, Result<Bytes, Rejected>> {
-        Box::pin(self.handle(envelope, request))
-    }
-
-    async fn handle(&self, envelope: &Envelope, request: Request) -> Result<Bytes, Rejected> {
-        let identity = self.machine.identity();
-        if envelope.store != identity.store.id {
-            return Err(Rejected::OtherStore);
-        }
-        if envelope.to != identity.replica {
-            return Err(Rejected::OtherReplica);
-        }
-        let response = match request {
-            Request::Append(request) => Response::Append(self.append(request).await?),
-            Request::Vote(request) => {
-                Response::Vote(self.raft.vote(request).await.map_err(io::Error::other)?)
+        Box::pin(async move {
+            let identity = self.machine.identity();
+            if envelope.store != identity.store.id {
+                return Err(Rejected::OtherStore);
             }
-            Request::PreVote(request) => {
-                Response::Vote(self.raft.pre_vote(request).await.map_err(io::Error::other)?)
+            if envelope.to != identity.replica {
+                return Err(Rejected::OtherReplica);
             }
-            Request::TransferLeader(request) => Response::Decision(
-                self.raft.handle_transfer_leader(request).await.map_err(io::Error::other)?.is_ok(),
-            ),
-            Request::OfferSnapshot { vote, position, node } => {
-                Response::Installed(self.install(vote, position, &node).await?)
-            }
-            Request::FetchSnapshot if self.knows(envelope.from) => {
-                // One read at a time bounds the memory.
-                let _only_one = self.snapshots.lock().await;
-                return Ok(self.machine.read_file().await?);
-            }
-            Request::FetchSnapshot => {
-                return Err(io::Error::other("the sender is not a member of the store").into());
-            }
-            // The leader did not receive the response to its first invitation.
-            Request::Invite { .. } => Response::Decision(true),
-            Request::IsMember => {
-                self.confirm_leadership().await.ok_or_else(|| io::Error::other("it is not the leader"))?;
-                Response::Decision(self.knows(envelope.from))
-            }
-        };
-        Ok(response.encode())
+            let response = match request {
+                Request::Append(request) => Response::Append(self.append(request).await?),
+                Request::Vote(request) => {
+                    Response::Vote(self.raft.vote(request).await.map_err(io::Error::other)?)
+                }
+                Request::PreVote(request) => {
+                    Response::Vote(self.raft.pre_vote(request).await.map_err(io::Error::other)?)
+                }
+                Request::TransferLeader(request) => Response::Decision(
+                    self.raft.handle_transfer_leader(request).await.map_err(io::Error::other)?.is_ok(),
+                ),
+                Request::OfferSnapshot { vote, position, node } => {
+                    Response::Installed(self.install(vote, position, &node).await?)
+                }
+                Request::FetchSnapshot if self.knows(envelope.from) => {
+                    // One read at a time bounds the memory.
+                    let _only_one = self.snapshots.lock().await;
+                    return Ok(self.machine.read_file().await?);
+                }
+                Request::FetchSnapshot => {
+                    return Err(io::Error::other("the sender is not a member of the store").into());
+                }
+                // The leader did not receive the response to its first invitation.
+                Request::Invite { .. } => Response::Decision(true),
+                Request::IsMember => {
+                    self.confirm_leadership()
+                        .await
+                        .ok_or_else(|| io::Error::other("it is not the leader"))?;
+                    Response::Decision(self.knows(envelope.from))
+                }
+            };
+            Ok(response.encode())
+        })
     }
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<AppendEntriesResponse<Types>> {

@@ -27,7 +27,11 @@ fn registered() -> Registrar {
 
 /// A candidate that leads since the start, with the token 7.
 fn leading() -> Candidate {
-    let mut candidate = Candidate::new(TTL, [1; 32], at(0.0));
+    leading_with_seed(1)
+}
+
+fn leading_with_seed(seed: u8) -> Candidate {
+    let mut candidate = Candidate::new(TTL, [seed; 32], at(0.0));
     assert_eq!(candidate.poll_request(at(0.0)), Some(ElectionRequest::Stand));
     candidate.handle_outcome(at(0.1), Outcome::Done);
     assert_eq!(candidate.poll_request(at(0.1)), Some(ElectionRequest::Turn));
@@ -115,11 +119,7 @@ fn leadership_counts_from_the_sending_of_a_renewal() {
 #[test]
 fn a_leader_survives_an_outage_that_ends_one_renewal_interval_before_its_deadline() {
     for seed in 0..=u8::MAX {
-        let mut candidate = Candidate::new(TTL, [seed; 32], at(0.0));
-        assert_eq!(candidate.poll_request(at(0.0)), Some(ElectionRequest::Stand));
-        candidate.handle_outcome(at(0.0), Outcome::Done);
-        assert_eq!(candidate.poll_request(at(0.0)), Some(ElectionRequest::Turn));
-        candidate.handle_turn(at(0.0), Ok(7));
+        let mut candidate = leading_with_seed(seed);
         let mut now = at(0.0);
         while now < at(6.9) {
             now = candidate.poll_timeout().unwrap();

@@ -166,5 +166,5 @@ impl Registry {
 
 /// The agent of this name, even if it has failed.
 pub(super) fn agent<'m>(members: &'m Members, name: &str) -> Option<&'m Member> {
-    members.get(name).filter(|member| !matches!(member.status, Status::None | Status::Left))
+    members.get(name).filter(|member| member.is_in_catalog())
 }

@@ -61,11 +61,6 @@ impl Catalog {
     }
 }
 
-/// Whether a member with this status is shown.
-fn is_visible(status: Status) -> bool {
-    !matches!(status, Status::None | Status::Left)
-}
-
 /// An update under way.
 struct Update {
     /// The [index](Catalog::index) of the update.
@@ -235,7 +230,7 @@ impl Update {
         let Some(node) = catalog.nodes.get(name) else { return };
         let best = match &node.member {
             // A member owns its own node.
-            Some(member) if member.status() != Status::None => is_visible(member.status()).then(|| {
+            Some(member) if member.status() != Status::None => member.is_in_catalog().then(|| {
                 let visible_owner = node.visible_owner();
                 node.claims.iter().position(|claim| claim.owner == visible_owner)
             }),

@@ -126,9 +126,14 @@ impl Member {
         self.live() && self.identity.on_rings()
     }
 
+    /// Whether the catalog shows the member, which it does even after a failure.
+    pub(crate) const fn is_in_catalog(&self) -> bool {
+        !matches!(self.status, Status::None | Status::Left)
+    }
+
     /// Whether the catalog shows the external nodes that the member has registered.
     pub(crate) fn can_own_nodes(&self) -> bool {
-        !matches!(self.status, Status::None | Status::Left) && !self.identity.lacks_registry()
+        self.is_in_catalog() && !self.identity.lacks_registry()
     }
 
     /// Unique name.
