@@ -56,7 +56,7 @@ const AGENT: Rules = Rules {
         "cli fuzz released",
         "start",
         "daemon",
-        "consul rpc joining",
+        "consul rpc joining peers",
         "blued checks dns operations ui",
         "lookup",
         "federation",
@@ -69,7 +69,11 @@ const AGENT: Rules = Rules {
         "counters log tls util",
         "os",
     ],
-    exceptions: &[("handlers/", "checks::http", "webhooks use the HTTP client of health checks")],
+    exceptions: &[
+        ("store/", "consul", "the handlers still use `ConsulApi`"),
+        ("store/", "federation", "the limits include those of a gateway"),
+        ("handlers/", "checks::http", "webhooks use the HTTP client of health checks"),
+    ],
 };
 
 /// Source texts by their path below `src`.

@@ -101,6 +101,7 @@ pub mod log;
 mod lookup;
 mod operations;
 mod os;
+mod peers;
 mod persist;
 mod released;
 #[doc(hidden)]

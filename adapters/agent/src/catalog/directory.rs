@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
+use tidings_core::registry::catalog::Node;
 use tidings_core::registry::catalog::{Catalog, Changes};
 use tidings_core::registry::service::Text;
 use tidings_core::{Member, Status};
@@ -300,4 +301,9 @@ impl LiveCatalog {
         // Drop the entries of finished requests.
         waiting.retain(|_, sender| sender.receiver_count() > 0);
     }
+}
+
+/// Finds a node by its exact name, or else case-insensitively, like a service.
+pub(crate) fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Node> {
+    catalog.node(name).or_else(|| catalog.node_in_any_spelling(&name.to_lowercase()))
 }

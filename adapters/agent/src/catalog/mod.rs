@@ -24,3 +24,4 @@ pub(crate) use self::target::{NonstandardIpv4, with_default_host};
 
 /// The check that every member has.
 pub(crate) const SERF_HEALTH: &str = "serfHealth";
+pub(crate) use self::directory::node_named;

@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::api::ConsulApi;
-use super::store::tenancy;
 use crate::access::{
     ANONYMOUS, Caller, Denied, GLOBAL_MANAGEMENT, Level, Resource, Rule, Token, Tokens, rules, sha256,
 };
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
+use crate::store::api::tenancy;
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;

@@ -11,20 +11,21 @@ use super::api::ConsulApi;
 use super::catalog::reading;
 use super::query::execution;
 use super::routes::{self, Crossing, Endpoint};
-use super::store::kv::NOT_LEADER;
-use super::store::{kv, store_host, txn};
 use super::{authorize, parameters, remote_dc, unsupported};
 use crate::access::{Need, Resource};
 use crate::catalog::Watch;
+use crate::catalog::node_named;
 use crate::log::Log;
-use crate::lookup::node_named;
 use crate::lookup::remote::TRANSLATE;
 use crate::store::StoreError;
+use crate::store::api::kv::NOT_LEADER;
+use crate::store::api::{kv, store_host, txn};
 use crate::store::forward::upload::SNAPSHOT;
 use crate::store::forward::{ACCEPT_TIMEOUT, ForwardResult, wait_options};
 use crate::ui;
 use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
+use crate::web::audit::{self, ACL, record};
 use crate::web::params::{self, BlockingQuery, Since};
 use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Api, Head, LargeBody, Request, Served};
@@ -43,11 +44,6 @@ const ANY_NAME: [&str; 7] = [
     "/v1/session/node/",
     "/v1/query/",
 ];
-
-/// Paths below it may have a secret in them, as in Consul's first API for tokens.
-const ACL: &str = "/v1/acl/";
-/// Logged like reads: they come every few seconds, and would bury the changes.
-const HEARTBEATS: [&str; 3] = ["/v1/session/renew/", "/v1/agent/check/pass/", "/v1/agent/check/update/"];
 
 const CROSS_SITE: &str = "Permission denied: cross-site request refused: the Origin header does not match the Host header, and no token is \
      set";
@@ -123,12 +119,12 @@ impl Api for ConsulApi {
 }
 
 /// Serves a client of this agent, or of a remote datacenter.
-pub(super) fn answer(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
+pub(crate) fn answer(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
     route(api, request, Origin::Client)
 }
 
 /// Serves a request that another member has forwarded. The response can have the status [`NOT_LEADER`].
-pub(super) fn answer_member(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
+pub(crate) fn answer_member(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
     route(api, request, Origin::Member)
 }
 
@@ -279,7 +275,7 @@ async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut
         answer = attempt(api, endpoint, request).await;
     }
     let caller = &request.caller;
-    authorize::adopt_filtered(caller, &mut answer);
+    audit::adopt_filtered(caller, &mut answer);
     if endpoint.need != Need::Nothing && answer.status != NOT_LEADER {
         record(request, &answer);
     }
@@ -289,7 +285,7 @@ async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut
     }
     // Others could find out with it what exists.
     if caller.is_enforced() && caller.is_authenticated() {
-        answer = authorize::mark_filtered(caller, answer);
+        answer = audit::mark_filtered(caller, answer);
     }
     match caller.warning() {
         Some(warning) => answer.with("x-tidings-warning", warning),
@@ -343,7 +339,7 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
     if let Some(answer) = api.cache.get(stamp, &key) {
         return answer;
     }
-    let answer = authorize::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
+    let answer = audit::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
     api.cache.put(stamp, key, &answer);
     answer
 }
@@ -375,17 +371,4 @@ async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) ->
         request.params = std::mem::take(&mut request.params).without(&["near"]);
     }
     serve(api, endpoint, request).await
-}
-
-fn record(request: &Request, answer: &Response) {
-    let Request { method, path, forwarded_by, .. } = request;
-    let hidden = path.strip_prefix(ACL).and_then(|rest| rest.find('/')).map(|end| ACL.len() + end);
-    let (at, node) = forwarded_by.as_deref().map_or(("", ""), |node| (" at node ", node));
-    request.caller.record(
-        format_args!("{method} {}", &path[..hidden.unwrap_or(path.len())]),
-        format_args!("{at}{node}"),
-        !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
-            && !HEARTBEATS.iter().any(|prefix| path.starts_with(prefix)),
-        &answer.status.as_u16(),
-    );
 }

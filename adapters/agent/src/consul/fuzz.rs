@@ -6,12 +6,12 @@ use serde_json::Value;
 
 use super::agent::services;
 use super::catalog::{coordinates, registration};
-use super::store::session::{self, New};
-use super::store::txn;
 use super::{event_log, query as prepared};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::{Allowed, lone_check, own_service};
 use crate::filter::{Filter, selectors};
+use crate::store::api::session::{self, New};
+use crate::store::api::txn;
 use crate::web::params::{Params, argument};
 
 /// Fuzzes a request body. The low three bits of the first byte select the endpoint; the fifth bit selects the store's.

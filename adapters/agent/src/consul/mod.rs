@@ -18,31 +18,26 @@
 
 mod acl;
 mod acl_blocking;
-mod agent;
-mod api;
+pub(crate) mod agent;
+pub(crate) mod api;
 mod authorize;
-mod catalog;
-mod dispatch;
+pub(crate) mod catalog;
+pub(crate) mod dispatch;
 mod event_log;
 mod events;
-mod forwarded;
 pub(crate) mod fuzz;
 mod gateway_server;
 mod history;
 mod parameters;
-mod query;
+pub(crate) mod query;
 mod remote_dc;
-mod routes;
+pub(crate) mod routes;
 mod server;
 mod status;
-mod store;
-mod store_channel;
-mod store_requests;
 mod traffic;
-mod unsupported;
+pub(crate) mod unsupported;
 
 pub(crate) use self::acl::{Permission, TokenInfo};
-pub(crate) use self::catalog::overview::LockInfo;
 pub(crate) use self::server::{Bound, MemberRequests, load_certificates};
 pub use self::server::{Server, Setup};
 pub use crate::operations::ReloadRequest;

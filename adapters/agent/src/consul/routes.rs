@@ -11,39 +11,39 @@ use super::api::ConsulApi;
 use super::catalog::{self, coordinates, overview, registration};
 use super::parameters::{ACL, SEGMENT, Unsupported};
 use super::query::{self, execution};
-use super::store::{kv, session, snapshot, txn};
 use super::{acl, acl_blocking, events, status, unsupported};
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};
 use crate::catalog::Watch;
+use crate::store::api::{kv, locks, session, snapshot, txn};
 use crate::web::request::Request;
 use crate::web::response::Response;
 
 type Handler = for<'a> fn(&'a ConsulApi, &'a Request) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>>;
 
-pub(super) struct Endpoint {
+pub(crate) struct Endpoint {
     /// `None`: the handler checks the method itself.
-    pub(super) method: Option<Method>,
+    pub(crate) method: Option<Method>,
     /// Ends in `*` if what follows is the handler's argument, which may be empty.
-    pub(super) path: &'static str,
+    pub(crate) path: &'static str,
     /// The right that is checked before the handler runs.
-    pub(super) need: Need,
-    pub(super) handler: Handler,
+    pub(crate) need: Need,
+    pub(crate) handler: Handler,
     /// The part of the catalog that the answer for this argument depends on. Clients can wait for a change of
     /// it, and the answer is cached until then.
-    pub(super) watched: Option<fn(&str) -> Watch>,
+    pub(crate) watched: Option<fn(&str) -> Watch>,
     /// The agent with the store serves this endpoint.
-    pub(super) stored: bool,
+    pub(crate) stored: bool,
     /// How a request for another datacenter gets there. `None`: it is refused.
     crossing: Option<Crossing>,
     /// The endpoint reads this agent's own state, whatever `dc` says. Consul's Go client adds `dc` to every request.
-    pub(super) ignores_dc: bool,
+    pub(crate) ignores_dc: bool,
     /// Parameters that are rejected here, besides those that every endpoint rejects.
-    pub(super) unsupported: &'static [Unsupported],
+    pub(crate) unsupported: &'static [Unsupported],
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Crossing {
+pub(crate) enum Crossing {
     /// The client reads a copy. The gateway there looks for changes at this interval, and when the catalog reports one.
     Copied(Duration),
     /// Each request is passed on.
@@ -165,7 +165,7 @@ const ROUTES: &[Endpoint] = &[
     route!(ANY "/v1/internal/acl/authorize", InHandler, acl::authorize),
     route!(ANY "/v1/kv", Nothing, kv::keys),
     route!(ANY "/v1/kv/*", InHandler, kv::kv).stored().crossing(Crossing::Passed),
-    route!(GET "/v1/session/locks", Sees(&[Session, Key]), overview::locks).stored(),
+    route!(GET "/v1/session/locks", Sees(&[Session, Key]), locks::locks).stored(),
     route!(ANY "/v1/session/*", InHandler, session::session).stored(),
     route!(ANY "/v1/txn", InHandler, txn::txn).stored(),
     route!(ANY "/v1/snapshot", Write(Acl), snapshot::snapshot).stored(),
@@ -206,7 +206,7 @@ impl Endpoint {
     }
 
     /// How this request crosses to another datacenter. Of prepared queries only the execution does.
-    pub(super) fn crossing_of(&self, request: &Request) -> Option<Crossing> {
+    pub(crate) fn crossing_of(&self, request: &Request) -> Option<Crossing> {
         self.crossing.filter(|crossing| match crossing {
             Crossing::Copied(_) if self.method.is_none() => execution::is_execution(request),
             Crossing::Copied(_) => request.method == Method::GET,
@@ -224,7 +224,7 @@ impl Endpoint {
 }
 
 /// The endpoint for a path, and the rest of the path.
-pub(super) fn find(path: &str) -> Option<(&'static Endpoint, &str)> {
+pub(crate) fn find(path: &str) -> Option<(&'static Endpoint, &str)> {
     ROUTES.iter().find_map(|endpoint| Some((endpoint, endpoint.argument_in(path)?)))
 }
 

@@ -15,12 +15,9 @@ use super::api::ConsulApi;
 use super::catalog::cache::Cache;
 use super::catalog::entry_cache::EntryCache;
 use super::event_log::EventLog;
-use super::forwarded::{self, serve_all};
 use super::gateway_server;
 use super::history::{self, History};
 use super::query::replication;
-use super::store::snapshot_slots::Snapshots;
-use super::store_requests::WaitLimits;
 use super::traffic::Traffic;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
@@ -29,8 +26,11 @@ use crate::dns::{self, Counts};
 use crate::federation::Federation;
 use crate::lookup::Lookups;
 use crate::operations::{Operator, Process, ReloadRequest};
+use crate::peers::{self, serve_all};
 use crate::store;
+use crate::store::api::snapshot_slots::Snapshots;
 use crate::store::forward::Forwarder;
+use crate::store::serve::limits::WaitLimits;
 use crate::tls::{CertificateError, Certificates};
 use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
@@ -128,7 +128,7 @@ impl MemberRequests {
         let shared = (Arc::clone(api), Arc::new(WaitLimits::new(api, self.bounds.open_max)));
         let lan = self.lan.map(|requests| {
             let (api, limits) = shared.clone();
-            task::spawn(serve_all(requests, move |it| forwarded::answer(api.clone(), limits.clone(), it)))
+            task::spawn(serve_all(requests, move |it| peers::answer(api.clone(), limits.clone(), it)))
         });
         let wan = self.wan.map(|requests| {
             let (api, limits) = shared;

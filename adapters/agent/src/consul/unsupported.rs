@@ -9,7 +9,7 @@ use crate::web::request::Request;
 use crate::web::response::Response;
 
 /// Keys, sessions, locks and transactions where there is no store. A client would take 404 for an absent key.
-pub(super) fn store(api: &ConsulApi) -> Response {
+pub(crate) fn store(api: &ConsulApi) -> Response {
     let problem = "KV, sessions, locks and transactions require a consistent store, and this agent has none";
     let message = match etcd_advice(&api.control) {
         Some(advice) => format!("{problem}. {advice}"),
@@ -19,6 +19,6 @@ pub(super) fn store(api: &ConsulApi) -> Response {
 }
 
 /// The instances of a service mesh: there are none. The index never changes, so a blocking query waits until it times out.
-pub(super) async fn mesh(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+pub(crate) async fn mesh(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     reading::read(api, &request.params, |_| (1, "[]".into()))
 }

@@ -7,6 +7,10 @@ use serde_json::{Map, Value, json};
 use super::histogram::{BOUNDS, Histogram};
 use super::table::{self, Kind};
 
+/// Maximum number of nodes or services that a metric names. Every agent reports them, so a large outage would otherwise
+/// create a number of time series that grows with the square of the cluster's size.
+pub(crate) const NAMES_MAX: usize = 20;
+
 /// Names and values. Values may be any text.
 pub(crate) type Labels = Vec<(&'static str, String)>;
 

@@ -25,7 +25,7 @@ pub(crate) mod template;
 use std::path::PathBuf;
 
 use thiserror::Error;
-use tidings_core::registry::catalog::{Catalog, Instance, Node};
+use tidings_core::registry::catalog::{Catalog, Instance};
 use tidings_core::registry::service::Text;
 
 use self::external_coordinates::ExternalCoordinates;
@@ -33,6 +33,7 @@ use self::queries::Queries;
 use crate::access::{Caller, Denied, Gate, Resource};
 use crate::catalog::LiveCatalog;
 use crate::catalog::join_state::NotJoined;
+use crate::catalog::node_named;
 use crate::federation::Federation;
 
 /// Everything that lookups read.
@@ -88,9 +89,4 @@ pub(crate) fn instances<'a>(
     // Authorized by the name that was requested, so that a response is marked as filtered whether it exists or not.
     let sees_service = caller.sees(Resource::Service, name);
     catalog.service(name).filter(move |it| sees_service && caller.sees(Resource::Node, &**it.node.name()))
-}
-
-/// Finds a node by its exact name, or else case-insensitively, like a service.
-pub(crate) fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Node> {
-    catalog.node(name).or_else(|| catalog.node_in_any_spelling(&name.to_lowercase()))
 }

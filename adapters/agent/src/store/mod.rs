@@ -17,6 +17,7 @@
 //! | `forward` | forwards requests to that agent |
 
 pub(crate) mod announce;
+pub(crate) mod api;
 pub(crate) mod backup;
 mod crash_grace;
 pub(crate) mod disk;
@@ -25,9 +26,11 @@ pub(crate) mod forward;
 pub(crate) mod holders;
 mod indexes;
 pub(crate) mod local;
+pub(crate) mod metrics;
 mod nodes;
 mod or_empty;
 pub(crate) mod replicated;
+pub(crate) mod serve;
 pub(crate) mod session_invalidation;
 pub(crate) mod tracker;
 mod types;

@@ -3,6 +3,7 @@
 
 pub(crate) mod access;
 mod admission;
+pub(crate) mod audit;
 mod drain;
 mod exchange;
 mod half_close;

@@ -13,7 +13,7 @@ use super::written::EncodedJson;
 use crate::access::Denied;
 use crate::catalog::join_state::NotJoined;
 use crate::catalog::{RegistrationError, SCRIPTS_OFF};
-use crate::log::Line;
+use crate::log::{Line, Log};
 
 /// The header that names the agent behind a 403. The body cannot always do so, because clients compare it.
 pub(crate) const REFUSED_BY: &str = "x-tidings-refused-by";
@@ -91,6 +91,14 @@ impl Response {
         Response::new(StatusCode::OK, Body::Written(EncodedJson::new(json)))
     }
 
+    /// 200 with the headers of a read that can block.
+    pub(crate) fn indexed(index: u64, body: Body) -> Self {
+        Response::new(StatusCode::OK, body)
+            .with(INDEX, index)
+            .with(KNOWN_LEADER, "true")
+            .with(LAST_CONTACT, "0")
+    }
+
     /// An error with this message.
     pub(crate) fn error(status: StatusCode, message: impl Into<String>) -> Self {
         Response::new(status, Body::Text(message.into()))
@@ -135,6 +143,17 @@ impl Response {
         self.with(KNOWN_LEADER, "false").with(LAST_CONTACT, age.as_millis().max(1))
     }
 
+    /// Adds warnings about the request to a successful response, and logs them.
+    pub(crate) fn warned(self, log: &Log, warnings: Vec<String>) -> Self {
+        if self.status != StatusCode::OK {
+            return self;
+        }
+        warnings.into_iter().fold(self, |response, warning| {
+            log.warn("agent", format_args!("{warning}"));
+            response.with("x-tidings-warning", warning)
+        })
+    }
+
     /// Adds a header; an invalid one is omitted.
     pub(crate) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
         if let Ok(value) = HeaderValue::try_from(value.to_string()) {
@@ -171,5 +190,23 @@ impl From<RegistrationError> for Response {
             RegistrationError::ScriptsOff => Response::refused(SCRIPTS_OFF),
             RegistrationError::In(_, bad) => (*bad).into(),
         }
+    }
+}
+
+/// A response body with the fields that Consul adds to the results of prepared queries and read-only transactions.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ReadMetadata<T> {
+    #[serde(flatten)]
+    body: T,
+    index: u64,
+    last_contact: u64,
+    known_leader: bool,
+    consistency_level: &'static str,
+}
+
+impl<T> ReadMetadata<T> {
+    pub(crate) const fn of(body: T, consistency_level: &'static str) -> Self {
+        ReadMetadata { body, index: 0, last_contact: 0, known_leader: true, consistency_level }
     }
 }

@@ -13,7 +13,7 @@ use crate::cli::connection::web::{HttpFlags, RequestError, part, typed};
 use crate::cli::format::Format;
 use crate::cli::table;
 use crate::cli::terminal::{Failure, Terminal, no_words, require_words};
-use crate::consul::LockInfo;
+use crate::store::api::locks::LockInfo;
 use crate::util::duration;
 use crate::util::quote::EscapedText;
 

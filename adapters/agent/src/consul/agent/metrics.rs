@@ -10,17 +10,13 @@ use crate::access::{Caller, Resource};
 use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
 use crate::counters;
-use crate::counters::family::{self, Family, Reading};
-use crate::store::backup;
-use crate::store::tracker::{Location, Replication, StoreState};
+use crate::counters::family::{self, Family, NAMES_MAX, Reading};
+use crate::store::metrics::store_metrics;
 use crate::util::version::{COMMIT, VERSION};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Maximum number of nodes or services that a metric names. Every agent reports them, so a large outage would otherwise
-/// create a number of time series that grows with the square of the cluster's size.
-const NAMES_MAX: usize = 20;
 
 pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Response {
     if request.as_metrics {
@@ -119,72 +115,4 @@ fn catalog_metrics(api: &ConsulApi, caller: &Caller) -> impl Iterator<Item = Fam
     let down =
         by_name("catalog.service.down", "service", &unavailable, |name| caller.sees(Resource::Service, name));
     gauges.map(Family::gauge).into_iter().chain([down])
-}
-
-/// Every agent reports them, from what the leader has published.
-fn replication_metrics(replication: &Replication, caller: &Caller) -> Vec<Family> {
-    let leader = replication.leader.as_ref();
-    let quorum = leader.and_then(|it| it.quorum.clone()).unwrap_or_default();
-    let current = quorum.members.iter().filter(|it| it.is_voter && it.is_current).count();
-    let members = quorum.members.iter().filter(|it| caller.sees(Resource::Node, &it.node)).take(NAMES_MAX);
-    let series = members.map(|member| {
-        let is_leader = member.is_voter && leader.is_some_and(|it| it.node == member.node);
-        let role = if is_leader {
-            "leader"
-        } else if member.is_voter {
-            "follower"
-        } else {
-            "learner"
-        };
-        (
-            vec![("node", member.node.clone()), ("role", role.to_owned())],
-            Reading::Gauge(member.is_current.into()),
-        )
-    });
-    let voters = quorum.members.iter().filter(|it| it.is_voter).count();
-    let gauges = [
-        ("store.leader.term", leader.map_or(0, |it| it.term)),
-        ("store.voters.wanted", voters.max(replication.voters.into()) as u64),
-        ("store.voters.current", current as u64),
-        ("store.failure_tolerance", quorum.failure_tolerance.into()),
-        ("store.spares", replication.spares.len() as u64),
-    ];
-    gauges
-        .map(Family::gauge)
-        .into_iter()
-        .chain([Family { name: "store.replica.current", series: series.collect() }])
-        .collect()
-}
-
-fn store_metrics(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
-    let (view, Location { state, replication, .. }) =
-        (api.control.node().view(), api.control.store().location());
-    let has_failed = |name: &&String| view.get(name).is_some_and(|it| it.status() == Status::Failed);
-    let (hosts, failed) = match &state {
-        StoreState::Starting | StoreState::None | StoreState::Private => (0, 0),
-        StoreState::Here { .. } | StoreState::At { .. } => (1, 0),
-        StoreState::Away(_) | StoreState::Leaderless(_) => (1, 1),
-        // The unknown store, and the missing one.
-        StoreState::Replaced(_) => (2, 1),
-        StoreState::Several(hosts) => (hosts.len(), hosts.iter().filter(has_failed).count()),
-    };
-    let names: Vec<&str> = match &state {
-        StoreState::Here { .. } => vec![api.name()],
-        StoreState::Several(hosts) => hosts.iter().map(String::as_str).collect(),
-        other => other.host().into_iter().collect(),
-    };
-    let names = names.into_iter().filter(|name| caller.sees(Resource::Node, name)).take(NAMES_MAX);
-    let series = names.map(|name| (vec![("node", name.to_owned())], Reading::Gauge(1))).collect();
-    let mut all = vec![
-        Family::gauge(("store.hosts", hosts as u64)),
-        Family::gauge(("store.hosts.failed", failed as u64)),
-        Family::gauge((
-            "store.last_backup.timestamp.seconds",
-            backup::last::time(api.control.node()).unwrap_or(0),
-        )),
-        Family { name: "store.host.info", series },
-    ];
-    all.extend(replication.iter().flat_map(|it| replication_metrics(it, caller)));
-    all.extend(api.store_backend.iter().flat_map(|store| store.metrics()));
-    all
 }

@@ -18,7 +18,6 @@ use super::latest_overview::EncodedOverview;
 use crate::access::{Caller, Resource};
 use crate::config::StoreConfig;
 use crate::consul::api::ConsulApi;
-use crate::consul::authorize::mark_hidden;
 use crate::consul::catalog::is_shown;
 use crate::consul::history::{Change, DatedEntry, check_state, member_state, prefix};
 use crate::store::announce;
@@ -26,6 +25,7 @@ use crate::util::mutex::lock;
 use crate::util::unix_time;
 use crate::util::version;
 use crate::web::EncodedJson;
+use crate::web::audit::mark_hidden;
 use crate::web::request::Request;
 use crate::web::response::{self, Body, Response};
 

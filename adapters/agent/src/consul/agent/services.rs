@@ -66,18 +66,7 @@ pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Resu
     let answer =
         run_command(api, &request.caller, RegistryCommand::Register { id, service, checks, replace_checks })
             .await;
-    Ok(warned(api, answer, warnings))
-}
-
-/// Adds warnings about a registration to the response, and logs them.
-pub(crate) fn warned(api: &ConsulApi, answer: Response, warnings: Vec<String>) -> Response {
-    if answer.status != StatusCode::OK {
-        return answer;
-    }
-    warnings.into_iter().fold(answer, |answer, warning| {
-        api.control.log().warn("agent", format_args!("{warning}"));
-        answer.with("x-tidings-warning", warning)
-    })
+    Ok(answer.warned(api.control.log(), warnings))
 }
 
 /// Whether a flag parameter, which needs no value, is true.
@@ -89,7 +78,9 @@ pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
     let (spec, unsupported) = registration::lone_check(fields, api.registry.allowed)?;
     let warnings = registration::reject(unsupported)?;
-    Ok(warned(api, run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec)).await, warnings))
+    Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec))
+        .await
+        .warned(api.control.log(), warnings))
 }
 
 pub(crate) async fn deregister_service(api: &ConsulApi, request: &Request) -> Response {

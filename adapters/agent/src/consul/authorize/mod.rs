@@ -3,7 +3,6 @@
 
 pub(super) mod query;
 pub(super) mod registry;
-pub(super) mod store;
 
 use http::HeaderValue;
 use tokio::sync::mpsc;
@@ -12,40 +11,6 @@ use crate::access::{Caller, Level, Need, Resource};
 use crate::catalog::Watch;
 use crate::util::task;
 use crate::web::response::Response;
-
-const FILTERED: &str = "x-consul-results-filtered-by-acls";
-
-/// Moves the note that something was left out from the caller to the response, with which it can be cached.
-pub(super) fn mark_filtered(caller: &Caller, answer: Response) -> Response {
-    if caller.take_filtered() { answer.with(FILTERED, "true") } else { answer }
-}
-
-/// The reverse of [`mark_filtered`].
-pub(super) fn adopt_filtered(caller: &Caller, answer: &mut Response) {
-    if let Some(index) = answer.headers.iter().position(|(name, _)| name == FILTERED) {
-        answer.headers.remove(index);
-        caller.hide();
-    }
-}
-
-/// Tells the client which of these lists its rules may have shortened, as in `event=all, service=some`.
-///
-/// The header depends only on the client's own rules, so it reveals nothing that exists and anonymous clients get it too.
-pub(super) fn mark_hidden(
-    caller: &Caller,
-    resources: &[Resource],
-    prefix: &[u8],
-    answer: Response,
-) -> Response {
-    let is_limited =
-        |resource: &&Resource| caller.is_enforced() && !caller.may_all(Level::Read, **resource, prefix);
-    let describe = |resource: &Resource| {
-        let extent = if caller.may_any(Level::Read, *resource, prefix) { "some" } else { "all" };
-        format!("{}={extent}", resource.as_str())
-    };
-    let hidden: Vec<String> = resources.iter().filter(is_limited).map(describe).collect();
-    if hidden.is_empty() { answer } else { answer.with("x-tidings-hidden", hidden.join(", ")) }
-}
 
 /// Prefixes the cache key of a look-up with the client's rights, unless it may read the complete catalog.
 pub(super) fn cache_key(caller: &Caller, key: String) -> String {

@@ -10,9 +10,9 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::{Service, Text};
 
 use crate::access::{Caller, Denied, Level, Need, Resource};
+use crate::catalog::node_named;
 use crate::catalog::{SERF_HEALTH, base_action};
 use crate::consul::api::ConsulApi;
-use crate::lookup::node_named;
 
 /// Authorizes a command against the current catalog.
 ///

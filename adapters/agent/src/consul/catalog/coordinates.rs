@@ -10,7 +10,6 @@ use tidings_core::federation::datacenter_of;
 use tidings_core::{Coordinate, Member};
 use tokio::time::Instant;
 
-use super::reading;
 use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::json;
@@ -133,7 +132,7 @@ async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Arc<[(String,
 pub(crate) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let (index, all) = awaited(api, &request.params).await?;
     let visible = all.iter().filter(|(name, _)| request.caller.sees(Resource::Node, name));
-    Ok(reading::state(index, Body::Json(visible.map(entry).collect())))
+    Ok(Response::indexed(index, Body::Json(visible.map(entry).collect())))
 }
 
 pub(crate) async fn node(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
@@ -141,7 +140,7 @@ pub(crate) async fn node(api: &ConsulApi, request: &Request) -> Result<Response,
     let (index, _) = awaited(api, params).await?;
     match coordinates(api, vec![api.lookups.canonical_name(name.as_str().into()).to_string()]).await {
         found if found.is_empty() => Ok(Response::new(StatusCode::NOT_FOUND, Body::Empty)),
-        found => Ok(reading::state(index, Body::Json(found.iter().map(entry).collect()))),
+        found => Ok(Response::indexed(index, Body::Json(found.iter().map(entry).collect()))),
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod entry_cache;
 pub(crate) mod overview;
 pub(crate) mod reading;
 pub(crate) mod registration;
+pub(crate) mod txn;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +20,10 @@ use self::reading::{ListFilter, read};
 use super::api::ConsulApi;
 use crate::access::{Caller, Resource};
 use crate::catalog::json::{self, CheckEntry};
+use crate::catalog::node_named;
 use crate::filter::selectors;
+use crate::lookup::instances;
 use crate::lookup::near::Near;
-use crate::lookup::{instances, node_named};
 use crate::store::announce::is_reserved;
 use crate::util::go;
 use crate::web::request::Request;

@@ -16,7 +16,7 @@ use crate::lookup::remote::TRANSLATE;
 use crate::web::EncodedJson;
 use crate::web::params::Params;
 pub(crate) use crate::web::response::INDEX;
-use crate::web::response::{Body, KNOWN_LEADER, LAST_CONTACT, Response, WRITABLE};
+use crate::web::response::{Body, Response, WRITABLE};
 
 /// Delay for a request with another agent's index. Without it, a client behind a load balancer would busy-loop.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -75,31 +75,8 @@ fn index_of(answer: &Response) -> Option<u64> {
 
 /// A response with the index and consistency headers.
 pub(crate) fn with_headers((index, json): Read, consistency: &str) -> Response {
-    state(index.max(1), Body::Written(EncodedJson::new(json)))
+    Response::indexed(index.max(1), Body::Written(EncodedJson::new(json)))
         .with("x-consul-effective-consistency", consistency)
-}
-
-/// A response that carries the catalog's index.
-pub(crate) fn state(index: u64, body: Body) -> Response {
-    Response::new(StatusCode::OK, body).with(INDEX, index).with(KNOWN_LEADER, "true").with(LAST_CONTACT, "0")
-}
-
-/// A response body with the fields that Consul adds to the results of prepared queries and read-only transactions.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct ReadMetadata<T> {
-    #[serde(flatten)]
-    body: T,
-    index: u64,
-    last_contact: u64,
-    known_leader: bool,
-    consistency_level: &'static str,
-}
-
-impl<T> ReadMetadata<T> {
-    pub(crate) const fn of(body: T, consistency_level: &'static str) -> Self {
-        ReadMetadata { body, index: 0, last_contact: 0, known_leader: true, consistency_level }
-    }
 }
 
 /// The client's criteria for list entries.

@@ -12,7 +12,7 @@ use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::{self, Allowed, RegistrationError, reject};
 use crate::catalog::{definition, unsupported, warning_of, warnings};
-use crate::consul::agent::services::{run_command, warned};
+use crate::consul::agent::services::run_command;
 use crate::consul::api::ConsulApi;
 use crate::consul::remote_dc;
 use crate::util::quote::Quoted;
@@ -41,7 +41,7 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
     all.extend(write.info.iter().filter_map(|info| warning_of(&info.address)));
     all.extend(write.service.iter().flat_map(|(_, service)| warnings(service)));
     let answer = run_command(api, &request.caller, RegistryCommand::Write(write)).await;
-    Ok(warned(api, true_on_success(answer), all))
+    Ok(true_on_success(answer).warned(api.control.log(), all))
 }
 
 /// Just after startup, this agent does not know who owns another node, and would take an existing node for a new one.

@@ -4,7 +4,7 @@ use http::{Method, StatusCode};
 use tidings_client::consul::HealthEntry;
 
 use crate::consul::api::ConsulApi;
-use crate::consul::catalog::reading::{ReadMetadata, with_headers};
+use crate::consul::catalog::reading::with_headers;
 use crate::consul::remote_dc;
 use crate::lookup::LookupError;
 use crate::lookup::execute::{Execution, Options};
@@ -14,6 +14,7 @@ use crate::util::go;
 use crate::web::EncodedJson;
 use crate::web::params::Params;
 use crate::web::request::Request;
+use crate::web::response::ReadMetadata;
 use crate::web::response::{self, Body, Response};
 
 pub(crate) fn is_execution(request: &Request) -> bool {

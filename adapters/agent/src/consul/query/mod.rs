@@ -18,7 +18,7 @@ use self::execution::execute;
 use self::replication::Place;
 use super::api::ConsulApi;
 use super::authorize::query as authorize;
-use super::catalog::reading::{self, ReadMetadata};
+use super::catalog::reading::{self};
 use super::unsupported;
 use crate::access::{Level, Resource};
 use crate::lookup::LookupError;
@@ -29,6 +29,7 @@ use crate::store::forward::ForwardResult;
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::ReadMetadata;
 use crate::web::response::{self, Response};
 
 /// `/v1/query`: lists queries, or creates one.

@@ -8,75 +8,14 @@ use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
 use crate::access::{Caller, Level, Resource};
-use crate::catalog::decode::{DecodeError, Fields, Names};
-use crate::catalog::{RegistrationError, json as shown, unsupported};
+use crate::catalog::{RegistrationError, json as shown};
 use crate::consul::agent::services::{refusal, run_command};
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::registry::RegistryAuthorizer;
 use crate::consul::catalog::registration::{read_erase, read_write};
+use crate::store::api::txn_catalog::{Kind, Step};
 use crate::util::quote::Quoted;
 use crate::web::response::{Body, Response};
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Node,
-    Service,
-    Check,
-}
-
-#[derive(Clone)]
-pub(crate) struct Step {
-    kind: Kind,
-    verb: String,
-    node: String,
-    /// The ID of the node, service or check.
-    id: String,
-    /// The record to write.
-    object: Map<String, Value>,
-    /// For `cas` and `delete-cas`: the expected modify index; 0: the record must not exist.
-    index: u64,
-}
-
-/// Parses a step's node, service or check operation.
-pub(crate) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
-    let (node, service) = (fields.object(&["Node"])?, fields.object(&["Service"])?);
-    let (kind, mut outer) = match (node, service, fields.object(&["Check"])?) {
-        (Some(outer), ..) => (Kind::Node, outer),
-        (None, Some(outer), _) => (Kind::Service, outer),
-        (None, None, Some(outer)) => (Kind::Check, outer),
-        (None, None, None) => return Ok(None),
-    };
-    let verb = outer.text(&["Verb"])?;
-    let of_service = if kind == Kind::Service { outer.text(&["Node"])? } else { String::new() };
-    let object = outer.object(match kind {
-        Kind::Node => &["Node"],
-        Kind::Service => &["Service"],
-        Kind::Check => &["Check"],
-    })?;
-    let object = object.unwrap_or_default().into_map();
-    let mut names = Fields::from_map(object.clone());
-    if let Some(found) = [&mut outer, &mut names].into_iter().flat_map(unsupported::scope).next() {
-        return Err(DecodeError::Json(found.to_string()));
-    }
-    outer.done_or_empty(&[])?;
-    let index = names.number(&["ModifyIndex"])?.unwrap_or(0).max(0).unsigned_abs();
-    let node = if kind == Kind::Service { of_service } else { names.text(&["Node"])? };
-    let (id_field, name_field): (Names, Names) = match kind {
-        Kind::Node => (&["ID"], &[]),
-        Kind::Service => (&["ID"], &["Service", "Name"]),
-        Kind::Check => (&["CheckID", "ID", "check_id"], &["Name"]),
-    };
-    let mut id = names.text(id_field)?;
-    match &*verb {
-        "set" | "cas" if id.is_empty() => id = names.text(name_field)?,
-        // A deregistration without an ID would remove the whole node.
-        "delete" | "delete-cas" if id.is_empty() && kind != Kind::Node => {
-            return Err(DecodeError::Json(format!("the {verb} operation needs the field {}", id_field[0])));
-        }
-        _ => {}
-    }
-    Ok(Some(Step { kind, verb, node, id, object, index }))
-}
 
 impl Step {
     /// Adopts the catalog's letter case of the node's name.
@@ -101,10 +40,6 @@ impl Step {
             None if !self.writes() => self.node.clone_from(&self.id),
             None => {}
         }
-    }
-
-    pub(crate) fn writes(&self) -> bool {
-        self.verb != "get"
     }
 
     /// The record's name for error messages.

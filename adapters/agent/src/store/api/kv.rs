@@ -11,14 +11,13 @@ use serde::{Serialize, Serializer};
 use tidings_client::consul::KvEntry;
 use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, SessionId};
 
+use super::authorize::{self, Visible};
 use crate::access::{Caller, Level, Resource};
 use crate::consul::api::ConsulApi;
-use crate::consul::authorize::mark_hidden;
-use crate::consul::authorize::store::{self as authorize, Visible};
-use crate::consul::catalog::reading;
 pub(crate) use crate::store::forward::KEYS;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::util::quote::Quoted;
+use crate::web::audit::mark_hidden;
 use crate::web::params::Params;
 use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Head, Request};
@@ -167,7 +166,7 @@ pub(crate) async fn read_store(
 
 /// A JSON response with the index header.
 pub(crate) fn with_index(index: u64, list: &impl Serialize) -> Response {
-    reading::state(index.max(1), Body::Written(EncodedJson::new(response::written(list))))
+    Response::indexed(index.max(1), Body::Written(EncodedJson::new(response::written(list))))
 }
 
 async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
@@ -183,7 +182,8 @@ async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response,
     visible.retain(caller, &mut entries);
     // As in Consul, the root always exists for `?keys`.
     if entries.is_empty() && !(keys && key.is_empty()) {
-        let answer = Response { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) };
+        let answer =
+            Response { status: StatusCode::NOT_FOUND, ..Response::indexed(index.max(1), Body::Empty) };
         return Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer });
     }
     if keys {
@@ -193,7 +193,7 @@ async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response,
     }
     if params.has("raw") && !recurse {
         let value = entries.into_iter().next().map(|entry| entry.value).unwrap_or_default();
-        let answer = reading::state(index.max(1), Body::Other("text/plain", value));
+        let answer = Response::indexed(index.max(1), Body::Other("text/plain", value));
         // A browser must not execute stored content.
         return Ok(answer
             .with("x-content-type-options", "nosniff")

@@ -7,6 +7,6 @@ use crate::catalog::unsupported;
 ///
 /// # Errors
 /// A field is neither empty nor `default`.
-pub(in crate::consul) fn require_default(fields: &mut Fields) -> Result<(), DecodeError> {
+pub(crate) fn require_default(fields: &mut Fields) -> Result<(), DecodeError> {
     unsupported::scope(fields).first().map_or(Ok(()), |field| Err(DecodeError::Json(field.to_string())))
 }

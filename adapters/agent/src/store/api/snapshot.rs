@@ -7,7 +7,6 @@ use http::{Method, StatusCode};
 use serde_json::json;
 
 use crate::consul::api::ConsulApi;
-use crate::consul::catalog::reading;
 use crate::consul::unsupported;
 use crate::log::Log;
 use crate::store::backup::archive::{self, ArchiveError};
@@ -35,7 +34,7 @@ async fn save(api: &ConsulApi) -> Result<Response, Response> {
         offload(move || (archive::write(&backup, &datacenter, Utc::now()), working)).await?;
     let file = file?;
     last::record(api.control.node(), api.control.log()).await;
-    Ok(reading::state(index, Body::Other(GZIP, file.into())))
+    Ok(Response::indexed(index, Body::Other(GZIP, file.into())))
 }
 
 async fn restore(api: &ConsulApi, request: &Request) -> Result<Response, Response> {

@@ -10,21 +10,21 @@ use tidings_core::store::{Entry, Operation, Session, SessionId};
 
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::consul::api::ConsulApi;
-use crate::consul::store::kv::read_store;
+use crate::store::api::kv::read_store;
 use crate::store::{ReadResult, ReadTarget};
 use crate::web::request::Request;
 use crate::web::response::Response;
 
 /// How much of the keys below a prefix a list shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::consul) enum Visible {
+pub(super) enum Visible {
     All,
     Part,
     Nothing,
 }
 
 impl Visible {
-    pub(in crate::consul) fn below(caller: &Caller, prefix: &[u8]) -> Visible {
+    pub(super) fn below(caller: &Caller, prefix: &[u8]) -> Visible {
         caller.on_list(Resource::Key);
         if caller.may_all(Level::Read, Resource::Key, prefix) || !caller.hide() {
             Visible::All
@@ -36,11 +36,11 @@ impl Visible {
     }
 
     /// What to read for a list. The index of a hidden prefix would show that it has keys.
-    pub(in crate::consul) fn target(self, list: ReadTarget) -> ReadTarget {
+    pub(super) fn target(self, list: ReadTarget) -> ReadTarget {
         if self == Visible::Nothing { ReadTarget::Key(Bytes::from_static(b".")) } else { list }
     }
 
-    pub(in crate::consul) fn retain(self, caller: &Caller, entries: &mut Vec<Entry>) {
+    pub(super) fn retain(self, caller: &Caller, entries: &mut Vec<Entry>) {
         match self {
             Visible::All => {}
             Visible::Part => entries.retain(|entry| caller.may(Level::Read, Resource::Key, &entry.key)),
@@ -53,7 +53,7 @@ impl Visible {
 ///
 /// # Errors
 /// The client lacks the right.
-pub(in crate::consul) fn operation(caller: &Caller, operation: &Operation) -> Result<bool, Denied> {
+pub(super) fn operation(caller: &Caller, operation: &Operation) -> Result<bool, Denied> {
     match operation {
         Operation::Get { key } => return Ok(caller.sees(Resource::Key, key)),
         Operation::GetTree { prefix } => return Ok(Visible::below(caller, prefix) != Visible::Nothing),
@@ -75,7 +75,7 @@ pub(in crate::consul) fn operation(caller: &Caller, operation: &Operation) -> Re
 ///
 /// # Errors
 /// The index would change, and the client may not write all keys; or it may write none.
-pub(in crate::consul) async fn raise(api: &ConsulApi, caller: &Caller, above: u64) -> Result<(), Response> {
+pub(super) async fn raise(api: &ConsulApi, caller: &Caller, above: u64) -> Result<(), Response> {
     let is_harmless = !caller.may_all(Level::Write, Resource::Key, "")
         && caller.may_any(Level::Write, Resource::Key, "")
         && api.store_backend()?.raise(0).await? >= above;
@@ -83,11 +83,7 @@ pub(in crate::consul) async fn raise(api: &ConsulApi, caller: &Caller, above: u6
 }
 
 /// The node on which a session is authorized. A lease has none, and counts as one of the node at which its client asks.
-pub(in crate::consul) fn node_of<'a>(
-    api: &'a ConsulApi,
-    request: &'a Request,
-    session: &'a Session,
-) -> &'a str {
+pub(super) fn node_of<'a>(api: &'a ConsulApi, request: &'a Request, session: &'a Session) -> &'a str {
     match &*session.node {
         "" => request.forwarded_by.as_deref().unwrap_or(api.name()),
         node => node,
@@ -98,7 +94,7 @@ pub(in crate::consul) fn node_of<'a>(
 ///
 /// # Errors
 /// The client lacks the right, or the store is unavailable.
-pub(in crate::consul) async fn change_session(
+pub(super) async fn change_session(
     api: &ConsulApi,
     request: &Request,
     id: SessionId,
@@ -113,7 +109,7 @@ pub(in crate::consul) async fn change_session(
 }
 
 /// Whether the rules hide every session from the client.
-pub(in crate::consul) fn hides_all_sessions(caller: &Caller) -> bool {
+pub(super) fn hides_all_sessions(caller: &Caller) -> bool {
     !caller.may_any(Level::Read, Resource::Session, "") && caller.hide()
 }
 
@@ -121,10 +117,7 @@ pub(in crate::consul) fn hides_all_sessions(caller: &Caller) -> bool {
 ///
 /// # Errors
 /// The parameters are invalid, or the store is unavailable.
-pub(in crate::consul) async fn visible_locks(
-    api: &ConsulApi,
-    request: &Request,
-) -> Result<ReadResult, Response> {
+pub(super) async fn visible_locks(api: &ConsulApi, request: &Request) -> Result<ReadResult, Response> {
     let caller = &request.caller;
     let visible = if hides_all_sessions(caller) { Visible::Nothing } else { Visible::below(caller, b"") };
     let mut found = read_store(api, &request.params, visible.target(ReadTarget::Locks)).await?;

@@ -9,20 +9,19 @@ use tidings_core::registry::check::Health;
 use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
+use super::authorize::{change_session, hides_all_sessions, node_of};
 use super::kv::{NO_UUID, read_store, with_index};
 use super::tenancy;
 use crate::access::{Level, Resource};
 use crate::catalog::SERF_HEALTH;
 use crate::catalog::decode::{self, DecodeError, Fields};
+use crate::catalog::node_named;
 use crate::catalog::registration::RegistrationError;
-use crate::consul::agent::services::warned;
 use crate::consul::api::ConsulApi;
-use crate::consul::authorize::mark_hidden;
-use crate::consul::authorize::store::{change_session, hides_all_sessions, node_of};
-use crate::lookup::node_named;
 use crate::store::ReadTarget;
 use crate::store::session_invalidation::health;
 use crate::util::{duration, uuid};
+use crate::web::audit::mark_hidden;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::Response;
@@ -133,7 +132,7 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response
         let (id, store) = (session.id, api.store_backend()?);
         store.create_session(session).await?;
         store.record_agent(id, called_agent(api, request));
-        return Ok(warned(api, Response::json(json!({ "ID": id.to_string() })), warnings));
+        return Ok(Response::json(json!({ "ID": id.to_string() })).warned(api.control.log(), warnings));
     }
     if session.node.is_empty() {
         session.node = called_agent(api, request).to_owned();
@@ -152,7 +151,7 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response
     api.store_backend()?.create_session(session).await?;
     // A check may have failed since it was validated.
     api.catalog.touch(&node);
-    Ok(warned(api, Response::json(json!({ "ID": id })), warnings))
+    Ok(Response::json(json!({ "ID": id })).warned(api.control.log(), warnings))
 }
 
 /// Validates a session's node and checks: all must exist, and none may be critical.

@@ -8,19 +8,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidings_core::store::{Condition, Operation, RESERVED};
 
+use super::authorize;
 use super::kv::{NO_UUID, entry_json, number};
 use super::tenancy;
-use super::txn_registry::{self, Step};
+use super::txn_catalog::{self, Step};
 use crate::access::{Caller, Resource};
 use crate::catalog::decode::{self, DecodeError, Fields, Names};
 use crate::consul::api::ConsulApi;
-use crate::consul::catalog::reading::ReadMetadata;
-use crate::consul::{authorize, unsupported};
+use crate::consul::catalog::txn as txn_registry;
+use crate::consul::unsupported;
 use crate::store::forward::ForwardResult;
 use crate::store::{INDEX_MAX, StoreError};
 use crate::util::quote::Quoted;
+use crate::web::audit;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
+use crate::web::response::ReadMetadata;
 use crate::web::response::{Body, Response};
 
 /// The same limit as in current Consul.
@@ -83,7 +86,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
         None => None,
         Some(above) if above <= INDEX_MAX => {
             let store = store.ok_or_else(|| unsupported::store(api))?;
-            authorize::store::raise(api, caller, above).await?;
+            authorize::raise(api, caller, above).await?;
             Some(store.raise(above).await?)
         }
         Some(above) => {
@@ -120,7 +123,7 @@ pub(crate) async fn txn(api: &ConsulApi, request: &Request) -> Result<Response, 
 fn authorize_keys(caller: &Caller, keys: &mut Vec<KeyStep>) -> Vec<(usize, String)> {
     let mut refused = Vec::new();
     keys.retain(|step| {
-        authorize::store::operation(caller, &step.operation).unwrap_or_else(|denied| {
+        authorize::operation(caller, &step.operation).unwrap_or_else(|denied| {
             refused.push((step.at, denied.to_string()));
             false
         })
@@ -156,7 +159,7 @@ async fn forward_keys(
     let keys = Request { body: body.to_string().into(), ..request.clone() };
     let mut result = api.forwarder.answer(false, &keys).await;
     if let ForwardResult::Forwarded(answer) = &mut result {
-        authorize::adopt_filtered(&request.caller, answer);
+        audit::adopt_filtered(&request.caller, answer);
     }
     match result {
         ForwardResult::Forwarded(Response { status: StatusCode::OK, body: Body::Written(json), .. }) => {
@@ -230,7 +233,7 @@ fn step(at: usize, value: Value, parsed: &mut TransactionRequest) -> Result<(), 
         return Err(DecodeError::Unknown { field: "Session".to_owned(), known: Vec::new() });
     }
     let key = fields.object(&["KV"])?;
-    let others = txn_registry::read(&mut fields)?;
+    let others = txn_catalog::read(&mut fields)?;
     fields.done(&[])?;
     if let Some(fields) = key {
         let step = key_step(at, fields)?;

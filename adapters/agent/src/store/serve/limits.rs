@@ -5,14 +5,14 @@ use std::sync::Arc;
 use tidings_core::Malformed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
-use super::api::ConsulApi;
-use super::query::replication;
-use super::store::kv::NOT_LEADER;
-use super::store::store_host;
-use super::{dispatch, routes};
+use crate::consul::api::ConsulApi;
+use crate::consul::query::replication;
+use crate::consul::{dispatch, routes};
 use crate::federation;
 use crate::log::ConditionLog;
 use crate::store::StoreError;
+use crate::store::api::kv::NOT_LEADER;
+use crate::store::api::store_host;
 use crate::store::forward::STORE_ID;
 use crate::store::forward::is_stale_read;
 use crate::store::forward::limits::{CHANNELS_MAX, waiting_max, watches_max};
@@ -24,10 +24,10 @@ use crate::web::request::Request;
 use crate::web::response::Response;
 
 const NOT_HOSTED: &str = "it does not host a store that can serve this request";
-pub(super) const NOT_LEADING: &str = "it is not the leader";
+pub(crate) const NOT_LEADING: &str = "it is not the leader";
 
 /// Bounds on requests that may wait, so that there is always room for others.
-pub(super) struct WaitLimits {
+pub(crate) struct WaitLimits {
     /// Blocking queries at the store that have a dedicated stream.
     store: (usize, Semaphore),
     /// Blocking queries on channels.
@@ -39,7 +39,7 @@ pub(super) struct WaitLimits {
 }
 
 impl WaitLimits {
-    pub(super) fn new(api: &ConsulApi, open_max: u16) -> WaitLimits {
+    pub(crate) fn new(api: &ConsulApi, open_max: u16) -> WaitLimits {
         let limit = |max| (max, Semaphore::new(max));
         let files = usize::try_from(listen::files_max() / 2).unwrap_or(usize::MAX);
         WaitLimits {
@@ -55,7 +55,7 @@ impl WaitLimits {
     ///
     /// # Errors
     /// There are too many.
-    pub(super) fn stream_permit(&self) -> Result<SemaphorePermit<'_>, StoreError> {
+    pub(crate) fn stream_permit(&self) -> Result<SemaphorePermit<'_>, StoreError> {
         self.store.1.try_acquire().map_err(|_| self.too_many(self.store.0))
     }
 
@@ -63,7 +63,7 @@ impl WaitLimits {
     ///
     /// # Errors
     /// There are too many.
-    pub(super) fn watch_permit(&self, weight: u32) -> Result<OwnedSemaphorePermit, StoreError> {
+    pub(crate) fn watch_permit(&self, weight: u32) -> Result<OwnedSemaphorePermit, StoreError> {
         Arc::clone(&self.watches.1).try_acquire_many_owned(weight).map_err(|_| self.too_many(self.watches.0))
     }
 
@@ -80,7 +80,7 @@ impl WaitLimits {
     ///
     /// # Errors
     /// There are too many.
-    pub(super) fn channel_permit(&self) -> Result<SemaphorePermit<'_>, &'static str> {
+    pub(crate) fn channel_permit(&self) -> Result<SemaphorePermit<'_>, &'static str> {
         const REASON: &str = "the store host cannot keep a channel open to any more agents, so they will be slower: \
             raise its open file limit (LimitNOFILE) to at least 8192";
         self.channels
@@ -89,7 +89,7 @@ impl WaitLimits {
             .inspect_err(|reason| self.conditions.on_refusal(reason))
     }
 
-    pub(super) fn on_malformed(&self, agent: &str, error: Malformed) {
+    pub(crate) fn on_malformed(&self, agent: &str, error: Malformed) {
         self.conditions.on_refusal(&format!(
             "closed the channel of {}, which sent invalid data: {error}",
             Quoted(agent)
@@ -100,7 +100,7 @@ impl WaitLimits {
     ///
     /// # Errors
     /// There are too many.
-    pub(super) fn border_permit(&self) -> Result<SemaphorePermit<'_>, String> {
+    pub(crate) fn border_permit(&self) -> Result<SemaphorePermit<'_>, String> {
         let (max, permits) = &self.border;
         permits.try_acquire().map_err(|_| {
             let reason = format!(
@@ -117,7 +117,7 @@ impl WaitLimits {
 ///
 /// # Errors
 /// The reason for refusing the request.
-pub(super) fn check_store(api: &ConsulApi, request: &mut Request) -> Result<(), &'static str> {
+pub(crate) fn check_store(api: &ConsulApi, request: &mut Request) -> Result<(), &'static str> {
     if request.params.get(STORE_ID).is_some_and(|meant| api.control.store().hosts_other_store(meant)) {
         return Err("it hosts a new store, not the one that the cluster has been using");
     }
@@ -129,7 +129,7 @@ pub(super) fn check_store(api: &ConsulApi, request: &mut Request) -> Result<(), 
 ///
 /// # Errors
 /// The reason for refusing the request.
-pub(super) fn admit(api: &ConsulApi, request: &mut Request) -> Result<(), &'static str> {
+pub(crate) fn admit(api: &ConsulApi, request: &mut Request) -> Result<(), &'static str> {
     check_store(api, request)?;
     let is_stored = routes::find(&request.path).is_some_and(|(endpoint, _)| endpoint.stored)
         || request.path == replication::PATH
@@ -149,7 +149,7 @@ fn reads_own_copy(request: &Request) -> bool {
 ///
 /// # Errors
 /// The reason for refusing the request, which has changed nothing.
-pub(super) async fn execute(api: &ConsulApi, request: Request) -> Result<Response, &'static str> {
+pub(crate) async fn execute(api: &ConsulApi, request: Request) -> Result<Response, &'static str> {
     let staleness = api.replica().filter(|_| reads_own_copy(&request)).and_then(Replicated::staleness);
     let response = match request.path == replication::PATH {
         true => Box::pin(replication::serve(api, &request)).await.into(),

@@ -12,12 +12,12 @@ use tidings_tokio::MemberChannel;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::api::ConsulApi;
-use super::store::{kv, txn};
-use super::store_requests::{self, NOT_LEADING, WaitLimits};
+use crate::consul::api::ConsulApi;
+use crate::store::api::{kv, txn};
 use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::store::forward::limits::{IN_FLIGHT_MAX, watch_weight};
 use crate::store::forward::{read_request, wait_options, write_answer};
+use crate::store::serve::limits::{self, NOT_LEADING, WaitLimits};
 use crate::store::{ReadTarget, WaitOptions};
 use crate::util::task;
 use crate::web::request::Request;
@@ -69,7 +69,7 @@ struct Server {
 }
 
 /// Serves a channel until it fails or is closed. That cancels its watches.
-pub(super) async fn serve(
+pub(crate) async fn serve(
     api: Arc<ConsulApi>,
     limits: Arc<WaitLimits>,
     name: Arc<str>,
@@ -141,7 +141,7 @@ impl Server {
         }
         let request = read_request(&body, &peer.name);
         let mut request = request.map_err(|error| refuse(format!("cannot decode the request: {error}")))?;
-        store_requests::admit(&peer.api, &mut request).map_err(|reason| refuse(reason.to_owned()))?;
+        limits::admit(&peer.api, &mut request).map_err(|reason| refuse(reason.to_owned()))?;
         let since = wait_options(&request);
         let caller = since.map(|_| peer.api.control.gate().identify(request.credentials));
         let watch = caller.and_then(|caller| kv::watch_target(&request, &caller)).zip(since);
@@ -216,7 +216,7 @@ impl Peer {
             None => None,
         };
         // Boxed: a watch needs this large future only for a moment.
-        let message = match Box::pin(store_requests::execute(&self.api, request)).await {
+        let message = match Box::pin(limits::execute(&self.api, request)).await {
             Ok(response) => Message::Body(id, write_answer(response)),
             Err(reason) => Message::Refused(id, reason.to_owned()),
         };

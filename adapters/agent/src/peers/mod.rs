@@ -9,15 +9,15 @@ use tidings_tokio::{MemberReply, MemberRequest};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::api::ConsulApi;
-use super::store_channel;
-use super::store_requests::{self, WaitLimits};
+use crate::consul::api::ConsulApi;
 use crate::operations::{datacenters, examine};
 use crate::store::backup::offload;
 use crate::store::forward::frames::CHANNEL_PATH;
 use crate::store::forward::upload::SNAPSHOT;
 use crate::store::forward::{leader_search, read_request, write_answer};
 use crate::store::replicated::{status, transport};
+use crate::store::serve::channel;
+use crate::store::serve::limits::{self, WaitLimits};
 use crate::util::task;
 use crate::web::request::Request;
 use crate::web::response::{self, Response};
@@ -26,7 +26,7 @@ const REPLICA_PATHS: [&str; 4] =
     [transport::CHANNEL_PATH, transport::STREAM_PATH, status::PATH, leader_search::PATH];
 
 /// Serves each request in a task of its own, until aborted.
-pub(super) async fn serve_all<F>(
+pub(crate) async fn serve_all<F>(
     mut requests: mpsc::Receiver<MemberRequest>,
     serve: impl Fn(MemberRequest) -> F,
 ) where
@@ -45,7 +45,7 @@ pub(super) async fn serve_all<F>(
 }
 
 /// Serves a member of this cluster.
-pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request: MemberRequest) {
+pub(crate) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request: MemberRequest) {
     let MemberRequest { from, body, reply, .. } = request;
     if let Ok(Some(fetch)) = Fetch::decode(&body) {
         return match limits.border_permit() {
@@ -64,10 +64,9 @@ pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request
             reply.answer(write_answer(Response::written(response::written(&found))));
         }
         Ok(mut request) if request.path == CHANNEL_PATH => {
-            let permit =
-                store_requests::check_store(&api, &mut request).and_then(|()| limits.channel_permit());
+            let permit = limits::check_store(&api, &mut request).and_then(|()| limits.channel_permit());
             match permit {
-                Ok(_permit) => store_channel::serve(api, Arc::clone(&limits), from, reply.upgrade()).await,
+                Ok(_permit) => channel::serve(api, Arc::clone(&limits), from, reply.upgrade()).await,
                 Err(reason) => reply.refuse(reason),
             }
         }
@@ -104,14 +103,14 @@ async fn for_replica(
         status::PATH => reply.answer(response::written(&replica.status())),
         leader_search::PATH => {
             // The agent opens its channel only after this request, so the two can share a permit.
-            let _permit =
-                match store_requests::check_store(api, &mut request).and_then(|()| limits.channel_permit()) {
-                    Ok(permit) => permit,
-                    Err(reason) => return reply.refuse(reason),
-                };
+            let _permit = match limits::check_store(api, &mut request).and_then(|()| limits.channel_permit())
+            {
+                Ok(permit) => permit,
+                Err(reason) => return reply.refuse(reason),
+            };
             tokio::select! {
                 term = replica.leadership() => reply.answer(term.to_string()),
-                () = tokio::time::sleep(leader_search::WAIT) => reply.refuse(store_requests::NOT_LEADING),
+                () = tokio::time::sleep(leader_search::WAIT) => reply.refuse(limits::NOT_LEADING),
                 () = reply.withdrawn() => {}
             }
         }
@@ -121,7 +120,7 @@ async fn for_replica(
 
 /// Serves a request for the store that has a dedicated stream.
 async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, mut reply: MemberReply) {
-    if let Err(reason) = store_requests::admit(api, &mut request) {
+    if let Err(reason) = limits::admit(api, &mut request) {
         return reply.refuse(reason);
     }
     let waits = matches!(request.params.waiting(), Ok(Some(_)));
@@ -131,7 +130,7 @@ async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, m
     };
     let is_backup = request.path == SNAPSHOT && request.method == Method::GET;
     tokio::select! {
-        answer = store_requests::execute(api, request) => match answer {
+        answer = limits::execute(api, request) => match answer {
             // Encoding copies the file, which would delay the heartbeats of a replica.
             Ok(answer) if is_backup => match offload(move || write_answer(answer)).await {
                 Ok(bytes) => reply.answer(bytes),
