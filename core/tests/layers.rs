@@ -56,7 +56,8 @@ const AGENT: Rules = Rules {
         "cli fuzz released",
         "start",
         "daemon",
-        "consul rpc joining peers",
+        "consul rpc joining",
+        "peers",
         "blued checks dns operations ui",
         "lookup",
         "federation",
@@ -69,11 +70,7 @@ const AGENT: Rules = Rules {
         "counters log tls util",
         "os",
     ],
-    exceptions: &[
-        ("store/", "consul", "the handlers still use `ConsulApi`"),
-        ("store/", "federation", "the limits include those of a gateway"),
-        ("handlers/", "checks::http", "webhooks use the HTTP client of health checks"),
-    ],
+    exceptions: &[("handlers/", "checks::http", "webhooks use the HTTP client of health checks")],
 };
 
 /// Source texts by their path below `src`.

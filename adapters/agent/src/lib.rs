@@ -36,6 +36,7 @@
 //! | `start` | Starts `tidings agent`, and implements its `-check-config` flag |
 //! | `daemon` | Starts, reloads and stops the agent's components; also handles signals, event dispatch and telemetry |
 //! | `rpc`, `consul`, `blued`, `joining`, `dns` | Respectively: Serf's RPC protocol, Consul's HTTP API, the REST API of Blued (another discovery agent), joining a cluster in the background, and DNS |
+//! | `peers` | Routes the requests of other members |
 //! | `ui` | Static files for the web UI |
 //! | `lookup` | Looks up services, nodes and prepared queries for both the HTTP API and DNS |
 //! | `operations` | Commands that are available over both RPC and HTTP, such as `leave` and `reload` |
@@ -44,7 +45,7 @@
 //! | `federation` | Routes requests to remote datacenters, and caches their responses |
 //! | `persist` | Reads and writes the data directory, the membership snapshot and the keyring file |
 //! | `config` | Turns files and flags into a validated configuration |
-//! | `store` | KV keys, sessions and locks, stored on this host or in etcd |
+//! | `store` | KV keys, sessions and locks, stored on this host, on replicas or in etcd |
 //! | `access` | ACL policies, tokens and authorization |
 //! | `catalog` | Holds the current catalog of services and checks, and decodes registration requests |
 //! | `web`, `tls`, `filter`, `log` | Generic HTTP code, certificates, filter expressions, logging |

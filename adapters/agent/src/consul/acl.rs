@@ -16,7 +16,7 @@ use crate::access::{
 };
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
-use crate::store::api::tenancy;
+use crate::store::tenancy;
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;

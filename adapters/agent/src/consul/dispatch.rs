@@ -1,31 +1,25 @@
-//! Routes a request to its endpoint, and handles forwarding, caching and blocking queries.
-
-use std::time::Duration;
+//! Routes a request to its endpoint, and handles caching and blocking queries.
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
-use tokio::time::Instant;
 
 use super::agent::control;
 use super::api::ConsulApi;
 use super::catalog::reading;
 use super::query::execution;
 use super::routes::{self, Crossing, Endpoint};
-use super::{authorize, parameters, remote_dc, unsupported};
+use super::{authorize, parameters, remote_dc, store};
 use crate::access::{Need, Resource};
 use crate::catalog::Watch;
 use crate::catalog::node_named;
 use crate::log::Log;
 use crate::lookup::remote::TRANSLATE;
-use crate::store::StoreError;
-use crate::store::api::kv::NOT_LEADER;
-use crate::store::api::{kv, store_host, txn};
-use crate::store::forward::upload::SNAPSHOT;
-use crate::store::forward::{ACCEPT_TIMEOUT, ForwardResult, wait_options};
+use crate::store::api::kv;
+use crate::store::request::{KEYS, SNAPSHOT};
 use crate::ui;
 use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
-use crate::web::audit::{self, ACL, record};
+use crate::web::audit;
 use crate::web::params::{self, BlockingQuery, Since};
 use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Api, Head, LargeBody, Request, Served};
@@ -96,7 +90,7 @@ impl Api for ConsulApi {
                 Response::from(denied).refused_by(self.name())
             })?;
         }
-        self.snapshots.admit(head)
+        self.store.snapshots().admit(head)
     }
 
     fn headers(&self) -> &[(HeaderName, HeaderValue)] {
@@ -118,48 +112,45 @@ impl Api for ConsulApi {
     }
 }
 
-/// Serves a client of this agent, or of a remote datacenter.
-pub(crate) fn answer(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
-    route(api, request, Origin::Client)
-}
-
-/// Serves a request that another member has forwarded. The response can have the status [`NOT_LEADER`].
-pub(crate) fn answer_member(api: &ConsulApi, request: Request) -> impl Future<Output = Response> {
-    route(api, request, Origin::Member)
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
-    Client,
-    Member,
-}
-
-async fn route(api: &ConsulApi, request: Request, origin: Origin) -> Response {
+/// Finds a request's endpoint, and sets its argument.
+///
+/// # Errors
+/// The response to a request that has no endpoint, or that its endpoint does not accept.
+pub(super) fn resolve(api: &ConsulApi, request: &mut Request) -> Result<&'static Endpoint, Response> {
     if let Some(clean) = cleaned(&request.path) {
-        return moved(&request, clean);
+        return Err(moved(request, clean));
     }
     if params::argument(&request.path).chars().any(char::is_control)
         && !ANY_NAME.iter().any(|path| request.path.starts_with(path))
     {
-        return Response::bad(UNPRINTABLE);
+        return Err(Response::bad(UNPRINTABLE));
     }
     if api.config.ui && ui::has(&request.path) {
-        return refuse_method(&request, &Method::GET).unwrap_or_else(|| ui::answer(&request.path));
+        return Err(refuse_method(request, &Method::GET).unwrap_or_else(|| ui::answer(&request.path)));
     }
     let Some((endpoint, argument)) = routes::find(&request.path) else {
-        return Response::new(StatusCode::NOT_FOUND, Body::Empty);
+        return Err(Response::new(StatusCode::NOT_FOUND, Body::Empty));
     };
-    if let Some(refusal) = endpoint.method.as_ref().and_then(|method| refuse_method(&request, method)) {
-        return refusal;
+    if let Some(refusal) = endpoint.method.as_ref().and_then(|method| refuse_method(request, method)) {
+        return Err(refusal);
     }
     if let Some(refusal) = parameters::reject_params(&request.params, endpoint.unsupported) {
-        return refusal;
+        return Err(refusal);
     }
     // Keys are bytes; all other names are text.
-    if !request.path.starts_with(kv::KEYS) && !params::is_utf8(argument) {
-        return Response::bad("the name in the path is not valid UTF-8");
+    if !request.path.starts_with(KEYS) && !params::is_utf8(argument) {
+        return Err(Response::bad("the name in the path is not valid UTF-8"));
     }
-    let mut request = Request { argument: params::argument(argument), ..request };
+    request.argument = params::argument(argument);
+    Ok(endpoint)
+}
+
+/// Serves a client of this agent, or of a remote datacenter.
+pub(super) async fn answer(api: &ConsulApi, mut request: Request) -> Response {
+    let endpoint = match resolve(api, &mut request) {
+        Ok(endpoint) => endpoint,
+        Err(response) => return response,
+    };
     // Only a remote datacenter can request WAN addresses.
     if request.forwarded_by.is_none() && request.params.has(TRANSLATE) {
         request.params = request.params.without(&[TRANSLATE]);
@@ -170,71 +161,15 @@ async fn route(api: &ConsulApi, request: Request, origin: Origin) -> Response {
         // Boxed: it executes prepared queries, and would enlarge the future of every request.
         return Box::pin(serve_remote(api, endpoint, request, &datacenter)).await.into();
     }
-    if store_host::is_requested(&request)
-        && let Some(answer) = Box::pin(store_host::ask(api, &request)).await
+    if endpoint.stored {
+        return (endpoint.handler)(api, &request).await;
+    }
+    if store::asks_store_host(&request)
+        && let Some(answer) = Box::pin(api.store.ask_about_acls(&request)).await
     {
         return answer;
     }
-    if api.replica().is_some() {
-        if origin == Origin::Client {
-            return serve_at_replica(api, endpoint, request).await;
-        }
-        // A replica does not forward it again, because the leader would take it for a client of this agent.
-        if let Err(error) = api.forwarder.check_only_holder().await {
-            return error.into();
-        }
-        return authorize_and_serve(api, endpoint, &mut request).await;
-    }
-    // An in-memory store serves only this agent, and each agent reaches etcd directly.
-    if endpoint.stored && (api.store_backend.is_none() && !txn::uses_catalog(&request) || api.announces()) {
-        match api.forwarder.answer(api.announces(), &request).await {
-            ForwardResult::Here => {}
-            ForwardResult::NoStore => return unsupported::store(api),
-            ForwardResult::Forwarded(answer) => return store_host::name_in_refusal(api, answer),
-        }
-    }
     authorize_and_serve(api, endpoint, &mut request).await
-}
-
-/// Serves a client of a replica or spare. Leadership can move at any moment, so a request that this agent could not
-/// execute is routed again.
-async fn serve_at_replica(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
-    let is_for_leader = endpoint.stored && !txn::uses_catalog(&request);
-    let (wait_end, mut until) = (wait_options(&request).map(|it| it.end), Instant::now() + ACCEPT_TIMEOUT);
-    // Shortens a blocking query by the time that it has waited elsewhere.
-    let keep_deadline = |request: &mut Request, since: Instant| {
-        if let Some(end) = wait_end.filter(|_| since.elapsed() > Duration::from_millis(100)) {
-            let left = end.saturating_duration_since(Instant::now()).as_millis().max(1);
-            request.params =
-                std::mem::take(&mut request.params).without(&["wait"]).with("wait", format!("{left}ms"));
-            return true;
-        }
-        false
-    };
-    loop {
-        let begun = Instant::now();
-        if is_for_leader {
-            // Boxed: `route` has the same large future.
-            match Box::pin(api.forwarder.answer(api.serving_backend().is_some(), &request)).await {
-                ForwardResult::Here => _ = keep_deadline(&mut request, begun),
-                ForwardResult::NoStore => return StoreError::NoLeader.into(),
-                ForwardResult::Forwarded(answer) => return store_host::name_in_refusal(api, answer),
-            }
-        }
-        let answer = authorize_and_serve(api, endpoint, &mut request).await;
-        if answer.status != NOT_LEADER {
-            return answer;
-        }
-        if keep_deadline(&mut request, begun) {
-            until = Instant::now() + ACCEPT_TIMEOUT;
-        }
-        if Instant::now() >= until {
-            return StoreError::NoLeader.into();
-        }
-        // Lets the tracker notice the change.
-        tokio::time::sleep(Duration::from_millis(2)).await;
-        api.forwarder.pause_after(api.name()).await;
-    }
 }
 
 /// Serves a request for a remote datacenter in the way that its route names.
@@ -274,23 +209,7 @@ async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut
         request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);
         answer = attempt(api, endpoint, request).await;
     }
-    let caller = &request.caller;
-    audit::adopt_filtered(caller, &mut answer);
-    if endpoint.need != Need::Nothing && answer.status != NOT_LEADER {
-        record(request, &answer);
-    }
-    // A handler may also pass on another agent's 403.
-    if caller.is_rejected() || caller.was_refused() || request.path.starts_with(ACL) {
-        answer = answer.refused_by(api.name());
-    }
-    // Others could find out with it what exists.
-    if caller.is_enforced() && caller.is_authenticated() {
-        answer = audit::mark_filtered(caller, answer);
-    }
-    match caller.warning() {
-        Some(warning) => answer.with("x-tidings-warning", warning),
-        None => answer,
-    }
+    audit::finish(api.name(), &request.caller, request, endpoint.need, answer)
 }
 
 /// Runs the handler for a client that has the endpoint's right.

@@ -11,7 +11,7 @@ use crate::catalog::decode::Fields;
 use crate::catalog::registration::{Allowed, lone_check, own_service};
 use crate::filter::{Filter, selectors};
 use crate::store::api::session::{self, New};
-use crate::store::api::txn;
+use crate::store::transaction;
 use crate::web::params::{Params, argument};
 
 /// Fuzzes a request body. The low three bits of the first byte select the endpoint; the fifth bit selects the store's.
@@ -25,7 +25,7 @@ pub(crate) fn body(bytes: &[u8]) {
                     assert!(session.ttl.is_zero() || session.ttl >= least, "{:?}", session.ttl);
                 }
             }
-            _ => drop(txn::read(body)),
+            _ => drop(transaction::read(body)),
         }
         return;
     }

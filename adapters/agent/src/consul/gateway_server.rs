@@ -14,8 +14,8 @@ use super::remote_dc::local_only_error;
 use super::routes::{self, Crossing};
 use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
+use crate::peers::Peers;
 use crate::store::forward::{read_request, write_answer};
-use crate::store::serve::limits::WaitLimits;
 use crate::util::unix_time;
 use crate::web::params;
 use crate::web::request::Request;
@@ -25,9 +25,9 @@ use crate::web::response::{INDEX, KNOWN_LEADER, LAST_CONTACT, Response};
 const VOLATILE: [&str; 5] =
     [INDEX, KNOWN_LEADER, LAST_CONTACT, "x-consul-effective-consistency", "x-tidings-time"];
 
-pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request: MemberRequest) {
+pub(super) async fn answer(api: Arc<ConsulApi>, peers: Arc<Peers>, request: MemberRequest) {
     let MemberRequest { from, body, mut reply, .. } = request;
-    let _permit = match limits.border_permit() {
+    let _permit = match peers.wan_permit() {
         Ok(permit) => permit,
         Err(reason) => return reply.refuse(reason),
     };

@@ -7,35 +7,37 @@
 //! |---|---|
 //! | `server`, `api` | starts the server; the state that all handlers share |
 //! | `routes` | the table of endpoints: method, path, permission, handler, and the part of the catalog that a lookup depends on |
-//! | `dispatch` | finds the route, authorizes the request, and handles forwarding, caching and blocking queries |
+//! | `dispatch` | finds the route, authorizes the request, and handles caching and blocking queries |
 //! | `parameters` | the parameters and headers of Consul that are rejected by name |
 //! | `authorize` | permission checks that handlers make after they have read a request |
-//! | `agent`, `catalog`, `store`, `query`, `acl`, `acl_blocking`, `events`, `status` | handlers, by feature |
+//! | `agent`, `catalog`, `query`, `acl`, `acl_blocking`, `events`, `status` | handlers, by feature |
 //! | `event_log`, `history` | recent events and changes, which only this API keeps |
-//! | `forwarded` | serves other agents' requests for the store and for remote datacenters |
+//! | `store`, `store_extension` | passes requests to the store, and serves the forwarded requests that the store passes back |
 //! | `remote_dc`, `gateway_server` | sends requests to remote datacenters, and serves theirs |
 //! | `unsupported` | Consul endpoints that this agent lacks |
 
 mod acl;
 mod acl_blocking;
-pub(crate) mod agent;
-pub(crate) mod api;
+mod agent;
+mod api;
 mod authorize;
-pub(crate) mod catalog;
-pub(crate) mod dispatch;
+mod catalog;
+mod dispatch;
 mod event_log;
 mod events;
 pub(crate) mod fuzz;
 mod gateway_server;
 mod history;
 mod parameters;
-pub(crate) mod query;
+mod query;
 mod remote_dc;
-pub(crate) mod routes;
+mod routes;
 mod server;
 mod status;
+mod store;
+mod store_extension;
 mod traffic;
-pub(crate) mod unsupported;
+mod unsupported;
 
 pub(crate) use self::acl::{Permission, TokenInfo};
 pub(crate) use self::server::{Bound, MemberRequests, load_certificates};

@@ -11,39 +11,38 @@ use super::api::ConsulApi;
 use super::catalog::{self, coordinates, overview, registration};
 use super::parameters::{ACL, SEGMENT, Unsupported};
 use super::query::{self, execution};
-use super::{acl, acl_blocking, events, status, unsupported};
+use super::{acl, acl_blocking, events, status, store, unsupported};
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
-use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};
+use crate::access::Resource::{Agent, Event, Node, Operator, Service};
 use crate::catalog::Watch;
-use crate::store::api::{kv, locks, session, snapshot, txn};
 use crate::web::request::Request;
 use crate::web::response::Response;
 
 type Handler = for<'a> fn(&'a ConsulApi, &'a Request) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>>;
 
-pub(crate) struct Endpoint {
+pub(super) struct Endpoint {
     /// `None`: the handler checks the method itself.
-    pub(crate) method: Option<Method>,
+    pub(super) method: Option<Method>,
     /// Ends in `*` if what follows is the handler's argument, which may be empty.
-    pub(crate) path: &'static str,
+    pub(super) path: &'static str,
     /// The right that is checked before the handler runs.
-    pub(crate) need: Need,
-    pub(crate) handler: Handler,
+    pub(super) need: Need,
+    pub(super) handler: Handler,
     /// The part of the catalog that the answer for this argument depends on. Clients can wait for a change of
     /// it, and the answer is cached until then.
-    pub(crate) watched: Option<fn(&str) -> Watch>,
-    /// The agent with the store serves this endpoint.
-    pub(crate) stored: bool,
+    pub(super) watched: Option<fn(&str) -> Watch>,
+    /// The store serves this endpoint, and also authorizes and logs its requests.
+    pub(super) stored: bool,
     /// How a request for another datacenter gets there. `None`: it is refused.
     crossing: Option<Crossing>,
     /// The endpoint reads this agent's own state, whatever `dc` says. Consul's Go client adds `dc` to every request.
-    pub(crate) ignores_dc: bool,
+    pub(super) ignores_dc: bool,
     /// Parameters that are rejected here, besides those that every endpoint rejects.
-    pub(crate) unsupported: &'static [Unsupported],
+    pub(super) unsupported: &'static [Unsupported],
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Crossing {
+pub(super) enum Crossing {
     /// The client reads a copy. The gateway there looks for changes at this interval, and when the catalog reports one.
     Copied(Duration),
     /// Each request is passed on.
@@ -163,12 +162,12 @@ const ROUTES: &[Endpoint] = &[
     route!(ANY "/v1/agent/token/*", Write(Agent), acl::agent_token),
     route!(ANY "/v1/acl/*", InHandler, acl_blocking::acl).rejecting(ACL),
     route!(ANY "/v1/internal/acl/authorize", InHandler, acl::authorize),
-    route!(ANY "/v1/kv", Nothing, kv::keys),
-    route!(ANY "/v1/kv/*", InHandler, kv::kv).stored().crossing(Crossing::Passed),
-    route!(GET "/v1/session/locks", Sees(&[Session, Key]), locks::locks).stored(),
-    route!(ANY "/v1/session/*", InHandler, session::session).stored(),
-    route!(ANY "/v1/txn", InHandler, txn::txn).stored(),
-    route!(ANY "/v1/snapshot", Write(Acl), snapshot::snapshot).stored(),
+    route!(ANY "/v1/kv", Nothing, store::redirect_to_keys),
+    route!(ANY "/v1/kv/*", InHandler, store::call).stored().crossing(Crossing::Passed),
+    route!(GET "/v1/session/locks", InHandler, store::call).stored(),
+    route!(ANY "/v1/session/*", InHandler, store::call).stored(),
+    route!(ANY "/v1/txn", InHandler, store::call).stored(),
+    route!(ANY "/v1/snapshot", InHandler, store::call).stored(),
 ];
 
 fn node(name: &str) -> Watch {
@@ -206,7 +205,7 @@ impl Endpoint {
     }
 
     /// How this request crosses to another datacenter. Of prepared queries only the execution does.
-    pub(crate) fn crossing_of(&self, request: &Request) -> Option<Crossing> {
+    pub(super) fn crossing_of(&self, request: &Request) -> Option<Crossing> {
         self.crossing.filter(|crossing| match crossing {
             Crossing::Copied(_) if self.method.is_none() => execution::is_execution(request),
             Crossing::Copied(_) => request.method == Method::GET,
@@ -224,7 +223,7 @@ impl Endpoint {
 }
 
 /// The endpoint for a path, and the rest of the path.
-pub(crate) fn find(path: &str) -> Option<(&'static Endpoint, &str)> {
+pub(super) fn find(path: &str) -> Option<(&'static Endpoint, &str)> {
     ROUTES.iter().find_map(|endpoint| Some((endpoint, endpoint.argument_in(path)?)))
 }
 

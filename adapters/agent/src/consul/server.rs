@@ -20,17 +20,18 @@ use super::history::{self, History};
 use super::query::replication;
 use super::traffic::Traffic;
 use crate::catalog::LiveCatalog;
-use crate::config::{HttpConfig, RegistryConfig};
+use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
 use crate::dns::{self, Counts};
 use crate::federation::Federation;
 use crate::lookup::Lookups;
 use crate::operations::{Operator, Process, ReloadRequest};
-use crate::peers::{self, serve_all};
+use crate::peers::{Peers, serve_all};
 use crate::store;
+use crate::store::api::call::Context;
 use crate::store::api::snapshot_slots::Snapshots;
-use crate::store::forward::Forwarder;
-use crate::store::serve::limits::WaitLimits;
+use crate::store::serve::server::StoreServer;
+use crate::store::service::StoreService;
 use crate::tls::{CertificateError, Certificates};
 use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
@@ -125,16 +126,15 @@ pub(crate) struct MemberRequests {
 
 impl MemberRequests {
     fn serve(self, api: &Arc<ConsulApi>) -> impl Iterator<Item = JoinHandle<()>> + use<> {
-        let shared = (Arc::clone(api), Arc::new(WaitLimits::new(api, self.bounds.open_max)));
+        let store = Arc::new(StoreServer::new(Arc::clone(&api.store), api.clone(), self.bounds.open_max));
+        let peers = Arc::new(Peers::new(api.control.clone(), api.federation.clone(), store));
         let lan = self.lan.map(|requests| {
-            let (api, limits) = shared.clone();
-            task::spawn(serve_all(requests, move |it| peers::answer(api.clone(), limits.clone(), it)))
+            let peers = Arc::clone(&peers);
+            task::spawn(serve_all(requests, move |it| Arc::clone(&peers).answer(it)))
         });
         let wan = self.wan.map(|requests| {
-            let (api, limits) = shared;
-            task::spawn(serve_all(requests, move |it| {
-                gateway_server::answer(api.clone(), limits.clone(), it)
-            }))
+            let api = Arc::clone(api);
+            task::spawn(serve_all(requests, move |it| gateway_server::answer(api.clone(), peers.clone(), it)))
         });
         lan.into_iter().chain(wan)
     }
@@ -240,13 +240,15 @@ impl Server {
             tasks.push(task::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
-        let forwarder = Forwarder::new(
-            directory.clone(),
-            control.store().clone(),
-            &members.bounds,
-            control.log().clone(),
-            control.gate().clone(),
-        );
+        let context = Context {
+            catalog: directory.clone(),
+            gate: control.gate().clone(),
+            log: control.log().clone(),
+            datacenter: registry.datacenter.clone(),
+            snapshots: Snapshots::default(),
+        };
+        let is_shared = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk);
+        let store = StoreService::new(context, store.0, is_shared, control.store().clone(), &members.bounds);
         let api = Arc::new(ConsulApi {
             config,
             registry,
@@ -259,12 +261,10 @@ impl Server {
             latest_overview: LatestResponse::default(),
             cache: Cache::default(),
             entry_cache: EntryCache::default(),
-            store_backend: store.0,
-            forwarder,
+            store: Arc::new(store),
             federation: lookups.federation.clone(),
             lookups,
             traffic: Traffic::default(),
-            snapshots: Snapshots::default(),
             process: process.clone(),
             operator,
         });

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, SecondsFormat, Utc};
 use tidings_core::Status;
 use tidings_core::federation::GATEWAY_SERVICE;
+use tidings_core::registry::ETCD_PROPERTY;
 use tidings_core::registry::catalog::Node;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
@@ -175,6 +176,13 @@ pub(super) fn any_host(node: &Handle) -> Option<String> {
     let is_other_member = |name: &str| name != view.local_name() && view.get(name).is_some();
     keys.find(|key| *key.id == *SERVICE && key.owner == key.node && is_other_member(&key.owner))
         .map(|key| key.owner.to_string())
+}
+
+/// Whether a live agent announces that it keeps its store in etcd.
+pub(crate) fn any_uses_etcd(node: &Handle) -> bool {
+    let (view, registry) = (node.view(), node.registry());
+    view.iter()
+        .any(|it| it.status() == Status::Alive && registry.property(it.name(), ETCD_PROPERTY).is_some())
 }
 
 /// How far the agent with the store authorizes forwarded requests.

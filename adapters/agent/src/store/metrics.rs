@@ -3,42 +3,44 @@
 use tidings_core::Status;
 
 use super::backup;
+use super::service::StoreService;
 use super::tracker::{Location, Replication, StoreState};
 use crate::access::{Caller, Resource};
-use crate::consul::api::ConsulApi;
 use crate::counters::family::{Family, NAMES_MAX, Reading};
 
-pub(crate) fn store_metrics(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
-    let (view, Location { state, replication, .. }) =
-        (api.control.node().view(), api.control.store().location());
-    let has_failed = |name: &&String| view.get(name).is_some_and(|it| it.status() == Status::Failed);
-    let (hosts, failed) = match &state {
-        StoreState::Starting | StoreState::None | StoreState::Private => (0, 0),
-        StoreState::Here { .. } | StoreState::At { .. } => (1, 0),
-        StoreState::Away(_) | StoreState::Leaderless(_) => (1, 1),
-        // The unknown store, and the missing one.
-        StoreState::Replaced(_) => (2, 1),
-        StoreState::Several(hosts) => (hosts.len(), hosts.iter().filter(has_failed).count()),
-    };
-    let names: Vec<&str> = match &state {
-        StoreState::Here { .. } => vec![api.name()],
-        StoreState::Several(hosts) => hosts.iter().map(String::as_str).collect(),
-        other => other.host().into_iter().collect(),
-    };
-    let names = names.into_iter().filter(|name| caller.sees(Resource::Node, name)).take(NAMES_MAX);
-    let series = names.map(|name| (vec![("node", name.to_owned())], Reading::Gauge(1))).collect();
-    let mut all = vec![
-        Family::gauge(("store.hosts", hosts as u64)),
-        Family::gauge(("store.hosts.failed", failed as u64)),
-        Family::gauge((
-            "store.last_backup.timestamp.seconds",
-            backup::last::time(api.control.node()).unwrap_or(0),
-        )),
-        Family { name: "store.host.info", series },
-    ];
-    all.extend(replication.iter().flat_map(|it| replication_metrics(it, caller)));
-    all.extend(api.store_backend.iter().flat_map(|store| store.metrics()));
-    all
+impl StoreService {
+    pub(crate) fn metrics(&self, caller: &Caller) -> Vec<Family> {
+        let (view, Location { state, replication, .. }) =
+            (self.agent.catalog.node().view(), self.tracker.location());
+        let has_failed = |name: &&String| view.get(name).is_some_and(|it| it.status() == Status::Failed);
+        let (hosts, failed) = match &state {
+            StoreState::Starting | StoreState::None | StoreState::Private => (0, 0),
+            StoreState::Here { .. } | StoreState::At { .. } => (1, 0),
+            StoreState::Away(_) | StoreState::Leaderless(_) => (1, 1),
+            // The unknown store, and the missing one.
+            StoreState::Replaced(_) => (2, 1),
+            StoreState::Several(hosts) => (hosts.len(), hosts.iter().filter(has_failed).count()),
+        };
+        let names: Vec<&str> = match &state {
+            StoreState::Here { .. } => vec![self.agent.name()],
+            StoreState::Several(hosts) => hosts.iter().map(String::as_str).collect(),
+            other => other.host().into_iter().collect(),
+        };
+        let names = names.into_iter().filter(|name| caller.sees(Resource::Node, name)).take(NAMES_MAX);
+        let series = names.map(|name| (vec![("node", name.to_owned())], Reading::Gauge(1))).collect();
+        let mut all = vec![
+            Family::gauge(("store.hosts", hosts as u64)),
+            Family::gauge(("store.hosts.failed", failed as u64)),
+            Family::gauge((
+                "store.last_backup.timestamp.seconds",
+                backup::last::time(self.agent.catalog.node()).unwrap_or(0),
+            )),
+            Family { name: "store.host.info", series },
+        ];
+        all.extend(replication.iter().flat_map(|it| replication_metrics(it, caller)));
+        all.extend(self.backend.iter().flat_map(|store| store.metrics()));
+        all
+    }
 }
 
 /// Every agent reports them, from what the leader has published.

@@ -1,9 +1,15 @@
-//! The backends of the key-value store: this host, replicas, or etcd. All apply the rules of `tidings_core::store`. A
+//! The key-value store. Every request enters through [`service::StoreService`].
+//!
+//! Its backends are this host, replicas, or etcd. All apply the rules of `tidings_core::store`. A
 //! new backend is a variant of `StoreBackend`. The stores for registrations and elections are in
 //! `tidings_client::discovery::store`.
 //!
 //! | file | purpose |
 //! |---|---|
+//! | `service` | serves a request here or forwards it, and retries it |
+//! | `request`, `transaction` | what a request asks for |
+//! | `api` | the handlers for keys, sessions, transactions and backups |
+//! | `serve` | receives the requests that other agents forward |
 //! | `local` | the backend in memory or on this host's disk |
 //! | `disk` | its log |
 //! | `replicated` | the backend that is replicated across three or five agents |
@@ -26,13 +32,17 @@ pub(crate) mod forward;
 pub(crate) mod holders;
 mod indexes;
 pub(crate) mod local;
-pub(crate) mod metrics;
+mod metrics;
 mod nodes;
 mod or_empty;
 pub(crate) mod replicated;
+pub(crate) mod request;
 pub(crate) mod serve;
+pub(crate) mod service;
 pub(crate) mod session_invalidation;
+pub(crate) mod tenancy;
 pub(crate) mod tracker;
+pub(crate) mod transaction;
 mod types;
 
 use std::sync::Arc;
@@ -59,7 +69,8 @@ pub struct StoreHandle(pub(crate) Option<Arc<StoreBackend>>);
 #[doc(hidden)]
 pub use self::StoreHandle as Handle;
 pub(crate) use self::types::{
-    INDEX_MAX, PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, first_index, page_size,
+    ApiError, ETCD_ADVICE, INDEX_MAX, PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions,
+    first_index, page_size,
 };
 
 pub(crate) enum StoreBackend {
@@ -95,7 +106,7 @@ impl StoreBackend {
     }
 
     /// False for a replica that does not lead, whose requests fail with [`StoreError::NotLeader`].
-    pub(crate) fn is_serving(&self) -> bool {
+    fn is_serving(&self) -> bool {
         self.replicated().is_none_or(Replicated::is_leading)
     }
 

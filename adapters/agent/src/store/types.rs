@@ -1,12 +1,23 @@
 //! The reads, limits and errors that all store backends have in common.
 
-use crate::util::unix_time;
-use crate::web::params::BlockingQuery;
+use std::fmt;
+
 use bytes::Bytes;
+use http::StatusCode;
 use thiserror::Error;
 use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Entry, Failure, Session, SessionId, Store};
 use tokio::time::Instant;
+
+use crate::access::Denied;
+use crate::catalog::RegistrationError;
+use crate::util::unix_time;
+use crate::web::params::BlockingQuery;
+use crate::web::response::{Body, Response};
+
+/// What to do about an agent without a store, if other agents use etcd.
+pub(crate) const ETCD_ADVICE: &str = "This cluster keeps its store in etcd, and every agent needs its own connection. \
+    Copy the `store` setting from another agent, and restart";
 
 /// The largest index that a store can be raised to. It leaves as many indexes again that clients with floating-point
 /// numbers read exactly.
@@ -86,9 +97,16 @@ pub(crate) enum StoreError {
     /// The store is unavailable. Consul's clients recognise this message, and retry.
     #[error("No cluster leader")]
     NoLeader,
-    /// This replica does not serve requests. Nothing has changed, and the agent retries at the leader.
-    #[error("No cluster leader")]
+    /// This agent does not serve the store at the moment. Nothing has changed. A client's request is retried, and a
+    /// forwarded one is refused with this text.
+    #[error("it is not the leader")]
     NotLeader,
+    /// The cluster has no store (status 501, because a client would take 404 for a missing key).
+    #[error(
+        "KV, sessions, locks and transactions require a consistent store, and this agent has none{}",
+        if *.others_use_etcd { format!(". {ETCD_ADVICE}") } else { ": start one agent in the cluster with -store".into() }
+    )]
+    NoStore { others_use_etcd: bool },
     /// The session is too large, or its ID exists. Nothing has changed.
     #[error(transparent)]
     Refused(Failure),
@@ -119,4 +137,53 @@ pub(crate) enum StoreError {
     /// The write may or may not have been committed.
     #[error("it is not known whether the write was committed: {0}. Read the data back to check")]
     Unknown(String),
+}
+
+impl From<StoreError> for Response {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::TooLarge(_) => Response::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+            StoreError::Busy(_) => Response::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
+            StoreError::NotLeader => StoreError::NoLeader.into(),
+            StoreError::NoStore { .. } => Response::error(StatusCode::NOT_IMPLEMENTED, error.to_string()),
+            _ => Response::refused(error.to_string()),
+        }
+    }
+}
+
+/// Why a handler has ended early. An error of the store keeps its type, because it decides whether to retry.
+#[derive(Debug)]
+pub(crate) enum ApiError {
+    Store(StoreError),
+    Response(Response),
+}
+
+macro_rules! api_error_from {
+    ($($source:ty => $variant:ident),*) => {$(
+        impl From<$source> for ApiError {
+            fn from(error: $source) -> Self {
+                ApiError::$variant(error.into())
+            }
+        }
+    )*};
+}
+api_error_from!(StoreError => Store, Response => Response, Denied => Response, RegistrationError => Response);
+
+impl From<Result<Response, ApiError>> for Response {
+    fn from(result: Result<Response, ApiError>) -> Self {
+        match result {
+            Ok(response) | Err(ApiError::Response(response)) => response,
+            Err(ApiError::Store(error)) => error.into(),
+        }
+    }
+}
+
+impl fmt::Display for ApiError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ApiError::Store(error) => error.fmt(f),
+            ApiError::Response(Response { body: Body::Text(text), .. }) => f.write_str(text.trim_end()),
+            ApiError::Response(response) => response.status.fmt(f),
+        }
+    }
 }

@@ -4,11 +4,11 @@ use http::Method;
 
 use super::request::Request;
 use super::response::Response;
-use crate::access::{Caller, Level, Resource};
+use crate::access::{Caller, Level, Need, Resource};
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
 /// Paths below it may have a secret in them, as in Consul's first API for tokens.
-pub(crate) const ACL: &str = "/v1/acl/";
+const ACL: &str = "/v1/acl/";
 /// Logged like reads: they come every few seconds, and would bury the changes.
 const HEARTBEATS: [&str; 3] = ["/v1/session/renew/", "/v1/agent/check/pass/", "/v1/agent/check/update/"];
 
@@ -44,11 +44,37 @@ pub(crate) fn mark_hidden(
     if hidden.is_empty() { answer } else { answer.with("x-tidings-hidden", hidden.join(", ")) }
 }
 
-pub(crate) fn record(request: &Request, answer: &Response) {
+/// Logs a request that `agent` has handled, and adds the headers that explain its ACL decisions.
+pub(crate) fn finish(
+    agent: &str,
+    caller: &Caller,
+    request: &Request,
+    need: Need,
+    mut answer: Response,
+) -> Response {
+    adopt_filtered(caller, &mut answer);
+    if need != Need::Nothing {
+        record(caller, request, &answer);
+    }
+    // A handler may also pass on another agent's 403.
+    if caller.is_rejected() || caller.was_refused() || request.path.starts_with(ACL) {
+        answer = answer.refused_by(agent);
+    }
+    // Others could find out with it what exists.
+    if caller.is_enforced() && caller.is_authenticated() {
+        answer = mark_filtered(caller, answer);
+    }
+    match caller.warning() {
+        Some(warning) => answer.with("x-tidings-warning", warning),
+        None => answer,
+    }
+}
+
+fn record(caller: &Caller, request: &Request, answer: &Response) {
     let Request { method, path, forwarded_by, .. } = request;
     let hidden = path.strip_prefix(ACL).and_then(|rest| rest.find('/')).map(|end| ACL.len() + end);
     let (at, node) = forwarded_by.as_deref().map_or(("", ""), |node| (" at node ", node));
-    request.caller.record(
+    caller.record(
         format_args!("{method} {}", &path[..hidden.unwrap_or(path.len())]),
         format_args!("{at}{node}"),
         !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
@@ -130,6 +131,12 @@ impl Response {
             return self;
         }
         self.with(REFUSED_BY, agent)
+    }
+
+    /// Decodes the JSON of another agent's response. Any response but 200 is the error.
+    pub(crate) fn decode<T: DeserializeOwned>(self) -> Result<T, Response> {
+        let (StatusCode::OK, Body::Written(json)) = (self.status, &self.body) else { return Err(self) };
+        serde_json::from_slice(json.plain()).map_err(|error| Response::refused(error.to_string()))
     }
 
     /// The value of a numeric header.

@@ -11,7 +11,6 @@ use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
 use crate::counters;
 use crate::counters::family::{self, Family, NAMES_MAX, Reading};
-use crate::store::metrics::store_metrics;
 use crate::util::version::{COMMIT, VERSION};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
@@ -64,7 +63,7 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     all.extend(gauges.into_iter().map(Family::gauge));
     all.push(failed_members(api, caller));
     all.extend(catalog_metrics(api, caller));
-    all.extend(store_metrics(api, caller));
+    all.extend(api.store.metrics(caller));
     all.extend(counters.map(|(name, count, sum)| Family::single(name, Reading::Counter { count, sum })));
     all.extend(api.traffic.metrics());
     all

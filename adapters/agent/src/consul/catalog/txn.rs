@@ -13,13 +13,48 @@ use crate::consul::agent::services::{refusal, run_command};
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::registry::RegistryAuthorizer;
 use crate::consul::catalog::registration::{read_erase, read_write};
-use crate::store::api::txn_catalog::{Kind, Step};
+use crate::store::ApiError;
+use crate::store::api::txn::failure;
+use crate::store::transaction::Transaction;
+use crate::store::transaction::catalog::{Kind, Step};
 use crate::util::quote::Quoted;
+use crate::web::request::Request;
 use crate::web::response::{Body, Response};
+
+/// Runs a transaction that has such operations. Only its keys go to the store: each agent has its own indexes of the
+/// catalog, and the client has read those of this one.
+pub(crate) async fn execute(
+    api: &ConsulApi,
+    caller: &Caller,
+    request: &Request,
+    transaction: &Transaction,
+) -> Result<Response, ApiError> {
+    request.params.consistency().map_err(Response::bad)?;
+    let (mut steps, writes) = (transaction.registry.clone(), transaction.writes);
+    // A transaction that only reads is a lookup.
+    api.catalog
+        .check_ready()
+        .await
+        .or_else(|error| if writes { Ok(()) } else { Err(Response::from(error)) })?;
+    steps.iter_mut().for_each(|(_, step)| step.resolve_node(api));
+    let mut failed = api.store.denied_keys(caller, transaction);
+    failed.append(&mut authorize(api, caller, &mut steps));
+    failed.sort();
+    if failed.is_empty() {
+        failed = faults(&api.catalog.catalog(), &steps);
+    }
+    if !failed.is_empty() {
+        return Ok(failure(failed.into_iter(), writes));
+    }
+    validate(api, &steps)?;
+    let mut committed = api.store.commit_keys(caller, request, transaction).await?;
+    committed.results.append(&mut carry_out(api, caller, steps).await?);
+    Ok(committed.into_response(writes))
+}
 
 impl Step {
     /// Adopts the catalog's letter case of the node's name.
-    pub(crate) fn resolve_node(&mut self, api: &ConsulApi) {
+    fn resolve_node(&mut self, api: &ConsulApi) {
         self.node = api.lookups.canonical_name(self.node.as_str().into()).to_string();
     }
 
@@ -72,11 +107,7 @@ impl Step {
 }
 
 /// Leaves out the reads of hidden records. Returns the position and reason of each operation that is refused.
-pub(crate) fn authorize(
-    api: &ConsulApi,
-    caller: &Caller,
-    steps: &mut Vec<(usize, Step)>,
-) -> Vec<(usize, String)> {
+fn authorize(api: &ConsulApi, caller: &Caller, steps: &mut Vec<(usize, Step)>) -> Vec<(usize, String)> {
     let catalog = api.catalog.catalog();
     steps.iter_mut().for_each(|(_, step)| step.resolve_node_id(caller, &catalog));
     steps.retain(|(_, step)| step.writes() || sees(caller, &catalog, step));
@@ -107,7 +138,7 @@ fn sees(caller: &Caller, catalog: &Catalog, step: &Step) -> bool {
 }
 
 /// The error of each invalid operation, by position.
-pub(crate) fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, String)> {
+fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, String)> {
     steps.iter().filter_map(|(at, step)| Some((*at, step.fault(catalog)?))).collect()
 }
 
@@ -115,7 +146,7 @@ pub(crate) fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, 
 ///
 /// # Errors
 /// An owner refuses an operation. Earlier ones stay applied.
-pub(crate) async fn carry_out(
+async fn carry_out(
     api: &ConsulApi,
     caller: &Caller,
     steps: Vec<(usize, Step)>,
@@ -171,7 +202,7 @@ fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Registrat
 ///
 /// # Errors
 /// The response that the first invalid operation would get.
-pub(crate) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Response> {
+fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Response> {
     let catalog = api.catalog.catalog();
     let (mut new_nodes, mut new_services) = (BTreeSet::new(), BTreeSet::new());
     for batch in batches(steps) {

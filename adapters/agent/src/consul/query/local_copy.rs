@@ -5,29 +5,28 @@
 //! version entry. All queries are transferred after a start, after a restore, and to or from agents of version 0.2.0.
 
 use bytes::Bytes;
-use http::{Method, StatusCode};
-use serde::de::DeserializeOwned;
+use http::Method;
 use serde::{Deserialize, Serialize};
 
 use crate::consul::api::ConsulApi;
 use crate::lookup::query::PreparedQuery;
 use crate::lookup::query_history::History;
 use crate::lookup::query_set::{Changes, Draft, QuerySet, by_id};
+use crate::store::ApiError;
 use crate::store::backup::QUERIES_VERSION;
-use crate::store::forward::ForwardResult;
+use crate::store::request::QUERIES;
+use crate::store::service::Served;
 use crate::store::{ReadTarget, StoreBackend};
 use crate::web::params::Params;
 use crate::web::request::Request;
-use crate::web::response::{self, Body, Response};
+use crate::web::response::{self, Response};
 
-/// The path at which the store host gives the queries to other members, and takes theirs. HTTP does not serve it.
-pub(crate) const PATH: &str = "/member/store/queries";
-/// The parameter of [`PATH`] with the version that the member already has.
+/// The parameter of [`QUERIES`] with the version that the member already has.
 const SINCE: &str = "since";
 /// The version of a store that never had a query.
 pub(super) const NO_VERSION: &str = "none";
 
-/// The response at [`PATH`].
+/// The response at [`QUERIES`].
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Update {
@@ -52,16 +51,16 @@ pub(super) fn key(id: &str) -> Bytes {
 }
 
 /// Brings this agent's copy up to date, and returns its version.
-pub(super) async fn load(api: &ConsulApi) -> Result<String, Response> {
+pub(super) async fn load(api: &ConsulApi) -> Result<String, ApiError> {
     let mut history = api.lookups.queries.history.lock().await;
-    if let Some(backend) = api.serving_backend() {
-        load_from_backend(api, backend, &mut history).await?;
-    } else {
-        let params = history.version().map(|version| Params::default().with(SINCE, version));
-        let request =
-            Request { params: params.unwrap_or_default(), ..Request::of_agent(Method::GET, PATH.into()) };
-        apply(api, &mut history, ask_store(api, request).await?).await?;
-    }
+    let params = history.version().map(|version| Params::default().with(SINCE, version));
+    let request =
+        Request { params: params.unwrap_or_default(), ..Request::of_agent(Method::GET, QUERIES.into()) };
+    let update = match api.store.run(&request, |backend| read_update(backend, &history)).await? {
+        Served::Here((update, _)) => update,
+        Served::Forwarded(response) => response.decode()?,
+    };
+    apply(api, &mut history, update).await?;
     Ok(history.version().unwrap_or(NO_VERSION).to_owned())
 }
 
@@ -70,11 +69,14 @@ pub(super) async fn load_from_backend(
     api: &ConsulApi,
     backend: &StoreBackend,
     history: &mut History,
-) -> Result<u64, Response> {
-    // A second store must take no queries: they would be lost with it.
-    if api.announces() {
-        api.forwarder.check_only_holder().await?;
-    }
+) -> Result<u64, ApiError> {
+    let (update, index) = read_update(backend, history).await?;
+    apply(api, history, update).await?;
+    Ok(index)
+}
+
+/// What the copy lacks, and the index of the version entry.
+async fn read_update(backend: &StoreBackend, history: &History) -> Result<(Update, u64), ApiError> {
     let entry = backend.read(ReadTarget::Key(QUERIES_VERSION.into()), None, false).await?.entries.pop();
     let stored = History::parse(entry.as_ref().map_or(NO_VERSION.as_bytes(), |entry| &entry.value));
     let version = stored.version().unwrap_or(NO_VERSION).to_owned();
@@ -94,11 +96,10 @@ pub(super) async fn load_from_backend(
             deleted: None,
         },
     };
-    apply(api, history, update).await?;
-    Ok(entry.map_or(0, |entry| entry.modify_index))
+    Ok((update, entry.map_or(0, |entry| entry.modify_index)))
 }
 
-async fn read_queries(backend: &StoreBackend, target: ReadTarget) -> Result<Vec<PreparedQuery>, Response> {
+async fn read_queries(backend: &StoreBackend, target: ReadTarget) -> Result<Vec<PreparedQuery>, ApiError> {
     let entries = backend.read(target, None, false).await?.entries;
     Ok(entries.iter().filter_map(|entry| serde_json::from_slice(&entry.value).ok()).collect())
 }
@@ -149,22 +150,12 @@ pub(super) async fn keep(api: &ConsulApi, history: &mut History, version: String
     }
 }
 
-pub(super) async fn ask_store<T: DeserializeOwned>(api: &ConsulApi, request: Request) -> Result<T, Response> {
-    match api.forwarder.answer(false, &request).await {
-        ForwardResult::Forwarded(Response { status: StatusCode::OK, body: Body::Written(json), .. }) => {
-            serde_json::from_slice(json.plain()).map_err(|error| Response::refused(error.to_string()))
-        }
-        ForwardResult::Forwarded(refusal) => Err(refusal),
-        ForwardResult::Here | ForwardResult::NoStore => Err(crate::consul::unsupported::store(api)),
-    }
-}
-
-/// Serves a member's read of [`PATH`].
+/// Serves a member's read of [`QUERIES`].
 pub(super) async fn serve(
     api: &ConsulApi,
     backend: &StoreBackend,
     params: &Params,
-) -> Result<Response, Response> {
+) -> Result<Response, ApiError> {
     let mut history = api.lookups.queries.history.lock().await;
     load_from_backend(api, backend, &mut history).await?;
     let version = history.version().unwrap_or(NO_VERSION).to_owned();

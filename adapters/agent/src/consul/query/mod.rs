@@ -15,17 +15,15 @@ use serde_json::json;
 
 pub(super) use self::body::read;
 use self::execution::execute;
-use self::replication::Place;
 use super::api::ConsulApi;
 use super::authorize::query as authorize;
 use super::catalog::reading::{self};
-use super::unsupported;
 use crate::access::{Level, Resource};
 use crate::lookup::LookupError;
 use crate::lookup::query::PreparedQuery;
 use crate::lookup::query_set::Draft;
-use crate::store::StoreError;
-use crate::store::forward::ForwardResult;
+use crate::store::ApiError;
+use crate::store::service::Served;
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
@@ -33,7 +31,7 @@ use crate::web::response::ReadMetadata;
 use crate::web::response::{self, Response};
 
 /// `/v1/query`: lists queries, or creates one.
-pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Response, ApiError> {
     match request.method {
         Method::POST => create(api, request).await,
         Method::GET => {
@@ -49,12 +47,12 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Respon
             };
             blocking(api, &request.params, all).await
         }
-        _ => Err(not_allowed(request, "OPTIONS,GET,POST")),
+        _ => Err(not_allowed(request, "OPTIONS,GET,POST").into()),
     }
 }
 
 /// `/v1/query/ID` and its sub-resources.
-pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response, ApiError> {
     api.catalog.synced().await;
     let argument = request.argument.as_str();
     let of = |suffix: &str| argument.strip_suffix(suffix).filter(|_| request.method == Method::GET);
@@ -62,11 +60,12 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response
         request.params.consistency().map_err(Response::bad)?;
     }
     if let Some(name) = of("/execute") {
-        return execute(api, request, name).await;
+        return Ok(execute(api, request, name).await?);
     }
     if let Some(name) = of("/explain") {
         authorize::require(&request.caller, Level::Read, api.lookups.queries.find(name).as_ref(), name)?;
-        let query = authorize::shown(&request.caller, api.lookups.resolve_query(name)?);
+        let query =
+            authorize::shown(&request.caller, api.lookups.resolve_query(name).map_err(Response::from)?);
         return Ok(with_index(&ReadMetadata::of(json!({ "Query": query }), "leader"), 1));
     }
     let level = if request.method == Method::GET { Level::Read } else { Level::Write };
@@ -84,7 +83,7 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response
                     .collect::<Vec<_>>()
             };
             if one().is_empty() {
-                return Err(LookupError::UnknownQuery.into());
+                return Ok(LookupError::UnknownQuery.into());
             }
             blocking(api, &request.params, one).await
         }
@@ -94,7 +93,7 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Response
                 |draft: &mut Draft<'_>| draft.remove(argument).then_some(()).ok_or_else(|| missing(argument));
             change(api, request, Some(argument), Response::done(), remove).await
         }
-        _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
+        _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE").into()),
     }
 }
 
@@ -111,7 +110,7 @@ async fn blocking(
     api: &ConsulApi,
     params: &Params,
     reader: impl Fn() -> Vec<PreparedQuery>,
-) -> Result<Response, Response> {
+) -> Result<Response, ApiError> {
     let mut changed = api.lookups.queries.changed.subscribe();
     if let Some(waiting) = params.waiting().map_err(Response::bad)?
         && let Some(index) = waiting.index()
@@ -124,7 +123,7 @@ async fn blocking(
     Ok(with_index(&reader(), index))
 }
 
-async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+async fn create(api: &ConsulApi, request: &Request) -> Result<Response, ApiError> {
     let query = read(&request.body)?;
     authorize::require_new(&request.caller, &query)?;
     let id = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
@@ -142,7 +141,7 @@ fn for_store_host<'a>(request: &'a Request, query: &PreparedQuery) -> Cow<'a, Re
     Cow::Owned(Request { body: response::written(query).into(), ..request.clone() })
 }
 
-async fn update(api: &ConsulApi, request: &Request, id: &str) -> Result<Response, Response> {
+async fn update(api: &ConsulApi, request: &Request, id: &str) -> Result<Response, ApiError> {
     let query = read(&request.body)?;
     authorize::require_new(&request.caller, &query)?;
     let replace = |draft: &mut Draft<'_>| {
@@ -157,33 +156,25 @@ async fn change(
     request: &Request,
     id: Option<&str>,
     done: Response,
-    change: impl Fn(&mut Draft<'_>) -> Result<(), String>,
-) -> Result<Response, Response> {
+    change: impl Fn(&mut Draft<'_>) -> Result<(), String> + Sync,
+) -> Result<Response, ApiError> {
     api.catalog.synced().await;
-    api.control.store().synced().await;
+    api.store.synced().await;
     // This agent's own queries are not those of the agent that has forwarded the request.
     let is_own =
         request.forwarded_by.is_none() && id.is_some_and(|id| api.lookups.queries.own().contains(id));
-    match replication::place(api) {
-        Place::Here(backend) if !is_own => replication::change(api, backend, change).await?,
-        Place::Elsewhere(_) | Place::Unavailable if !is_own => {
-            let answer = match api.forwarder.answer(false, request).await {
-                ForwardResult::Forwarded(answer) => answer,
-                ForwardResult::Here => return Err(StoreError::NotLeader.into()),
-                ForwardResult::NoStore => return Err(unsupported::store(api)),
-            };
-            if answer.status == StatusCode::OK {
-                // So that the client reads what it has written. After a failure the copy follows soon.
-                let _ = local_copy::load(api).await;
-            }
-            return Ok(answer);
+    if !is_own && api.store.supports(replication::PROPERTY) {
+        let served = api.store.run(request, |backend| replication::change(api, backend, &change)).await?;
+        let Served::Forwarded(answer) = served else { return Ok(done) };
+        if answer.status == StatusCode::OK {
+            // So that the client reads what it has written. After a failure the copy follows soon.
+            let _ = local_copy::load(api).await;
         }
-        _ if !is_own
-            && id.is_some_and(|id| api.lookups.queries.with_shared(|shared| shared.contains(id))) =>
-        {
-            return Err(unsupported::store(api));
-        }
-        _ => api.lookups.queries.change_own(change).await.map_err(Response::refused)?,
+        return Ok(answer);
     }
+    if !is_own && id.is_some_and(|id| api.lookups.queries.with_shared(|shared| shared.contains(id))) {
+        return Err(api.store.no_store().into());
+    }
+    api.lookups.queries.change_own(change).await.map_err(Response::refused)?;
     Ok(done)
 }

@@ -6,6 +6,7 @@
 //! changes when it changes (`local_copy`).
 
 use std::collections::HashSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,22 +15,22 @@ use serde_json::Value;
 use tidings_core::store::{Condition, Failed, Failure, Operation};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use super::local_copy::PATH;
-use super::local_copy::{self, NO_VERSION, ask_store, keep, key, load, load_from_backend};
+use super::local_copy::{self, NO_VERSION, keep, key, load, load_from_backend};
 use crate::consul::api::ConsulApi;
 use crate::lookup::query::PreparedQuery;
 use crate::lookup::query_set::{Changes, Draft, QuerySet};
-use crate::store::api::kv::NOT_LEADER;
+use crate::store::ApiError;
 use crate::store::backup::QUERIES_VERSION;
-use crate::store::tracker::{Location, StoreState};
-use crate::store::{ReadTarget, StoreBackend, WaitOptions, first_index};
+use crate::store::request::QUERIES;
+use crate::store::service::Served;
+use crate::store::{ReadTarget, StoreBackend, StoreError, WaitOptions, first_index};
 use crate::web::request::Request;
-use crate::web::response::{self, Body, Response};
+use crate::web::response::{self, Response};
 
 /// The key of the version. The key of a query is this, a slash and its ID.
 const VERSION: &[u8] = QUERIES_VERSION;
 /// The property with the version. An agent of an earlier release lacks it, and cannot store queries.
-const PROPERTY: &str = "tidings.queries";
+pub(super) const PROPERTY: &str = "tidings.queries";
 /// Bytes of all queries in the store: every agent holds them.
 const BYTES_MAX: usize = 8 << 20;
 /// Queries and bytes that are handed over in one transaction.
@@ -38,35 +39,6 @@ const BATCH: (usize, usize) = (32, 512 << 10);
 const ATTEMPTS: usize = 16;
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const WATCH_TIME: Duration = Duration::from_secs(10 * 60);
-
-/// Where this cluster's queries are stored.
-pub(crate) enum Place<'a> {
-    /// This agent reads and writes the store itself.
-    Here(&'a StoreBackend),
-    /// Another agent has it, at this version.
-    Elsewhere(String),
-    /// The cluster has a store, but it cannot be used now.
-    Unavailable,
-    Nowhere,
-}
-
-pub(crate) fn place(api: &ConsulApi) -> Place<'_> {
-    if let Some(backend) = api.serving_backend() {
-        return Place::Here(backend);
-    }
-    let Location { state, replication, .. } = api.control.store().location();
-    match state {
-        StoreState::At { host } => match api.catalog.node().property(&host, PROPERTY) {
-            Some(version) => Place::Elsewhere(version),
-            // A new leader is about to publish it.
-            None if replication.is_some() => Place::Unavailable,
-            None => Place::Nowhere,
-        },
-        StoreState::Away(_) | StoreState::Several(_) | StoreState::Replaced(_) => Place::Unavailable,
-        _ if replication.is_some() || api.replica().is_some() => Place::Unavailable,
-        _ => Place::Nowhere,
-    }
-}
 
 /// Whether a request creates, replaces or deletes a query.
 pub(crate) fn is_change(request: &Request) -> bool {
@@ -78,7 +50,7 @@ pub(crate) async fn change(
     api: &ConsulApi,
     backend: &StoreBackend,
     change: impl Fn(&mut Draft<'_>) -> Result<(), String>,
-) -> Result<(), Response> {
+) -> Result<(), ApiError> {
     let queries = &api.lookups.queries;
     let mut history = queries.history.lock().await;
     for _ in 0..ATTEMPTS {
@@ -104,13 +76,13 @@ pub(crate) async fn change(
             }
             Some(Failed { failure: Failure::SetStale(_), .. }) => {}
             Some(Failed { failure, .. }) => {
-                return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()));
+                return Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()).into());
             }
         }
     }
     Err(Response::refused(
         "the change was not applied because other agents are updating prepared queries concurrently: try again",
-    ))
+    ).into())
 }
 
 /// The changes that `change` makes to the store's queries, if they fit.
@@ -147,9 +119,12 @@ fn writes(changes: &Changes) -> Vec<Operation> {
     changes.iter().map(write).collect()
 }
 
-/// Answers another member at [`PATH`].
-pub(crate) async fn serve(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let backend = api.store_backend()?;
+/// Answers another member at [`QUERIES`].
+pub(crate) async fn serve(
+    api: &ConsulApi,
+    backend: &StoreBackend,
+    request: &Request,
+) -> Result<Response, ApiError> {
     if request.method == Method::GET {
         return local_copy::serve(api, backend, &request.params).await;
     }
@@ -161,7 +136,7 @@ pub(crate) async fn serve(api: &ConsulApi, request: &Request) -> Result<Response
 }
 
 /// Adds those queries to the store whose IDs and names are free.
-async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &[PreparedQuery]) -> Result<(), Response> {
+async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &[PreparedQuery]) -> Result<(), ApiError> {
     change(api, backend, |draft| {
         for query in offered.iter().filter(|query| !query.id.is_empty() && !query.service.service.is_empty())
         {
@@ -176,7 +151,7 @@ async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &[PreparedQuery
 }
 
 /// Offers this agent's own queries to the store, and drops those that it has taken. `offered`: those that it has left.
-async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), Response> {
+async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), ApiError> {
     let queries = &api.lookups.queries;
     let own = queries.own();
     let mut pending =
@@ -189,7 +164,10 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
         }
         match offer(api, &batch).await {
             // The store is full, which a further attempt would not change.
-            Err(refusal) if refusal.status == StatusCode::PAYLOAD_TOO_LARGE => {}
+            Err(
+                ApiError::Response(Response { status: StatusCode::PAYLOAD_TOO_LARGE, .. })
+                | ApiError::Store(StoreError::TooLarge(_)),
+            ) => {}
             result => result?,
         }
         let (taken, left): (Vec<_>, Vec<_>) =
@@ -218,79 +196,69 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
     Ok(())
 }
 
-async fn offer(api: &ConsulApi, batch: &[PreparedQuery]) -> Result<(), Response> {
-    if let Some(backend) = api.serving_backend() {
-        return adopt(api, backend, batch).await;
-    }
+async fn offer(api: &ConsulApi, batch: &[PreparedQuery]) -> Result<(), ApiError> {
     let mut list = batch.to_vec();
     list.iter_mut().for_each(PreparedQuery::hide_token);
-    let body = response::written(&list).into();
-    ask_store::<()>(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
-    load(api).await.map(drop)
+    let request =
+        Request { body: response::written(&list).into(), ..Request::of_agent(Method::PUT, QUERIES.into()) };
+    if let Served::Forwarded(response) = api.store.run(&request, |backend| adopt(api, backend, batch)).await?
+    {
+        response.decode::<()>()?;
+        load(api).await?;
+    }
+    Ok(())
 }
 
 /// Keeps this agent's copy up to date, until aborted.
 pub(crate) async fn follow(api: Arc<ConsulApi>) {
+    let own_store = async {
+        loop {
+            let error = api.store.while_serving(|backend| follow_backend(&api, backend)).await;
+            pause_after(&api, error).await;
+        }
+    };
+    tokio::join!(own_store, follow_store_host(&api));
+}
+
+/// Loads the queries whenever another agent that hosts the store gossips a new version.
+async fn follow_store_host(api: &ConsulApi) {
     let (mut known, mut offered) = (None::<String>, HashSet::new());
-    let (mut properties, mut holder) = (api.catalog.node().changes(), api.control.store().changes());
-    loop {
-        let result = match place(&api) {
-            Place::Here(backend) => follow_backend(&api, backend, &mut offered).await,
-            Place::Elsewhere(version) if known.as_ref() != Some(&version) => {
-                // A store that never had a query need not be asked.
-                let loaded = if version == NO_VERSION && api.lookups.queries.with_shared(QuerySet::is_empty) {
-                    Ok(())
-                } else {
-                    load(&api).await.map(drop)
-                };
-                loaded.map(|()| known = Some(version))
+    let mut versions = api.store.host_property(PROPERTY);
+    while let Some(version) = versions.next().await {
+        let sync = async {
+            // A store that never had a query need not be asked.
+            let is_empty = version == NO_VERSION && api.lookups.queries.with_shared(QuerySet::is_empty);
+            if known.as_ref() != Some(&version) && !is_empty {
+                load(api).await?;
             }
-            place => {
-                let handed = match place {
-                    Place::Nowhere | Place::Unavailable => Ok(()),
-                    _ => hand_over(&api, &mut offered).await,
-                };
-                if handed.is_ok() {
-                    tokio::select! {
-                        Ok(()) = properties.changed() => {}
-                        Ok(()) = holder.changed() => {}
-                        else => return,
-                    }
-                }
-                handed
-            }
+            known = Some(version);
+            hand_over(api, &mut offered).await
         };
-        // After a change of leader, the next place is known at once.
-        if let Err(Response { body, status, .. }) = result
-            && (status != NOT_LEADER || api.serving_backend().is_some())
-        {
-            if let Body::Text(why) = body {
-                api.control
-                    .log()
-                    .debug("store", format_args!("Failed to sync prepared queries with the store: {why}"));
-            }
-            sleep(RETRY_PAUSE).await;
+        if let Err(error) = sync.await {
+            pause_after(api, error).await;
+            versions.repeat();
         }
     }
 }
 
+async fn pause_after(api: &ConsulApi, error: ApiError) {
+    api.control.log().debug("store", format_args!("Failed to sync prepared queries with the store: {error}"));
+    sleep(RETRY_PAUSE).await;
+}
+
 /// Loads the queries of this agent's store after each change. Returns only if the store fails.
-async fn follow_backend(
-    api: &ConsulApi,
-    backend: &StoreBackend,
-    offered: &mut HashSet<String>,
-) -> Result<(), Response> {
-    let (mut since, mut known) = (None, None);
+async fn follow_backend(api: &ConsulApi, backend: &StoreBackend) -> Result<Infallible, ApiError> {
+    let (mut since, mut known, mut offered) = (None, None, HashSet::new());
     loop {
         let read = backend.read(ReadTarget::Key(VERSION.into()), since, false).await?;
         let value = Some(read.entries.first().map(|entry| entry.value.clone()));
         if value != known {
             let version = load(api).await?;
-            if api.announces() {
+            if api.store.is_shared() {
                 let set = api.catalog.node().set_property(PROPERTY, version).await;
                 set.map_err(|error| Response::refused(error.to_string()))?;
             }
-            hand_over(api, offered).await?;
+            hand_over(api, &mut offered).await?;
             known = value;
         }
         since = Some(WaitOptions { index: read.index, end: Instant::now() + WATCH_TIME });

@@ -9,7 +9,7 @@ use tidings_core::{Member, Status, View};
 use super::finding::Finding;
 use crate::config::DEFAULT_DATACENTER;
 use crate::control::Control;
-use crate::store::StoreBackend;
+use crate::store::{ETCD_ADVICE, StoreBackend, announce};
 use crate::util::version;
 
 fn alive(view: &View) -> impl Iterator<Item = &str> {
@@ -44,14 +44,6 @@ pub(super) fn datacenter(control: &Control) -> Option<Finding> {
     Some(Finding::new("datacenter", sorted(defaulted), seen, advice))
 }
 
-/// What to do about an agent without a store, if other agents announce that they use etcd.
-pub(crate) fn etcd_advice(control: &Control) -> Option<&'static str> {
-    let (view, registry) = (control.node().view(), control.node().registry());
-    alive(&view).any(|name| registry.property(name, ETCD_PROPERTY).is_some()).then_some(
-        "This cluster keeps its store in etcd, and every agent needs its own connection. Copy the `store` setting from \
-         another agent, and restart")
-}
-
 /// The other agents that do not use this agent's etcd.
 pub(super) fn etcd(control: &Control) -> Option<Finding> {
     let backend = control.backend()?;
@@ -70,5 +62,6 @@ pub(super) fn etcd(control: &Control) -> Option<Finding> {
 pub(super) fn without_etcd(control: &Control, members: Vec<String>) -> Option<Finding> {
     let seen =
         "`store` is not set to etcd, so local clients cannot use the cluster's KV keys, sessions and locks.";
-    Some(Finding::new("store-not-configured", members, seen, format!("{}.", etcd_advice(control)?)))
+    announce::any_uses_etcd(control.node())
+        .then(|| Finding::new("store-not-configured", members, seen, format!("{ETCD_ADVICE}.")))
 }

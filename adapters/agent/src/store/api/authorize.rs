@@ -8,12 +8,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use tidings_core::store::{Entry, Operation, Session, SessionId};
 
+use super::call::Call;
 use crate::access::{Caller, Denied, Level, Resource};
-use crate::consul::api::ConsulApi;
-use crate::store::api::kv::read_store;
+use crate::store::ApiError;
 use crate::store::{ReadResult, ReadTarget};
 use crate::web::request::Request;
-use crate::web::response::Response;
 
 /// How much of the keys below a prefix a list shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,17 +74,18 @@ pub(super) fn operation(caller: &Caller, operation: &Operation) -> Result<bool, 
 ///
 /// # Errors
 /// The index would change, and the client may not write all keys; or it may write none.
-pub(super) async fn raise(api: &ConsulApi, caller: &Caller, above: u64) -> Result<(), Response> {
+pub(super) async fn raise(call: &Call<'_>, above: u64) -> Result<(), ApiError> {
+    let caller = call.caller;
     let is_harmless = !caller.may_all(Level::Write, Resource::Key, "")
         && caller.may_any(Level::Write, Resource::Key, "")
-        && api.store_backend()?.raise(0).await? >= above;
+        && call.backend.raise(0).await? >= above;
     if is_harmless { Ok(()) } else { Ok(caller.require_all(Level::Write, Resource::Key, "")?) }
 }
 
 /// The node on which a session is authorized. A lease has none, and counts as one of the node at which its client asks.
-pub(super) fn node_of<'a>(api: &'a ConsulApi, request: &'a Request, session: &'a Session) -> &'a str {
+pub(super) fn node_of<'a>(call: &'a Call<'_>, request: &'a Request, session: &'a Session) -> &'a str {
     match &*session.node {
-        "" => request.forwarded_by.as_deref().unwrap_or(api.name()),
+        "" => request.forwarded_by.as_deref().unwrap_or(call.agent.name()),
         node => node,
     }
 }
@@ -95,14 +95,14 @@ pub(super) fn node_of<'a>(api: &'a ConsulApi, request: &'a Request, session: &'a
 /// # Errors
 /// The client lacks the right, or the store is unavailable.
 pub(super) async fn change_session(
-    api: &ConsulApi,
+    call: &Call<'_>,
     request: &Request,
     id: SessionId,
-) -> Result<SessionId, Response> {
-    let caller = &request.caller;
+) -> Result<SessionId, ApiError> {
+    let caller = call.caller;
     if !caller.may_all(Level::Write, Resource::Session, "") {
-        let found = api.store_backend()?.read(ReadTarget::Session(id), None, false).await?;
-        let node = found.sessions.first().map(|session| node_of(api, request, session));
+        let found = call.backend.read(ReadTarget::Session(id), None, false).await?;
+        let node = found.sessions.first().map(|session| node_of(call, request, session));
         caller.require_by_id(Level::Write, Resource::Session, node, &id.to_string())?;
     }
     Ok(id)
@@ -117,13 +117,13 @@ pub(super) fn hides_all_sessions(caller: &Caller) -> bool {
 ///
 /// # Errors
 /// The parameters are invalid, or the store is unavailable.
-pub(super) async fn visible_locks(api: &ConsulApi, request: &Request) -> Result<ReadResult, Response> {
-    let caller = &request.caller;
+pub(super) async fn visible_locks(call: &Call<'_>, request: &Request) -> Result<ReadResult, ApiError> {
+    let caller = call.caller;
     let visible = if hides_all_sessions(caller) { Visible::Nothing } else { Visible::below(caller, b"") };
-    let mut found = read_store(api, &request.params, visible.target(ReadTarget::Locks)).await?;
+    let mut found = call.read(&request.params, visible.target(ReadTarget::Locks)).await?;
     visible.retain(caller, &mut found.entries);
     if !caller.may_all(Level::Read, Resource::Session, "") && caller.hide() && !found.entries.is_empty() {
-        let sessions = api.store_backend()?.read(ReadTarget::Sessions, None, false).await?.sessions;
+        let sessions = call.backend.read(ReadTarget::Sessions, None, false).await?.sessions;
         let readable = sessions.iter().filter(|it| caller.may(Level::Read, Resource::Session, &it.node));
         let readable: BTreeSet<SessionId> = readable.map(|it| it.id).collect();
         found.entries.retain(|entry| entry.session.is_some_and(|id| readable.contains(&id)));

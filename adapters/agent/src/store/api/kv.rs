@@ -12,10 +12,12 @@ use tidings_client::consul::KvEntry;
 use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, SessionId};
 
 use super::authorize::{self, Visible};
+use super::call::Call;
 use crate::access::{Caller, Level, Resource};
-use crate::consul::api::ConsulApi;
-pub(crate) use crate::store::forward::KEYS;
-use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
+use crate::store::ApiError;
+use crate::store::request::{KEYS, TRANSACTION};
+use crate::store::transaction::NO_UUID;
+use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, page_size};
 use crate::util::quote::Quoted;
 use crate::web::audit::mark_hidden;
 use crate::web::params::Params;
@@ -24,21 +26,13 @@ use crate::web::request::{Head, Request};
 use crate::web::response::{self, Body, Response};
 use crate::web::{EncodedJson, Limits};
 
-/// The error for a session ID that is not a UUID.
-pub(crate) const NO_UUID: &str = "failed session lookup: index error: UUID must be 36 characters";
-
-/// Redirects `/v1/kv` to `/v1/kv/`.
-pub(crate) async fn keys(_: &ConsulApi, request: &Request) -> Response {
-    moved(request, KEYS.into())
-}
-
-pub(crate) async fn kv(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+pub(super) async fn kv(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     let key = key_of(request)?;
     match request.method {
-        Method::GET => get(api, request, key).await,
-        Method::PUT => put(api, request, key).await,
-        Method::DELETE => delete(api, request, key).await,
-        _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
+        Method::GET => get(call, request, key).await,
+        Method::PUT => put(call, request, key).await,
+        Method::DELETE => delete(call, request, key).await,
+        _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE").into()),
     }
 }
 
@@ -91,7 +85,7 @@ fn is_escaped_well(path: &str) -> bool {
 
 /// Refuses a body that is too large for the store, before it is read.
 pub(crate) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Response> {
-    if !head.path.starts_with(KEYS) && head.path != "/v1/txn" {
+    if !head.path.starts_with(KEYS) && head.path != TRANSACTION {
         return None;
     }
     let length: u64 = head.headers.get(http::header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
@@ -135,49 +129,20 @@ impl Serialize for Listing<'_> {
     }
 }
 
-/// The status of [`StoreError::NotLeader`]. It never leaves the agent: the request is retried, or refused to the member
-/// that has forwarded it.
-pub(crate) const NOT_LEADER: StatusCode = StatusCode::MISDIRECTED_REQUEST;
-
-impl From<StoreError> for Response {
-    fn from(error: StoreError) -> Self {
-        match error {
-            StoreError::TooLarge(_) => Response::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
-            StoreError::Busy(_) => Response::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
-            StoreError::NotLeader => Response::error(NOT_LEADER, error.to_string()),
-            _ => Response::refused(error.to_string()),
-        }
-    }
-}
-
-/// Reads from the store, as a blocking query if the request has an index.
-pub(crate) async fn read_store(
-    api: &ConsulApi,
-    params: &Params,
-    what: ReadTarget,
-) -> Result<ReadResult, Response> {
-    // A stale read from etcd has no bound on its age, so it cannot honor `max_stale`.
-    let stale =
-        params.consistency().map_err(Response::bad)? == "stale" && params.non_empty("max_stale").is_none();
-    let waiting = params.waiting().map_err(Response::bad)?;
-    let since = waiting.as_ref().and_then(WaitOptions::of);
-    Ok(api.store_backend()?.read(what, since, stale).await?)
-}
-
 /// A JSON response with the index header.
 pub(crate) fn with_index(index: u64, list: &impl Serialize) -> Response {
     Response::indexed(index.max(1), Body::Written(EncodedJson::new(response::written(list))))
 }
 
-async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
-    let Request { params, caller, .. } = request;
+async fn get(call: &Call<'_>, request: &Request, key: Bytes) -> Result<Response, ApiError> {
+    let (params, caller) = (&request.params, call.caller);
     let (keys, recurse) = (params.has("keys"), params.has("recurse"));
     let (visible, what) = select(params, caller, &key)?;
     if let Some(cursor) = params.get("page").filter(|_| recurse && !keys) {
-        let answer = page(api, request, visible, key.clone(), cursor).await?;
+        let answer = page(call, request, visible, key.clone(), cursor).await?;
         return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
     }
-    let ReadResult { index, mut entries, .. } = read_store(api, params, visible.target(what)).await?;
+    let ReadResult { index, mut entries, .. } = call.read(params, visible.target(what)).await?;
     entries.retain(is_shown);
     visible.retain(caller, &mut entries);
     // As in Consul, the root always exists for `?keys`.
@@ -204,12 +169,12 @@ async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response,
 
 /// One page of the entries below a prefix, and the cursor of the next one.
 async fn page(
-    api: &ConsulApi,
+    call: &Call<'_>,
     request: &Request,
     visible: Visible,
     prefix: Bytes,
     cursor: &str,
-) -> Result<Response, Response> {
+) -> Result<Response, ApiError> {
     let invalid = |_| {
         Response::bad(
             "the page parameter must be either empty or the X-Tidings-Next-Page value from the previous \
@@ -219,15 +184,15 @@ async fn page(
     let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
     let is_full = |entries: &[Entry]| entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
     let target = |from| visible.target(ReadTarget::Page { prefix: prefix.clone(), from });
-    let ReadResult { index, entries: mut read, .. } = read_store(api, &request.params, target(from)).await?;
+    let ReadResult { index, entries: mut read, .. } = call.read(&request.params, target(from)).await?;
     let mut entries = Vec::new();
     // Hidden keys do not fill a page: the cursor would show the beginning of one.
     loop {
         let rest = read.last().filter(|_| is_full(&read)).map(|last| [&last.key[..], &[0]].concat());
-        visible.retain(&request.caller, &mut read);
+        visible.retain(call.caller, &mut read);
         entries.append(&mut read);
         let Some(from) = rest.filter(|_| !is_full(&entries)) else { break };
-        read = api.store_backend()?.read(target(from.into()), None, false).await?.entries;
+        read = call.backend.read(target(from.into()), None, false).await?.entries;
     }
     let (true, [.., last, next]) = (is_full(&entries), &entries[..]) else {
         return Ok(with_index(index, &Listing { entries: &entries, is_page: true }));
@@ -252,12 +217,12 @@ fn names<'a>(entries: &'a [Entry], prefix: usize, separator: &[u8]) -> Vec<Cow<'
     names.into_iter().map(String::from_utf8_lossy).collect()
 }
 
-async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
+async fn put(call: &Call<'_>, request: &Request, key: Bytes) -> Result<Response, ApiError> {
     let params = &request.params;
     if key.is_empty() {
-        return Err(Response::bad("Missing key name"));
+        return Err(Response::bad("Missing key name").into());
     }
-    request.caller.require(Level::Write, Resource::Key, &key)?;
+    call.caller.require(Level::Write, Resource::Key, &key)?;
     refuse_conflicts(params, &["cas", "acquire", "release"])?;
     let flags = number(params, "flags")?.unwrap_or(0);
     let condition = if let Some(index) = number(params, "cas")? {
@@ -273,26 +238,25 @@ async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response,
     } else {
         Condition::Always
     };
-    write(api, &request.caller, Operation::Put { key, value: request.body.clone().into(), flags, condition })
-        .await
+    write(call, Operation::Put { key, value: request.body.clone().into(), flags, condition }).await
 }
 
-async fn delete(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Response, Response> {
-    let Request { params, caller, .. } = request;
+async fn delete(call: &Call<'_>, request: &Request, key: Bytes) -> Result<Response, ApiError> {
+    let params = &request.params;
     refuse_conflicts(params, &["recurse", "cas"])?;
     if params.has("recurse") {
-        return write(api, caller, Operation::DeleteTree { prefix: key }).await;
+        return write(call, Operation::DeleteTree { prefix: key }).await;
     }
     if key.is_empty() {
-        return Err(Response::bad("Missing key name"));
+        return Err(Response::bad("Missing key name").into());
     }
-    write(api, caller, Operation::Delete { key, index: number(params, "cas")? }).await
+    write(call, Operation::Delete { key, index: number(params, "cas")? }).await
 }
 
 /// Writes, and reports whether the condition held.
-async fn write(api: &ConsulApi, caller: &Caller, operation: Operation) -> Result<Response, Response> {
-    authorize::operation(caller, &operation)?;
-    let failed = api.store_backend()?.transact(vec![operation]).await?.err().unwrap_or_default();
+async fn write(call: &Call<'_>, operation: Operation) -> Result<Response, ApiError> {
+    authorize::operation(call.caller, &operation)?;
+    let failed = call.backend.transact(vec![operation]).await?.err().unwrap_or_default();
     match failed.into_iter().next().map(|failed| failed.failure) {
         None => Ok(Response::json(true.into())),
         Some(
@@ -303,9 +267,9 @@ async fn write(api: &ConsulApi, caller: &Caller, operation: Operation) -> Result
             | Failure::LockDelay(_),
         ) => Ok(Response::json(false.into())),
         Some(failure @ Failure::TooLarge { .. }) => {
-            Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()))
+            Err(Response::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()).into())
         }
-        Some(failure) => Err(Response::refused(failure.to_string())),
+        Some(failure) => Err(Response::refused(failure.to_string()).into()),
     }
 }
 

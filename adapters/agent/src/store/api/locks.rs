@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 use tidings_core::store::{Entry, SessionId};
 
 use super::authorize;
+use super::call::Call;
+use super::kv;
 use crate::access::Resource;
-use crate::consul::api::ConsulApi;
-use crate::store::api::kv;
+use crate::store::ApiError;
 use crate::store::holders::{Holder, Since};
 use crate::web::audit::mark_hidden;
 use crate::web::request::Request;
@@ -42,10 +43,10 @@ impl LockInfo {
 }
 
 /// The keys that sessions hold, by session; those without any are not named. `?detailed` adds each lock's holder.
-pub(crate) async fn locks(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let found = authorize::visible_locks(api, request).await?;
+pub(super) async fn locks(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
+    let found = authorize::visible_locks(call, request).await?;
     let answer = if request.params.has("detailed") && !found.entries.is_empty() {
-        let mut holders = api.store_backend()?.holders().await?;
+        let mut holders = call.backend.holders().await?;
         let held = by_session(&found.entries, |session, entry| {
             LockInfo::new(entry, holders.remove(&(session, entry.key.clone())).unwrap_or_default())
         });
@@ -56,7 +57,7 @@ pub(crate) async fn locks(api: &ConsulApi, request: &Request) -> Result<Response
             &by_session(&found.entries, |_, entry| String::from_utf8_lossy(&entry.key)),
         )
     };
-    Ok(mark_hidden(&request.caller, &[Resource::Session, Resource::Key], b"", answer))
+    Ok(mark_hidden(call.caller, &[Resource::Session, Resource::Key], b"", answer))
 }
 
 fn by_session<'a, T>(

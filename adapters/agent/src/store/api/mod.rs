@@ -1,12 +1,65 @@
-//! Endpoints of the store: keys, sessions, transactions and backups.
+//! Authorizes and executes requests on this agent's backend.
 
-pub(crate) mod authorize;
+mod authorize;
+pub(crate) mod call;
 pub(crate) mod kv;
 pub(crate) mod locks;
 pub(crate) mod session;
-pub(crate) mod snapshot;
+mod snapshot;
 pub(crate) mod snapshot_slots;
-pub(crate) mod store_host;
-pub(crate) mod tenancy;
 pub(crate) mod txn;
-pub(crate) mod txn_catalog;
+
+use std::sync::Arc;
+
+use self::call::{Call, Context};
+use super::request::{StoreRequest, Subject};
+use super::{ApiError, StoreBackend, StoreError};
+use crate::access::{Caller, Need, Resource};
+use crate::util::task::boxed;
+use crate::web::audit;
+use crate::web::request::Request;
+use crate::web::response::Response;
+
+pub(super) async fn execute(
+    agent: &Context,
+    backend: &Arc<StoreBackend>,
+    request: &StoreRequest<'_>,
+) -> Result<Response, ApiError> {
+    let mut caller = agent.gate.identify(request.http.credentials);
+    let mut result = handle(&Call { agent, backend, caller: &caller, wait: request.wait }, request).await;
+    // The ACLs were reloaded while the query waited.
+    if request.wait.is_some() && result.is_ok() && caller.is_outdated() {
+        caller = agent.gate.identify(request.http.credentials);
+        result = handle(&Call { agent, backend, caller: &caller, wait: None }, request).await;
+    }
+    audited(agent.name(), &caller, &request.http, result)
+}
+
+async fn handle(call: &Call<'_>, request: &StoreRequest<'_>) -> Result<Response, ApiError> {
+    let http = &*request.http;
+    let (need, handler) = match &request.subject {
+        Subject::Keys => (Need::InHandler, boxed(kv::kv(call, http))),
+        Subject::Locks => (Need::Sees(&[Resource::Session, Resource::Key]), boxed(locks::locks(call, http))),
+        Subject::Sessions => (Need::InHandler, boxed(session::session(call, http))),
+        Subject::Transaction(parsed) => (Need::InHandler, boxed(txn::txn(call, http, parsed))),
+        Subject::Snapshot => (Need::Write(Resource::Acl), boxed(snapshot::snapshot(call, http))),
+        Subject::CatalogTransaction(_) | Subject::Other => {
+            return Ok(Response::bad("the store cannot execute this request"));
+        }
+    };
+    call.caller.check(need, "")?;
+    handler.await
+}
+
+/// Logs a handler's result and turns it into a response, unless the request is going to be executed again elsewhere.
+pub(crate) fn audited(
+    agent: &str,
+    caller: &Caller,
+    request: &Request,
+    result: Result<Response, ApiError>,
+) -> Result<Response, ApiError> {
+    match result {
+        Err(ApiError::Store(StoreError::NotLeader)) => result,
+        result => Ok(audit::finish(agent, caller, request, Need::InHandler, result.into())),
+    }
+}

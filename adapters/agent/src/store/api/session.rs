@@ -10,18 +10,22 @@ use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
 use super::authorize::{change_session, hides_all_sessions, node_of};
-use super::kv::{NO_UUID, read_store, with_index};
-use super::tenancy;
+use super::call::Call;
+use super::kv::with_index;
 use crate::access::{Level, Resource};
 use crate::catalog::SERF_HEALTH;
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::node_named;
 use crate::catalog::registration::RegistrationError;
-use crate::consul::api::ConsulApi;
+use crate::store::ApiError;
 use crate::store::ReadTarget;
+use crate::store::request::SESSIONS;
 use crate::store::session_invalidation::health;
+use crate::store::tenancy;
+use crate::store::transaction::NO_UUID;
 use crate::util::{duration, uuid};
 use crate::web::audit::mark_hidden;
+use crate::web::params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::Response;
@@ -36,46 +40,47 @@ const LOCK_DELAY: Duration = Duration::from_secs(15);
 /// Numbers below this are seconds, others nanoseconds.
 const SECONDS_BELOW: i64 = 1000;
 
-pub(crate) async fn session(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let (verb, argument) = request.argument.split_once('/').unwrap_or((&request.argument, ""));
+pub(super) async fn session(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
+    let path = params::argument(&request.path[SESSIONS.len()..]);
+    let (verb, argument) = path.split_once('/').unwrap_or((&path, ""));
     let (method, allow) = match verb {
         "create" | "destroy" | "renew" => (Method::PUT, "OPTIONS,PUT"),
         "info" | "node" | "list" => (Method::GET, "OPTIONS,GET"),
-        _ => return Err(Response::new(StatusCode::NOT_FOUND, crate::web::Body::Empty)),
+        _ => return Err(Response::new(StatusCode::NOT_FOUND, crate::web::Body::Empty).into()),
     };
     if request.method != method {
-        return Err(not_allowed(request, allow));
+        return Err(not_allowed(request, allow).into());
     }
     match verb {
-        "create" => create(api, request).await,
+        "create" => create(call, request).await,
         "destroy" => {
-            api.store_backend()?.destroy_session(change_session(api, request, id(argument)?).await?).await?;
+            call.backend.destroy_session(change_session(call, request, id(argument)?).await?).await?;
             Ok(Response::json(true.into()))
         }
-        "renew" => {
-            match api.store_backend()?.renew(change_session(api, request, id(argument)?).await?).await? {
-                Some(session) => {
-                    api.store_backend()?.record_agent(session.id, called_agent(api, request));
-                    Ok(Response::json(json!([session_json(&session)])))
-                }
-                None => {
-                    Err(Response::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found")))
-                }
+        "renew" => match call.backend.renew(change_session(call, request, id(argument)?).await?).await? {
+            Some(session) => {
+                call.backend.record_agent(session.id, called_agent(call, request));
+                Ok(Response::json(json!([session_json(&session)])))
             }
-        }
-        "info" => list(api, request, ReadTarget::Session(id(argument)?), |_| true).await,
-        "node" if argument.is_empty() => Err(Response::bad("Missing node name")),
+            None => {
+                Err(Response::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found"))
+                    .into())
+            }
+        },
+        "info" => list(call, request, ReadTarget::Session(id(argument)?), |_| true).await,
+        "node" if argument.is_empty() => Err(Response::bad("Missing node name").into()),
         "node" => {
-            let node = api.lookups.canonical_name(argument.into());
-            list(api, request, ReadTarget::Sessions, |session| *session.node == *node).await
+            let node = node_named(&call.agent.catalog.catalog(), argument)
+                .map_or(argument.into(), |it| it.name().clone());
+            list(call, request, ReadTarget::Sessions, |session| *session.node == *node).await
         }
-        _ => list(api, request, ReadTarget::Sessions, |_| true).await,
+        _ => list(call, request, ReadTarget::Sessions, |_| true).await,
     }
 }
 
 /// The agent to which the client sent its request.
-fn called_agent<'a>(api: &'a ConsulApi, request: &'a Request) -> &'a str {
-    request.forwarded_by.as_deref().unwrap_or(api.name())
+fn called_agent<'a>(call: &'a Call<'_>, request: &'a Request) -> &'a str {
+    request.forwarded_by.as_deref().unwrap_or(call.agent.name())
 }
 
 fn id(text: &str) -> Result<SessionId, Response> {
@@ -86,24 +91,24 @@ fn id(text: &str) -> Result<SessionId, Response> {
 }
 
 async fn list(
-    api: &ConsulApi,
+    call: &Call<'_>,
     request: &Request,
     what: ReadTarget,
     is_selected: impl Fn(&Session) -> bool,
-) -> Result<Response, Response> {
-    request.caller.on_list(Resource::Session);
+) -> Result<Response, ApiError> {
+    call.caller.on_list(Resource::Session);
     // A lease has no node. It is listed only for who may read all sessions, since its ID is enough to end it.
     let is_by_id = matches!(what, ReadTarget::Session(_));
     let sees = |it: &Session| {
-        request.caller.sees(Resource::Session, if is_by_id { node_of(api, request, it) } else { &it.node })
+        call.caller.sees(Resource::Session, if is_by_id { node_of(call, request, it) } else { &it.node })
     };
     // A client that may see no session gets only an index. No session has the nil ID.
-    let is_hidden = !is_by_id && hides_all_sessions(&request.caller);
+    let is_hidden = !is_by_id && hides_all_sessions(call.caller);
     let what = if is_hidden { ReadTarget::Session(SessionId::from_bytes([0; 16])) } else { what };
-    let found = read_store(api, &request.params, what).await?;
+    let found = call.read(&request.params, what).await?;
     let sessions: Vec<_> =
         found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(session_json).collect();
-    Ok(mark_hidden(&request.caller, &[Resource::Session], b"", with_index(found.index, &sessions)))
+    Ok(mark_hidden(call.caller, &[Resource::Session], b"", with_index(found.index, &sessions)))
 }
 
 /// A session as the API shows it.
@@ -125,38 +130,38 @@ fn session_json(it: &Session) -> consul::Session {
     }
 }
 
-async fn create(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+async fn create(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     let New { mut session, is_lease, warnings } = read(&request.body)?;
-    request.caller.require(Level::Write, Resource::Session, node_of(api, request, &session))?;
+    call.caller.require(Level::Write, Resource::Session, node_of(call, request, &session))?;
     if is_lease {
-        let (id, store) = (session.id, api.store_backend()?);
+        let (id, store) = (session.id, call.backend);
         store.create_session(session).await?;
-        store.record_agent(id, called_agent(api, request));
-        return Ok(Response::json(json!({ "ID": id.to_string() })).warned(api.control.log(), warnings));
+        store.record_agent(id, called_agent(call, request));
+        return Ok(Response::json(json!({ "ID": id.to_string() })).warned(&call.agent.log, warnings));
     }
     if session.node.is_empty() {
-        session.node = called_agent(api, request).to_owned();
+        session.node = called_agent(call, request).to_owned();
     }
-    api.catalog.synced().await;
+    call.agent.catalog.synced().await;
     // A registration that the client has just made at the forwarding agent arrives here a moment later.
     let deadline =
         Instant::now() + if request.forwarded_by.is_some() { PROPAGATION_DELAY } else { Duration::ZERO };
-    while let Err(refusal) = check(api, &mut session) {
+    while let Err(refusal) = check(call, &mut session) {
         if Instant::now() >= deadline {
-            return Err(refusal);
+            return Err(refusal.into());
         }
         tokio::time::sleep(PROPAGATION_DELAY / 10).await;
     }
     let (id, node) = (session.id.to_string(), session.node.clone());
-    api.store_backend()?.create_session(session).await?;
+    call.backend.create_session(session).await?;
     // A check may have failed since it was validated.
-    api.catalog.touch(&node);
-    Ok(Response::json(json!({ "ID": id })).warned(api.control.log(), warnings))
+    call.agent.catalog.touch(&node);
+    Ok(Response::json(json!({ "ID": id })).warned(&call.agent.log, warnings))
 }
 
 /// Validates a session's node and checks: all must exist, and none may be critical.
-fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Response> {
-    let catalog = api.catalog.catalog();
+fn check(call: &Call<'_>, session: &mut Session) -> Result<(), Response> {
+    let catalog = call.agent.catalog.catalog();
     let node = node_named(&catalog, &session.node);
     let node = node.ok_or_else(|| Response::refused("Missing node registration"))?;
     session.node = node.name().to_string();

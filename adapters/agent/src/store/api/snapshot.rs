@@ -6,9 +6,9 @@ use chrono::Utc;
 use http::{Method, StatusCode};
 use serde_json::json;
 
-use crate::consul::api::ConsulApi;
-use crate::consul::unsupported;
+use super::call::Call;
 use crate::log::Log;
+use crate::store::ApiError;
 use crate::store::backup::archive::{self, ArchiveError};
 use crate::store::backup::{RestoreReport, last, offload};
 use crate::store::{StoreBackend, StoreError};
@@ -17,38 +17,38 @@ use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::{Body, GZIP, Response};
 
-pub(crate) async fn snapshot(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+pub(super) async fn snapshot(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     match request.method {
-        Method::GET => save(api).await,
-        Method::PUT => restore(api, request).await,
-        _ => Err(not_allowed(request, "OPTIONS,GET,PUT")),
+        Method::GET => save(call).await,
+        Method::PUT => restore(call, request).await,
+        _ => Err(not_allowed(request, "OPTIONS,GET,PUT").into()),
     }
 }
 
-async fn save(api: &ConsulApi) -> Result<Response, Response> {
-    let store = api.store_backend()?;
-    let working = Arc::clone(&api.snapshots.working).lock_owned().await;
+async fn save(call: &Call<'_>) -> Result<Response, ApiError> {
+    let store = call.backend;
+    let working = Arc::clone(&call.agent.snapshots.working).lock_owned().await;
     let backup = store.backup().await?;
-    let (index, datacenter) = (backup.index, api.registry.datacenter.clone());
+    let (index, datacenter) = (backup.index, call.agent.datacenter.clone());
     let (file, _working) =
         offload(move || (archive::write(&backup, &datacenter, Utc::now()), working)).await?;
     let file = file?;
-    last::record(api.control.node(), api.control.log()).await;
+    last::record(call.agent.catalog.node(), &call.agent.log).await;
     Ok(Response::indexed(index, Body::Other(GZIP, file.into())))
 }
 
-async fn restore(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let store = api.store_backend.clone().ok_or_else(|| unsupported::store(api))?;
-    let file = api.snapshots.upload.body(request).await?;
+async fn restore(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
+    let store = Arc::clone(call.backend);
+    let file = call.agent.snapshots.upload.body(request).await?;
     let is_forced = matches!(request.params.get("force"), Some("" | "true" | "1"));
-    let (datacenter, log) = (api.registry.datacenter.clone(), api.control.log().clone());
-    let working = Arc::clone(&api.snapshots.working).lock_owned().await;
+    let (datacenter, log) = (call.agent.datacenter.clone(), call.agent.log.clone());
+    let working = Arc::clone(&call.agent.snapshots.working).lock_owned().await;
     // A separate task, because this one is cancelled when the client or the forwarding agent goes away.
     let task = task::spawn(async move {
         let _working = working;
         let result = restore_file(&store, file, is_forced, &datacenter, &log).await;
-        if let Err(Response { body: Body::Text(why), .. }) = &result {
-            log.error("store", format_args!("Failed to restore a backup: {}", why.trim_end()));
+        if let Err(error) = &result {
+            log.error("store", format_args!("Failed to restore a backup: {error}"));
         }
         result
     });
@@ -61,7 +61,7 @@ async fn restore_file(
     is_forced: bool,
     datacenter: &str,
     log: &Log,
-) -> Result<Response, Response> {
+) -> Result<Response, ApiError> {
     log.info("store", format_args!("Restoring a backup of {} bytes", file.len()));
     let (backup, origin) = offload(move || archive::read(&file)).await?.map_err(|error| {
         let is_large = matches!(error, ArchiveError::TooLarge(..));
@@ -76,7 +76,7 @@ async fn restore_file(
              Alternatively, reset the highest fencing token recorded by the systems that your locks protect, then \
              restore with -force (over HTTP: ?force)"
         );
-        return Err(Response::error(StatusCode::CONFLICT, message));
+        return Err(Response::error(StatusCode::CONFLICT, message).into());
     }
     let report = store.restore(backup).await?;
     let RestoreReport { written, deleted, locked } = report;

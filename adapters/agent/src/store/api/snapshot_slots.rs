@@ -6,7 +6,8 @@ use http::Method;
 use tokio::sync::{Mutex, Semaphore};
 
 use crate::store::backup::FILE_BYTES_MAX;
-use crate::store::forward::upload::{SNAPSHOT, UploadSlot, busy};
+use crate::store::forward::upload::{UploadSlot, busy};
+use crate::store::request::SNAPSHOT;
 use crate::web::request::{Head, LargeBody};
 use crate::web::response::Response;
 

@@ -3,6 +3,8 @@
 use tidings_core::config::Requests;
 use tokio::sync::Semaphore;
 
+use crate::store::request::Kind;
+
 /// Agents that can have a channel to the store host at the same time.
 pub(crate) const CHANNELS_MAX: u16 = 4096;
 /// Reads, writes and renewals that an agent has in flight, of each kind. Further ones wait.
@@ -21,24 +23,6 @@ pub(crate) fn watches_max(requests_max: u16) -> usize {
 /// How many watches a request counts as, so that long keys cannot multiply the memory that the limit allows.
 pub(crate) fn watch_weight(request: &[u8]) -> u32 {
     1 + (request.len() >> 10) as u32
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::store) enum Kind {
-    /// Retried if its response is lost.
-    Read,
-    /// A blocking query: a lost response also restarts the timeout.
-    WaitingRead,
-    /// Never sent again once the store host may have received it.
-    Write,
-    /// Renews a session, or is a message between replicas. It is as urgent as a write, and as safe to repeat as a read.
-    Renewal,
-}
-
-impl Kind {
-    pub(super) const fn is_read(self) -> bool {
-        matches!(self, Kind::Read | Kind::WaitingRead)
-    }
 }
 
 /// Each kind of request has its own permits, so that writes and renewals never queue behind readers.
@@ -72,7 +56,7 @@ impl Permits {
 
     pub(super) const fn of(&self, kind: Kind) -> &Semaphore {
         match kind {
-            Kind::WaitingRead => &self.waiting,
+            Kind::Watch => &self.waiting,
             Kind::Read => &self.reads,
             Kind::Write => &self.writes,
             Kind::Renewal => &self.renewals,

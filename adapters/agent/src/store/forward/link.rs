@@ -15,8 +15,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::frames::{Direction, Inbox, Message, Outbox, Priority};
-use super::limits::Kind;
 use super::message::{STORE_ID, write_request};
+use crate::store::request::Kind;
 use crate::store::tracker::{Location, StoreTracker};
 use crate::util::mutex::lock;
 use crate::util::task;

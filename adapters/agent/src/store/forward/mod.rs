@@ -6,10 +6,12 @@
 //! | `shared` | identical reads share one request |
 //! | `stale`, `last_known` | `?stale` reads while the store is unreachable |
 //! | `leader_search`, `replica_reads` | finding the leader of a replicated store, and `?stale` reads without one |
-//! | `send`, `limits` | retries, and the number of requests in flight |
+//! | `attempt` | which failures allow another attempt |
+//! | `send`, `limits` | sends a request once, and limits the requests in flight |
 //! | `link`, `frames` | the one channel that carries the requests |
 //! | `upload` | bodies that exceed a request |
 
+pub(super) mod attempt;
 pub(crate) mod frames;
 mod last_known;
 pub(crate) mod leader_search;
@@ -23,16 +25,16 @@ mod stale;
 pub(crate) mod upload;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
 use tidings_core::config::Requests;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, timeout_at};
 
+use self::attempt::{Failure, Progress};
 use self::last_known::LastKnown;
 use self::leader_search::LeaderSearch;
-use self::limits::{Kind, Permits};
+use self::limits::Permits;
 use self::link::Link;
 use self::message::is_reading;
 pub(crate) use self::message::{
@@ -40,54 +42,32 @@ pub(crate) use self::message::{
 };
 use self::send::Outgoing;
 use self::shared::{ReadHandle, SharedReads};
-pub(crate) use self::stale::is_stale_read;
 use super::announce::mode_of;
-use super::tracker::{Location, StoreState, StoreTracker};
+use super::request::{Kind, StoreRequest};
+use super::tracker::StoreTracker;
 use super::types::{StoreError, WaitOptions};
 use crate::access::{Credentials, Gate, Identity, Mode};
 use crate::catalog::LiveCatalog;
 use crate::log::{ConditionLog, Log};
-use crate::util::quote::Quoted;
-use crate::web::params::{BlockingQuery, Params};
+use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
-/// Time for the store's host to accept a request. It may be restarting.
-pub(crate) const ACCEPT_TIMEOUT: Duration = Duration::from_millis(6500);
-/// Time between attempts.
-const PAUSE: Duration = Duration::from_millis(200);
 /// The wait time of a shared blocking query: the maximum that a client may request.
 const WAIT: &str = "10m";
 
-/// The path prefix of all keys.
-pub(crate) const KEYS: &str = "/v1/kv/";
-/// The path prefix of session renewals.
-const RENEW: &str = "/v1/session/renew/";
-
-pub(crate) enum ForwardResult {
-    /// This agent hosts the store.
-    Here,
-    /// No agent hosts a store.
-    NoStore,
-    /// The other agent's response, or the error for the client.
-    Forwarded(Response),
-}
-
-/// Why another agent has not answered a request.
+/// Another agent that hosts or leads the store.
 #[derive(Clone, Debug)]
-enum ForwardError {
-    /// This agent has the store.
-    Here,
-    /// No agent has one.
-    NoStore,
-    Failed(StoreError),
+pub(super) struct StoreHost {
+    pub(super) name: String,
+    pub(super) store_id: String,
 }
 
-type Reply = Result<Bytes, ForwardError>;
+type Reply = Result<Bytes, Failure>;
 
 /// Clones share the limits.
 #[derive(Clone)]
-pub(crate) struct Forwarder(Arc<Inner>);
+pub(super) struct Forwarder(Arc<Inner>);
 
 struct Inner {
     catalog: LiveCatalog,
@@ -105,7 +85,7 @@ struct Inner {
 
 impl Forwarder {
     /// `bounds`: the store's share of the node's requests.
-    pub(crate) fn new(
+    pub(super) fn new(
         catalog: LiveCatalog,
         tracker: StoreTracker,
         bounds: &Requests,
@@ -128,186 +108,114 @@ impl Forwarder {
         }))
     }
 
-    /// Forwards a request if another agent hosts the store. `announces`: this agent hosts one.
-    pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
-        let since = wait_options(request);
-        let read = if is_stale_read(request) && self.0.tracker.location().replication.is_some() {
-            Box::pin(self.read_stale(request, since)).await
-        } else {
-            self.read_through_cache(announces, request, since).await
+    /// Sends a request to the store host once.
+    pub(super) async fn attempt(
+        &self,
+        host: &StoreHost,
+        request: &StoreRequest<'_>,
+        progress: &mut Progress,
+    ) -> Result<Response, Failure> {
+        let bytes = match stale::cache_key(request) {
+            // Boxed: it would enlarge the future of every request.
+            Some(key) => Box::pin(self.read_and_keep(host, request, &key, progress)).await?,
+            None => self.ask(host, request, request.wait, progress).await?,
         };
-        let reply = match read {
-            stale::Read::Fresh(reply) => reply,
-            stale::Read::Recalled(response) => return ForwardResult::Forwarded(response),
-        };
-        match reply {
-            Ok(bytes) => ForwardResult::Forwarded(read_answer(&bytes).unwrap_or_else(|error| {
-                let reason = format!("cannot decode the response from the store host: {error}");
-                StoreError::Unknown(reason).into()
-            })),
-            Err(ForwardError::Here) => ForwardResult::Here,
-            Err(ForwardError::NoStore) => ForwardResult::NoStore,
-            Err(ForwardError::Failed(StoreError::NoLeader)) => {
-                ForwardResult::Forwarded(self.unavailable().into())
-            }
-            Err(ForwardError::Failed(error)) => ForwardResult::Forwarded(error.into()),
-        }
+        // Releases up to 0.2.0 do not name themselves in a 403.
+        read_answer(&bytes).map(|response| response.refused_by(&host.name)).map_err(|error| {
+            Failure::Final(StoreError::Unknown(format!(
+                "cannot decode the response from the store host: {error}"
+            )))
+        })
     }
 
-    /// Finds the store host, and forwards a request. `since` replaces the parameters of a blocking query.
-    async fn ask(&self, announces: bool, request: &Request, since: Option<WaitOptions>) -> Reply {
-        let (holder, id) = self.holder(announces, Instant::now() + ACCEPT_TIMEOUT).await?;
-        let replaced: &[&str] = match blocking_query(request).and_then(|query| query.index()) {
+    /// Asks the replicas who leads, unless a search is running. The result goes to the tracker.
+    pub(super) fn search_leader(&self) {
+        self.0.search.start(self.0.catalog.node(), &self.0.tracker);
+    }
+
+    /// `wait` replaces the parameters of a blocking query.
+    async fn ask(
+        &self,
+        host: &StoreHost,
+        request: &StoreRequest<'_>,
+        wait: Option<WaitOptions>,
+        progress: &mut Progress,
+    ) -> Reply {
+        let http = &*request.http;
+        let replaced: &[&str] = match request.wait {
             Some(_) => &[STORE_ID, "pretty", "index", "wait"],
             None => &[STORE_ID, "pretty"],
         };
-        self.forward(&holder, request, &request.params.clone().without(replaced).with(STORE_ID, id), since)
-            .await
-    }
-
-    /// Explains why the store has not responded.
-    fn unavailable(&self) -> StoreError {
-        match self.0.tracker.state() {
-            StoreState::At { host } => {
-                StoreError::NotTaken(format!("the store host {} is not responding", Quoted(&host)))
+        let params = http.params.clone().without(replaced).with(STORE_ID, &host.store_id);
+        let outgoing = |params: &Params, credentials, kind, progress: &Progress| {
+            Outgoing::new(host, request, write_request_as(http, params, credentials), kind, progress)
+        };
+        let sent = self.credentials_for(&host.name, http)?;
+        let credentials = sent.unwrap_or_default();
+        if upload::has_parts(request) {
+            return Box::pin(self.send_in_parts(host, request, &params, credentials, progress)).await;
+        }
+        if !request.kind.is_read() {
+            return self.send(outgoing(&params, credentials, request.kind, progress), None).await;
+        }
+        let reply = match wait.filter(|wait| Instant::now() < wait.end) {
+            Some(WaitOptions { index, end }) => {
+                // Clients with one token share it, wherever they are.
+                let shared = Credentials { from: None, ..credentials };
+                let watch = outgoing(
+                    &params.clone().with("index", index).with("wait", WAIT),
+                    shared,
+                    Kind::Watch,
+                    progress,
+                );
+                let reply = self.watch(watch, end).await?;
+                progress.restart_deadline();
+                reply
             }
-            state => state.error().unwrap_or(StoreError::NoLeader),
+            None => Some(self.read(outgoing(&params, credentials, Kind::Read, progress)).await?),
+        };
+        // If the host has got ACLs in the meantime, it has taken the client for anonymous.
+        let current = if sent.is_some() { sent } else { self.credentials_for(&host.name, http)? };
+        match reply.filter(|_| current == sent) {
+            Some(bytes) => Ok(bytes),
+            None => self.read(outgoing(&params, current.unwrap_or_default(), Kind::Read, progress)).await,
         }
     }
 
-    /// For the agent that hosts a store.
+    /// The credentials to send. A host without ACLs gets none, because they keep clients from sharing reads.
     ///
     /// # Errors
-    /// Another agent hosts one, too, or the cluster has been using a different store.
-    pub(crate) async fn check_only_holder(&self) -> Result<(), StoreError> {
-        match self.holder(true, Instant::now()).await {
-            // A replica itself knows best whether it leads.
-            Err(ForwardError::Failed(error)) if self.0.tracker.location().replication.is_none() => Err(error),
-            _ => Ok(()),
-        }
-    }
-
-    /// The store host, if it is another agent, and the store's ID. Waits until `until` for a host that is away.
-    async fn holder(&self, announces: bool, until: Instant) -> Result<(String, String), ForwardError> {
-        let Inner { catalog, tracker, .. } = &*self.0;
-        let mut changes = tracker.changes();
-        let (holder, id) = loop {
-            let Location { state, id, .. } = tracker.location();
-            if let (Some(host), Some(id)) = (state.host(), id) {
-                break (host.to_owned(), id);
-            }
-            match state {
-                StoreState::Starting => {}
-                StoreState::Away(_) if Instant::now() < until => {}
-                StoreState::Leaderless(_) if Instant::now() < until => {
-                    self.0.search.start(catalog.node(), tracker)
-                }
-                StoreState::Here { .. } => return Err(ForwardError::Here),
-                StoreState::Private if announces => return Err(ForwardError::Here),
-                state => return Err(state.error().map_or(ForwardError::NoStore, ForwardError::Failed)),
-            }
-            let _ = timeout(PAUSE, changes.changed()).await;
-        };
-        if self.0.gate.mode() == Mode::Enforced && mode_of(catalog, &holder) != Mode::Enforced {
-            return Err(ForwardError::Failed(StoreError::Unprotected(format!(
-                "this agent enforces 'access', but the store host \"{holder}\" does not; deploy the same ACL \
+    /// Forwarding would bypass this agent's ACLs, or expose the client's token.
+    fn credentials_for(&self, host: &str, request: &Request) -> Result<Option<Credentials>, Failure> {
+        let Inner { catalog, gate, .. } = &*self.0;
+        let is_private =
+            || catalog.node().view().get(host).is_some_and(|member| gate.is_private(member.addr().ip()));
+        let reason = match mode_of(catalog, host) {
+            mode if gate.mode() == Mode::Enforced && mode != Mode::Enforced => format!(
+                "this agent enforces 'access', but the store host \"{host}\" does not; deploy the same ACL \
                  configuration to the store host"
-            ))));
-        }
-        Ok((holder, id))
-    }
-
-    /// Pauses before a request that `holder` has not served is sent again. A new leader ends the pause.
-    pub(crate) async fn pause_after(&self, holder: &str) {
-        let Inner { catalog, tracker, search, .. } = &*self.0;
-        if tracker.location().leader() == Some(holder) {
-            search.start(catalog.node(), tracker);
-        }
-        let has_moved = |it: &Option<Location>| {
-            it.as_ref().is_some_and(|it| it.replication.is_some() && it.leader() != Some(holder))
-        };
-        let _ = timeout(PAUSE, tracker.changes().wait_for(has_moved)).await;
-    }
-
-    /// Sends a request with its credentials only if the other agent authorizes, since they keep clients from sharing reads.
-    async fn forward(
-        &self,
-        holder: &str,
-        request: &Request,
-        params: &Params,
-        since: Option<WaitOptions>,
-    ) -> Reply {
-        let has_acls = || mode_of(&self.0.catalog, holder) != Mode::Off;
-        let had_acls = has_acls();
-        if had_acls {
-            self.check_privacy(holder, request)?;
-        }
-        let credentials = if had_acls { request.credentials } else { Credentials::default() };
-        if request.method != Method::GET {
-            return self.write(request, params, credentials).await;
-        }
-        let reply = self.read(request, params, credentials, since).await;
-        if had_acls || !has_acls() {
-            return reply;
-        }
-        // It has got rules while the query waited, and has taken the client for anonymous.
-        self.check_privacy(holder, request)?;
-        self.read_now(request, params, request.credentials).await
-    }
-
-    async fn write(&self, request: &Request, params: &Params, credentials: Credentials) -> Reply {
-        if upload::has_parts(request) {
-            return Box::pin(self.send_in_parts(request, params, credentials)).await;
-        }
-        let kind = if request.path.starts_with(RENEW) { Kind::Renewal } else { Kind::Write };
-        self.send(Outgoing::new(request, write_request_as(request, params, credentials), kind), None).await
-    }
-
-    fn check_privacy(&self, holder: &str, request: &Request) -> Result<(), ForwardError> {
-        let view = self.0.catalog.node().view();
-        let is_private = view.get(holder).is_some_and(|member| self.0.gate.is_private(member.addr().ip()));
-        if !is_private && matches!(request.credentials.identity, Identity::Proof(_)) {
-            return Err(ForwardError::Failed(StoreError::Unprotected(format!(
-                "cannot forward a token to the store host \"{holder}\" because this agent's gossip is not encrypted; \
+            ),
+            Mode::Off => return Ok(None),
+            _ if matches!(request.credentials.identity, Identity::Proof(_)) && !is_private() => format!(
+                "cannot forward a token to the store host \"{host}\" because this agent's gossip is not encrypted; \
                  set 'encrypt_key' and 'encrypt_verify_outgoing'"
-            ))));
-        }
-        Ok(())
+            ),
+            _ => return Ok(Some(request.credentials)),
+        };
+        Err(Failure::Final(StoreError::Unprotected(reason)))
     }
 
-    async fn read(
-        &self,
-        request: &Request,
-        params: &Params,
-        credentials: Credentials,
-        since: Option<WaitOptions>,
-    ) -> Reply {
-        let Some(WaitOptions { index, end }) = since else {
-            return self.read_now(request, params, credentials).await;
-        };
-        // Clients with one token share it, wherever they are.
-        let shared = Credentials { from: None, ..credentials };
-        let later =
-            write_request_as(request, &params.clone().with("index", index).with("wait", WAIT), shared);
-        let joined =
-            self.join_or_send(&self.0.waiting_reads, Outgoing::new(request, later, Kind::WaitingRead));
-        tokio::select! {
-            reply = result(&joined) => {
-                // A client that came later may have seen a newer state already.
-                if joined.is_first || !reply.as_ref().is_ok_and(is_reading) {
-                    return reply;
-                }
-            }
-            () = sleep_until(end) => {}
-        }
-        drop(joined);
-        self.read_now(request, params, credentials).await
+    /// Waits for a change until `end`. `None`: the caller must read the current state.
+    async fn watch(&self, request: Outgoing, end: Instant) -> Result<Option<Bytes>, Failure> {
+        let joined = self.join_or_send(&self.0.waiting_reads, request);
+        let reply = timeout_at(end, result(&joined)).await.ok().transpose()?;
+        // A client that came later may have seen a newer state already.
+        Ok(reply.filter(|bytes| joined.is_first || !is_reading(bytes)))
     }
 
     /// Reads without blocking. Identical reads share the request until it is sent.
-    async fn read_now(&self, request: &Request, params: &Params, credentials: Credentials) -> Reply {
-        let body = write_request_as(request, params, credentials);
-        result(&self.join_or_send(&self.0.reads, Outgoing::new(request, body, Kind::Read))).await
+    async fn read(&self, request: Outgoing) -> Reply {
+        result(&self.join_or_send(&self.0.reads, request)).await
     }
 
     fn join_or_send(&self, reads: &SharedReads<Reply>, request: Outgoing) -> ReadHandle<Reply> {
@@ -321,14 +229,5 @@ impl Forwarder {
 }
 
 async fn result(joined: &ReadHandle<Reply>) -> Reply {
-    joined.result().await.unwrap_or(Err(ForwardError::Failed(StoreError::NoLeader)))
-}
-
-/// What a request waits for, if it is a blocking query.
-pub(crate) fn wait_options(request: &Request) -> Option<WaitOptions> {
-    WaitOptions::of(&blocking_query(request)?)
-}
-
-fn blocking_query(request: &Request) -> Option<BlockingQuery> {
-    request.params.waiting().ok().flatten().filter(|_| request.method == Method::GET)
+    joined.result().await.unwrap_or(Err(Failure::Final(StoreError::NoLeader)))
 }

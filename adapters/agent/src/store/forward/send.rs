@@ -1,104 +1,68 @@
-//! Sends an encoded request to the store host, and retries it as long as that is safe.
+//! Sends an encoded request to the store host, on the channel or on a dedicated stream.
 
 use bytes::Bytes;
-use tidings_core::requests::RequestError;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use super::attempt::{Failure, Progress};
 use super::frames::CHUNK;
-use super::limits::{Kind, Permits, watch_weight};
+use super::limits::{Permits, watch_weight};
 use super::link::{replaced, request_error};
 use super::shared::JoinWindow;
-use super::upload::SNAPSHOT;
-use super::{ACCEPT_TIMEOUT, ForwardError, Forwarder, KEYS, PAUSE, Reply};
+use super::{Forwarder, Reply, StoreHost};
+use crate::store::request::{Kind, StoreRequest};
 use crate::store::types::StoreError;
-use crate::web::request::Request;
 
 #[derive(Clone, Debug)]
 pub(super) struct Outgoing {
+    host: StoreHost,
     pub(super) body: Bytes,
     kind: Kind,
     /// It uses a dedicated stream, even if the store host offers a channel.
     needs_stream: bool,
+    deadline: Instant,
 }
 
 impl Outgoing {
-    /// `body` is the encoded form of `request`.
-    pub(super) fn new(request: &Request, body: Bytes, kind: Kind) -> Outgoing {
-        let is_key_watch = request.path.starts_with(KEYS) && !request.params.has("page");
+    /// `body` is the encoded form of `request`, or of one step of it.
+    pub(super) fn new(
+        host: &StoreHost,
+        request: &StoreRequest<'_>,
+        body: Bytes,
+        kind: Kind,
+        progress: &Progress,
+    ) -> Outgoing {
         // A backup would occupy one of the channel's few reads for a long time, and a long read could not be canceled.
-        let needs_stream = request.path == SNAPSHOT
+        let needs_stream = request.is_snapshot()
             || kind.is_read() && body.len() > CHUNK
-            || kind == Kind::WaitingRead && !is_key_watch;
-        Outgoing { body, kind, needs_stream }
+            || kind == Kind::Watch && !request.reads_keys();
+        Outgoing { host: host.clone(), body, kind, needs_stream, deadline: progress.deadline() }
     }
 }
 
 impl Forwarder {
     /// Waits for a permit, closes the request to further clients, and sends it.
     pub(super) async fn send(&self, request: Outgoing, joinable: Option<JoinWindow<Reply>>) -> Reply {
-        let (kind, mut until) = (request.kind, Instant::now() + ACCEPT_TIMEOUT);
-        let _permit = self.permit(&self.0.permits, kind, watch_weight(&request.body), until).await?;
+        let Outgoing { host: StoreHost { name, store_id }, body, kind, needs_stream, deadline } = request;
+        let _permit = self.permit(&self.0.permits, kind, watch_weight(&body), deadline).await?;
         // Clients can join a blocking query for as long as it waits.
-        let (_joinable, mut until_sent) =
-            if kind == Kind::WaitingRead { (joinable, None) } else { (None, joinable) };
-        loop {
-            let (holder, id) = self.holder(false, until).await?;
-            let begun = Instant::now();
-            let error = match self.send_once(&holder, &id, &request, until, until_sent.take()).await? {
-                Ok(bytes) => return Ok(bytes),
-                Err(error) => error,
-            };
-            let is_repeatable = match error {
-                RequestError::NotReached { .. } | RequestError::Refused { .. } => true,
-                RequestError::AnswerLost { .. } => kind != Kind::Write,
-                _ => false,
-            };
-            let has_waited = match error {
-                RequestError::AnswerLost { .. } => true,
-                // The replica was the leader when the query arrived.
-                RequestError::Refused { .. } => begun.elapsed() > PAUSE,
-                _ => false,
-            };
-            if kind == Kind::WaitingRead && has_waited {
-                until = Instant::now() + ACCEPT_TIMEOUT;
-            }
-            if !is_repeatable || Instant::now() + PAUSE >= until {
-                return Err(ForwardError::Failed(reason(error, kind)));
-            }
-            self.pause_after(&holder).await;
+        let (_joinable, until_sent) = if kind == Kind::Watch { (joinable, None) } else { (None, joinable) };
+        let (started, left) = (Instant::now(), || deadline.saturating_duration_since(Instant::now()));
+        let failed = |error| Failure::of(&error, kind, started);
+        if !needs_stream
+            && let Some(channel) = self.0.link.connect(&name, &store_id, left()).await.map_err(failed)?
+        {
+            drop(until_sent);
+            return channel.call(kind, body).await.map_err(failed);
         }
-    }
-
-    /// The outer error is final. The inner one is that of this attempt.
-    async fn send_once(
-        &self,
-        holder: &str,
-        store_id: &str,
-        request: &Outgoing,
-        until: Instant,
-        joinable: Option<JoinWindow<Reply>>,
-    ) -> Result<Result<Bytes, RequestError>, ForwardError> {
-        let left = || until.saturating_duration_since(Instant::now());
-        if !request.needs_stream {
-            match self.0.link.connect(holder, store_id, left()).await {
-                Ok(Some(channel)) => {
-                    drop(joinable);
-                    return Ok(channel.call(request.kind, request.body.clone()).await);
-                }
-                Ok(None) => {}
-                Err(error) => return Ok(Err(error)),
-            }
-        }
-        let _permit = self.permit(&self.0.stream_permits, request.kind, 1, until).await?;
-        drop(joinable);
+        let _permit = self.permit(&self.0.stream_permits, kind, 1, deadline).await?;
+        drop(until_sent);
         let node = self.0.catalog.node();
         // Boxed: it would enlarge the future of every watch.
-        let answer =
-            Box::pin(async { node.ask_member(holder, request.body.clone(), left()).await?.whole().await });
+        let answer = Box::pin(async { node.ask_member(&name, body, left()).await?.whole().await });
         tokio::select! {
-            answer = answer => Ok(answer.map_err(|error| request_error(holder, error))),
-            error = replaced(&self.0.tracker, holder), if request.kind == Kind::WaitingRead => Ok(Err(error)),
+            answer = answer => answer.map_err(|error| failed(request_error(&name, error))),
+            error = replaced(&self.0.tracker, &name), if kind == Kind::Watch => Err(failed(error)),
         }
     }
 
@@ -109,10 +73,10 @@ impl Forwarder {
         kind: Kind,
         weight: u32,
         until: Instant,
-    ) -> Result<SemaphorePermit<'a>, ForwardError> {
-        if kind != Kind::WaitingRead {
+    ) -> Result<SemaphorePermit<'a>, Failure> {
+        if kind != Kind::Watch {
             let permit = timeout_at(until, permits.of(kind).acquire()).await.ok().and_then(Result::ok);
-            return permit.ok_or(ForwardError::Failed(StoreError::NoLeader));
+            return permit.ok_or(Failure::Retry(StoreError::NoLeader));
         }
         permits.of(kind).try_acquire_many(weight).map_err(|_| {
             let reason = format!(
@@ -121,17 +85,7 @@ impl Forwarder {
                 permits.waiting_max
             );
             self.0.conditions.on_refusal(&reason);
-            ForwardError::Failed(StoreError::Busy(reason))
+            Failure::Final(StoreError::Busy(reason))
         })
-    }
-}
-
-/// The client's error for a request without a response.
-fn reason(error: RequestError, kind: Kind) -> StoreError {
-    match error {
-        RequestError::NotReached { .. } => StoreError::NoLeader,
-        RequestError::AnswerLost { .. } if kind != Kind::Write => StoreError::NoLeader,
-        RequestError::AnswerLost { .. } => StoreError::Unknown(error.to_string()),
-        other => StoreError::NotTaken(other.to_string()),
     }
 }

@@ -4,19 +4,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, StatusCode};
+use http::StatusCode;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::attempt::{Failure, PAUSE, Progress};
 use super::last_known::Known;
-use super::limits::Kind;
 use super::message::{read_answer, write_request_as};
 use super::replica_reads::{self, FAILOVER_TIME, lasting_outage};
-use super::upload::SNAPSHOT;
-use super::{ForwardError, Forwarder, KEYS, PAUSE, Reply, STORE_ID};
-use crate::access::{Caller, Credentials, Level, Mode, Resource};
-use crate::store::announce::mode_of;
+use super::{Forwarder, Reply, STORE_ID, StoreHost};
+use crate::access::{Caller, Credentials, Level, Resource};
+use crate::store::request::{KEYS, Kind, StoreRequest};
 use crate::store::tracker::StoreState;
 use crate::store::types::{StoreError, WaitOptions};
 use crate::web::params::Params;
@@ -29,57 +28,43 @@ const GRACE: Duration = Duration::from_millis(50);
 const NEUTRAL: &[&str] =
     &["index", "wait", "stale", "max_stale", "consistent", "cached", "pretty", "dc", STORE_ID];
 
-pub(crate) fn is_stale_read(request: &Request) -> bool {
-    request.method == Method::GET && request.path != SNAPSHOT && request.params.consistency() == Ok("stale")
-}
-
-pub(super) enum Read {
-    /// The store host's response, or why there is none.
-    Fresh(Reply),
-    Recalled(Response),
-}
-
 /// The key under which the response to a request is kept; `None` unless it is a stale or blocking read of keys. The key
 /// includes the client's token, so a response is only recalled for a token that the store host has authorized.
-fn cache_key(request: &Request) -> Option<Bytes> {
-    let params = &request.params;
-    if request.method != Method::GET
-        || !request.path.starts_with(KEYS)
-        || params.has("page")
-        || params.has("hash")
-    {
-        return None;
-    }
-    let (consistency, waiting) = (params.consistency().ok()?, params.waiting().ok()?);
-    (consistency == "stale" || waiting.is_some()).then(|| {
+pub(super) fn cache_key(request: &StoreRequest<'_>) -> Option<Bytes> {
+    let (http, params) = (&request.http, &request.http.params);
+    let is_valid = || !params.has("hash") && params.consistency().is_ok() && params.waiting().is_ok();
+    ((request.is_stale || request.wait.is_some()) && request.reads_keys() && is_valid()).then(|| {
         let params = Params::parse(&params.clone().without(NEUTRAL).sorted());
-        write_request_as(request, &params, Credentials { from: None, ..request.credentials })
+        write_request_as(http, &params, Credentials { from: None, ..http.credentials })
     })
 }
 
+/// A read that does not block accepts any index at once.
+fn wait_of(request: &StoreRequest<'_>) -> WaitOptions {
+    request.wait.unwrap_or(WaitOptions { index: 0, end: Instant::now() })
+}
+
 impl Forwarder {
-    /// Returns the first response of the leader, the cache and another replica.
-    pub(super) async fn read_stale(&self, request: &Request, since: Option<WaitOptions>) -> Read {
-        let WaitOptions { index, end } = since.unwrap_or(WaitOptions { index: 0, end: Instant::now() });
-        let from_leader = async {
-            loop {
-                match self.read_through_cache(false, request, since).await {
-                    Read::Fresh(reply) if self.is_unreachable(&reply) && Instant::now() < end => {
-                        sleep(PAUSE).await
-                    }
-                    read => return read,
-                }
+    /// Answers a stale read from the cache or from another replica, which spares the client the retries of a request that
+    /// is bound to fail. Never returns while the store is reachable.
+    pub(in crate::store) async fn stale_response(&self, request: &StoreRequest<'_>) -> Response {
+        let WaitOptions { index, end } = wait_of(request);
+        let from_cache = async {
+            // As with the store, a blocking query waits for a later index, and never gets an earlier one.
+            let has_later = self.known_for(request).is_some_and(|known| known.index > index);
+            sleep_until(if has_later { Instant::now() } else { end }.max(Instant::now() + GRACE)).await;
+            while !self.is_lost() {
+                sleep(PAUSE).await;
             }
+            self.recall(request)
         };
         let from_replica = async {
             let _ = timeout_at(end, lasting_outage(&self.0.tracker)).await;
             // The cache responds first.
-            let is_cached =
-                cache_key(request).and_then(|key| self.known(&key)).is_some_and(|it| it.index >= index);
+            let is_cached = self.known_for(request).is_some();
             sleep_until(if is_cached { end.max(Instant::now()) } else { Instant::now() } + 2 * GRACE).await;
             loop {
-                let is_lost = self.is_away() || self.0.link.contact().is_lost;
-                match if is_lost { self.ask_replicas(request, index).await } else { None } {
+                match if self.is_lost() { self.ask_replicas(&request.http, index).await } else { None } {
                     Some((response, found)) if found > index || Instant::now() >= end => return response,
                     // Without a leader, nothing changes.
                     Some(_) => sleep_until(end).await,
@@ -89,130 +74,107 @@ impl Forwarder {
         };
         tokio::select! {
             biased;
-            read = from_leader => read,
-            response = from_replica => Read::Recalled(response),
+            Some(response) = from_cache => response,
+            response = from_replica => response,
         }
+    }
+
+    /// Whether a blocking query keeps waiting despite this error, because it can get a stale response at its end.
+    pub(in crate::store) fn outlasts(&self, request: &StoreRequest<'_>, error: &StoreError) -> bool {
+        let has_fallback = || match self.known_for(request) {
+            Some(known) => known.index == wait_of(request).index,
+            None => self.0.tracker.location().replication.is_some(),
+        };
+        request.is_stale && self.is_unreachable(error) && has_fallback()
+    }
+
+    /// The cached response to a stale read that has failed with this error.
+    pub(in crate::store) fn recall_after(
+        &self,
+        request: &StoreRequest<'_>,
+        error: &StoreError,
+    ) -> Option<Response> {
+        if request.is_stale && self.is_unreachable(error) { self.recall(request) } else { None }
     }
 
     async fn ask_replicas(&self, request: &Request, index: u64) -> Option<(Response, u64)> {
         let _permit = self.0.stream_permits.of(Kind::Read).acquire().await.ok()?;
-        let credentials_for = |replica: &str| match mode_of(&self.0.catalog, replica) {
-            mode if self.0.gate.mode() == Mode::Enforced && mode != Mode::Enforced => None,
-            Mode::Off => Some(Credentials::default()),
-            _ => self.check_privacy(replica, request).ok().map(|()| request.credentials),
-        };
-        replica_reads::ask(self.0.catalog.node(), self.0.tracker.location(), request, index, credentials_for)
-            .await
+        let credentials_for =
+            |replica: &str| Some(self.credentials_for(replica, request).ok()?.unwrap_or_default());
+        // Boxed: it would enlarge the future of every stale watch.
+        Box::pin(replica_reads::ask(
+            self.0.catalog.node(),
+            self.0.tracker.location(),
+            request,
+            index,
+            credentials_for,
+        ))
+        .await
     }
 
-    /// Forwards a request. `since` replaces the parameters of a blocking query.
-    pub(super) async fn read_through_cache(
+    /// Forwards a read that has a [`cache_key`], and keeps the response.
+    pub(super) async fn read_and_keep(
         &self,
-        announces: bool,
-        request: &Request,
-        since: Option<WaitOptions>,
-    ) -> Read {
-        match if announces { None } else { cache_key(request) } {
-            // Boxed: it would enlarge the future of every request.
-            Some(key) => Box::pin(self.read_or_recall(request, key, since)).await,
-            None => Read::Fresh(self.ask(announces, request, since).await),
-        }
-    }
-
-    /// Forwards a read that has a [`cache_key`]. A stale read falls back to the last known response.
-    async fn read_or_recall(&self, request: &Request, key: Bytes, since: Option<WaitOptions>) -> Read {
-        let WaitOptions { index, end } = since.unwrap_or(WaitOptions { index: 0, end: Instant::now() });
-        if !request.params.has("stale") {
-            return Read::Fresh(self.read_and_keep(request, &key, index, end).await);
-        }
-        // As with the store, a blocking query waits for a later index, and never gets an earlier one.
-        let due = || {
-            let known = self.known(&key).filter(|known| known.index >= index)?;
-            Some(if known.index > index { Instant::now() } else { end })
-        };
-        let from_store = async {
-            loop {
-                let reply = self.read_and_keep(request, &key, index, end).await;
-                match due().filter(|_| self.is_unreachable(&reply)) {
-                    None => return Read::Fresh(reply),
-                    Some(due) if due > Instant::now() => sleep(PAUSE).await,
-                    Some(_) => {
-                        return self.recall(request, &key, index).map_or(Read::Fresh(reply), Read::Recalled);
-                    }
-                }
-            }
-        };
-        // Spares the client the retries of a request that is bound to fail.
-        let from_cache = async {
-            sleep_until(due().unwrap_or(end).max(Instant::now() + GRACE)).await;
-            while !self.is_away() && !self.0.link.contact().is_lost {
-                sleep(PAUSE).await;
-            }
-            self.recall(request, &key, index)
-        };
-        tokio::select! {
-            biased;
-            read = from_store => read,
-            Some(response) = from_cache => Read::Recalled(response),
-        }
-    }
-
-    /// Forwards a read that blocks until `end` unless `index` is 0, and keeps the response.
-    async fn read_and_keep(&self, request: &Request, key: &Bytes, index: u64, end: Instant) -> Reply {
+        host: &StoreHost,
+        request: &StoreRequest<'_>,
+        key: &Bytes,
+        progress: &mut Progress,
+    ) -> Reply {
+        let index = wait_of(request).index;
         // A client may watch a value that it has not read through this cache.
         if index == 0 || self.known(key).is_none_or(|known| known.index < index) {
-            let (reply, current) = self.ask_and_keep(request, key, None).await;
-            if index == 0 || current.is_none_or(|current| current > index) {
-                return reply;
+            let sent = Instant::now();
+            let bytes = self.ask(host, request, None, progress).await?;
+            if self.keep(host, key, &bytes, sent).is_none_or(|current| index == 0 || current > index) {
+                return Ok(bytes);
             }
         }
-        let is_counted = self.0.last_known.start_watch(key, index);
+        let (is_counted, sent) = (self.0.last_known.start_watch(key, index), Instant::now());
         let mut watch = is_counted.then(|| Watch { forwarder: self, key, index, was_rejected: false });
-        let (reply, current) = self.ask_and_keep(request, key, Some(WaitOptions { index, end })).await;
-        if let Some(watch) = &mut watch {
-            watch.was_rejected = current.is_none() && !self.is_unreachable(&reply);
-        }
+        let reply = self.ask(host, request, request.wait, progress).await;
+        let was_rejected = match &reply {
+            Ok(bytes) => self.keep(host, key, bytes, sent).is_none(),
+            Err(failure) => !matches!(failure, Failure::Interrupted(_)),
+        };
+        watch.iter_mut().for_each(|watch| watch.was_rejected = was_rejected);
         reply
     }
 
-    /// Also returns the index of a successful read.
-    async fn ask_and_keep(
-        &self,
-        request: &Request,
-        key: &Bytes,
-        since: Option<WaitOptions>,
-    ) -> (Reply, Option<u64>) {
-        let (store_id, sent) = (self.0.tracker.location().id, Instant::now());
-        let reply = self.ask(false, request, since).await;
-        let Ok(bytes) = &reply else { return (reply, None) };
-        let Ok(response) = read_answer(bytes) else { return (reply, None) };
-        let index = response.number(INDEX);
-        match (response.status, index, store_id.or_else(|| self.0.tracker.location().id)) {
-            (StatusCode::OK | StatusCode::NOT_FOUND, Some(index), Some(store_id)) => {
-                self.0.last_known.put(
-                    &store_id,
-                    key,
-                    Known { response: bytes.clone(), index, confirmed: Instant::now() },
-                    sent,
-                );
-                return (reply, Some(index));
-            }
-            (StatusCode::FORBIDDEN, ..) => self.0.last_known.remove(key),
-            _ => {}
+    /// Caches the response to a successful read, and returns its index.
+    fn keep(&self, host: &StoreHost, key: &Bytes, bytes: &Bytes, sent: Instant) -> Option<u64> {
+        let response = read_answer(bytes).ok()?;
+        if response.status == StatusCode::FORBIDDEN {
+            self.0.last_known.remove(key);
         }
-        (reply, None)
+        let index = response
+            .number(INDEX)
+            .filter(|_| matches!(response.status, StatusCode::OK | StatusCode::NOT_FOUND))?;
+        let known = Known { response: bytes.clone(), index, confirmed: Instant::now() };
+        self.0.last_known.put(&host.store_id, key, known, sent);
+        Some(index)
     }
 
-    pub(super) fn is_unreachable(&self, reply: &Reply) -> bool {
-        matches!(reply, Err(ForwardError::Failed(error)) if *error == StoreError::NoLeader || self.is_away())
+    fn is_unreachable(&self, error: &StoreError) -> bool {
+        *error == StoreError::NoLeader
+            || matches!(self.0.tracker.state(), StoreState::Away(_) | StoreState::Leaderless(_))
     }
 
-    pub(super) fn is_away(&self) -> bool {
-        matches!(self.0.tracker.state(), StoreState::Away(_) | StoreState::Leaderless(_))
+    /// Whether an attempt is likely to fail.
+    fn is_lost(&self) -> bool {
+        match self.0.tracker.state() {
+            StoreState::Away(_) | StoreState::Leaderless(_) => true,
+            StoreState::At { .. } => self.0.link.contact().is_lost,
+            _ => false,
+        }
+    }
+
+    /// The last known response to a request, unless the client has seen a later one.
+    fn known_for(&self, request: &StoreRequest<'_>) -> Option<Known> {
+        self.known(&cache_key(request)?).filter(|known| known.index >= wait_of(request).index)
     }
 
     /// The last known response, unless the store was removed or there is doubt about which store is the right one.
-    pub(super) fn known(&self, key: &Bytes) -> Option<Known> {
+    fn known(&self, key: &Bytes) -> Option<Known> {
         let location = self.0.tracker.location();
         location.state.host().map(drop).or(location.replication.map(drop))?;
         let store_id = location.id.or_else(|| self.0.tracker.used_id())?;
@@ -220,8 +182,8 @@ impl Forwarder {
     }
 
     /// The last known response, if it is recent enough and this agent's rules allow the client to read all of it.
-    fn recall(&self, request: &Request, key: &Bytes, index: u64) -> Option<Response> {
-        let known = self.known(key).filter(|known| known.index >= index)?;
+    fn recall(&self, request: &StoreRequest<'_>) -> Option<Response> {
+        let (known, request) = (self.known_for(request)?, &*request.http);
         let age = known.confirmed.elapsed();
         let response = read_answer(&known.response).ok()?;
         let caller = self.0.gate.identify(request.credentials);

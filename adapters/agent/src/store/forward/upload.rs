@@ -9,10 +9,12 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::time::{Instant, sleep_until};
 
+use super::attempt::{Failure, Progress};
 use super::message::{read_answer, write_request_as};
-use super::{ForwardError, Forwarder, Kind, Outgoing, Reply};
+use super::{Forwarder, Outgoing, Reply, StoreHost};
 use crate::access::Credentials;
 use crate::store::backup::limits::FILE_BYTES_MAX;
+use crate::store::request::{Kind, StoreRequest};
 use crate::store::types::StoreError;
 use crate::util::mutex::lock;
 use crate::util::task;
@@ -21,47 +23,51 @@ use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
-/// The only path whose handler takes parts.
-pub(crate) const SNAPSHOT: &str = "/v1/snapshot";
 /// Bytes of a part. A request between members holds 1.5 MiB.
 const PART_BYTES: usize = 1 << 20;
 /// An upload is dropped after this time without a part.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Whether a request must be sent in parts.
-pub(super) fn has_parts(request: &Request) -> bool {
-    request.path == SNAPSHOT && request.body.len() > PART_BYTES
+pub(super) fn has_parts(request: &StoreRequest<'_>) -> bool {
+    request.is_snapshot() && !request.kind.is_read() && request.http.body.len() > PART_BYTES
 }
 
 impl Forwarder {
-    /// Returns the response to the last part, or to the first that is refused.
+    /// Sends the parts that earlier attempts have not. Returns the response to the last, or to the first that is refused.
     pub(super) async fn send_in_parts(
         &self,
-        request: &Request,
+        host: &StoreHost,
+        request: &StoreRequest<'_>,
         params: &Params,
         credentials: Credentials,
+        progress: &mut Progress,
     ) -> Reply {
-        let id =
-            uuid::random().map_err(|error| ForwardError::Failed(StoreError::NotTaken(error.to_string())))?;
-        let size = request.body.len();
+        let (id, mut offset) = match progress.upload.take() {
+            Some(upload) => upload,
+            None => (
+                uuid::random().map_err(|error| Failure::Final(StoreError::NotTaken(error.to_string())))?,
+                0,
+            ),
+        };
+        let (http, size) = (&request.http, request.http.body.len());
         let params = params.clone().without(&["upload", "offset", "size"]);
-        let params = params.with("upload", id).with("size", size);
+        let params = params.with("upload", &id).with("size", size);
         // A clone would copy the whole body.
-        let mut part = Request::of_agent(request.method.clone(), request.path.clone());
-        part.as_text = request.as_text;
-        let mut offset = 0;
+        let mut part = Request::of_agent(http.method.clone(), http.path.clone());
+        part.as_text = http.as_text;
         loop {
+            progress.upload = Some((id.clone(), offset));
             let end = size.min(offset + PART_BYTES);
-            part.body = request.body[offset..end].to_vec();
+            part.body = http.body[offset..end].to_vec();
             let message = write_request_as(&part, &params.clone().with("offset", offset), credentials);
-            if end == size {
-                return self.send(Outgoing::new(request, message, Kind::Write), None).await;
-            }
-            // It changes no key, and can be repeated like a read.
-            let reply = self.send(Outgoing::new(request, message, Kind::Read), None).await?;
-            if !read_answer(&reply).is_ok_and(|answer| answer.status == StatusCode::ACCEPTED) {
+            // Any part but the last changes no key, and can be repeated like a read.
+            let kind = if end == size { Kind::Write } else { Kind::Read };
+            let reply = self.send(Outgoing::new(host, request, message, kind, progress), None).await?;
+            if end == size || !read_answer(&reply).is_ok_and(|answer| answer.status == StatusCode::ACCEPTED) {
                 return Ok(reply);
             }
+            progress.restart_deadline();
             offset = end;
         }
     }

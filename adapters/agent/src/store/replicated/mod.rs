@@ -125,12 +125,12 @@ impl Replicated {
         self.replica.status()
     }
 
-    pub(crate) fn is_leading(&self) -> bool {
+    pub(super) fn is_leading(&self) -> bool {
         self.advert().leads.is_some()
     }
 
     /// Waits until this replica serves requests, and returns its term.
-    pub(crate) async fn leadership(&self) -> u64 {
+    pub(super) async fn leadership(&self) -> u64 {
         let mut adverts = self.host.advert.subscribe();
         // Cannot fail: `self` holds the sender.
         adverts.wait_for(|it| it.leads.is_some()).await.ok().and_then(|it| it.leads).unwrap_or(0)

@@ -7,18 +7,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::Method;
-use tidings_tokio::MemberChannel;
+use tidings_tokio::MemberReply;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::consul::api::ConsulApi;
-use crate::store::api::{kv, txn};
+use super::server::StoreServer;
+use crate::store::api::kv;
 use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::store::forward::limits::{IN_FLIGHT_MAX, watch_weight};
-use crate::store::forward::{read_request, wait_options, write_answer};
-use crate::store::serve::limits::{self, NOT_LEADING, WaitLimits};
-use crate::store::{ReadTarget, WaitOptions};
+use crate::store::forward::{read_request, write_answer};
+use crate::store::request::{StoreRequest, Subject};
+use crate::store::{ReadTarget, StoreError, WaitOptions};
 use crate::util::task;
 use crate::web::request::Request;
 
@@ -31,7 +30,7 @@ const QUEUED_MAX: usize = 4096;
 
 /// What the tasks of one channel share.
 struct Peer {
-    api: Arc<ConsulApi>,
+    store: Arc<StoreServer>,
     name: Arc<str>,
     /// Permits for reads of one key. They never wait for a large listing.
     keys: Arc<Semaphore>,
@@ -60,7 +59,6 @@ struct Running {
 
 struct Server {
     peer: Arc<Peer>,
-    limits: Arc<WaitLimits>,
     tasks: JoinSet<Done>,
     running: HashMap<u32, Running>,
     /// The number and size of the running requests that are not watches.
@@ -69,16 +67,15 @@ struct Server {
 }
 
 /// Serves a channel until it fails or is closed. That cancels its watches.
-pub(crate) async fn serve(
-    api: Arc<ConsulApi>,
-    limits: Arc<WaitLimits>,
-    name: Arc<str>,
-    mut channel: MemberChannel,
-) {
+pub(crate) async fn serve(store: &Arc<StoreServer>, name: Arc<str>, opening: &Request, reply: MemberReply) {
+    let _permit = match store.check_store(opening).and_then(|()| store.limits.channel_permit()) {
+        Ok(permit) => permit,
+        Err(refusal) => return reply.refuse(refusal.to_string()),
+    };
+    let mut channel = reply.upgrade();
     let [keys, lists, transactions] = [RESPONSES_MAX; 3].map(|max| Arc::new(Semaphore::new(max)));
     let mut server = Server {
-        peer: Arc::new(Peer { api, name, keys, lists, transactions }),
-        limits,
+        peer: Arc::new(Peer { store: Arc::clone(store), name, keys, lists, transactions }),
         tasks: JoinSet::new(),
         running: HashMap::new(),
         load: (0, 0),
@@ -95,7 +92,7 @@ pub(crate) async fn serve(
                     match inbox.next(&mut part) {
                         Ok(Some(message)) => server.on_message(message),
                         Ok(None) => break,
-                        Err(error) => return server.limits.on_malformed(&server.peer.name, error),
+                        Err(error) => return store.limits.on_malformed(&server.peer.name, error),
                     }
                 }
             }
@@ -140,17 +137,15 @@ impl Server {
             return Err(refuse("the request's ID is in use".to_owned()));
         }
         let request = read_request(&body, &peer.name);
-        let mut request = request.map_err(|error| refuse(format!("cannot decode the request: {error}")))?;
-        limits::admit(&peer.api, &mut request).map_err(|reason| refuse(reason.to_owned()))?;
-        let since = wait_options(&request);
-        let caller = since.map(|_| peer.api.control.gate().identify(request.credentials));
-        let watch = caller.and_then(|caller| kv::watch_target(&request, &caller)).zip(since);
-        if since.is_some() {
-            request.params = std::mem::take(&mut request.params).without(&["index", "wait"]);
-        }
+        let request = request.map_err(|error| refuse(format!("cannot decode the request: {error}")))?;
+        let mut request = peer.store.admit(request).map_err(|refusal| refuse(refusal.to_string()))?;
+        let watch = request.wait.take().and_then(|since| {
+            let caller = peer.store.service.agent.gate.identify(request.http.credentials);
+            Some((kv::watch_target(&request.http, &caller)?, since))
+        });
         let running = match watch {
             Some((target, since)) => {
-                let permit = self.limits.watch_permit(watch_weight(&body));
+                let permit = peer.store.limits.watch_permit(watch_weight(&body));
                 let permit = permit.map_err(|error| Message::Body(id, write_answer(error.into())))?;
                 Running {
                     task: self.tasks.spawn(task::boxed(peer.watch(id, request, target, since, permit))),
@@ -188,37 +183,49 @@ impl Peer {
     async fn watch(
         self: Arc<Self>,
         id: u32,
-        request: Request,
+        request: StoreRequest<'static>,
         target: ReadTarget,
         since: WaitOptions,
         permit: OwnedSemaphorePermit,
     ) -> Done {
-        if let Some(store) = &self.api.store_backend {
+        if let Some(store) = &self.store.service.backend {
             store.wait(&target, since).await;
         }
         // A stale read would succeed, although nothing has changed.
-        if self.api.serving_backend().is_none() {
-            let message = Message::Refused(id, NOT_LEADING.to_owned());
+        if !self.store.service.is_serving() {
+            let message = Message::Refused(id, StoreError::NotLeader.to_string());
             return Done { id, message, priority: Priority::Normal, permits: [None, Some(permit)] };
         }
         self.execute(id, request, Some(permit)).await
     }
 
-    async fn execute(&self, id: u32, request: Request, watch: Option<OwnedSemaphorePermit>) -> Done {
-        let params = &request.params;
-        let is_one_key = request.path.starts_with(kv::KEYS) && !params.has("recurse") && !params.has("keys");
-        let (permits, priority) = match request.method {
-            Method::GET => (Some(if is_one_key { &self.keys } else { &self.lists }), Priority::Normal),
-            _ => (txn::returns_values(&request).then_some(&self.transactions), Priority::Urgent),
+    async fn execute(
+        &self,
+        id: u32,
+        request: StoreRequest<'static>,
+        watch: Option<OwnedSemaphorePermit>,
+    ) -> Done {
+        let params = &request.http.params;
+        let permits = match &request.subject {
+            Subject::Keys if request.kind.is_read() && !params.has("recurse") && !params.has("keys") => {
+                Some(&self.keys)
+            }
+            _ if request.kind.is_read() => Some(&self.lists),
+            Subject::Transaction(parsed) if matches!(&**parsed, Ok(it) if it.returns_values()) => {
+                Some(&self.transactions)
+            }
+            Subject::CatalogTransaction(_) => Some(&self.transactions),
+            _ => None,
         };
+        let priority = if request.kind.is_read() { Priority::Normal } else { Priority::Urgent };
         let permit = match permits {
             Some(permits) => Arc::clone(permits).acquire_owned().await.ok(),
             None => None,
         };
         // Boxed: a watch needs this large future only for a moment.
-        let message = match Box::pin(limits::execute(&self.api, request)).await {
+        let message = match Box::pin(self.store.execute(request)).await {
             Ok(response) => Message::Body(id, write_answer(response)),
-            Err(reason) => Message::Refused(id, reason.to_owned()),
+            Err(refusal) => Message::Refused(id, refusal.to_string()),
         };
         Done { id, message, priority, permits: [permit, watch] }
     }

@@ -156,6 +156,14 @@ impl StoreTracker {
         let _ = self.changes().wait_for(Option::is_some).await;
     }
 
+    /// Waits until the state is no longer [`StoreState::Starting`].
+    pub(super) async fn started(&self) {
+        let _ = self
+            .changes()
+            .wait_for(|it| it.as_ref().is_some_and(|it| it.state != StoreState::Starting))
+            .await;
+    }
+
     /// Notifies of changes of the state, except for those of `write_error`.
     pub(crate) fn changes(&self) -> watch::Receiver<Option<Location>> {
         self.0.location.subscribe()
