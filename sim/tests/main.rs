@@ -15,7 +15,6 @@ mod invariants;
 mod liveness;
 mod properties;
 mod protocol;
-mod replicas;
 mod report;
 mod shrink;
 mod store;

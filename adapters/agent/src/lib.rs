@@ -107,6 +107,9 @@ mod persist;
 mod released;
 #[doc(hidden)]
 pub mod rpc;
+#[cfg(test)]
+#[path = "../tests/simulation/mod.rs"]
+mod simulation;
 pub mod start;
 #[doc(hidden)]
 pub mod store;

@@ -27,7 +27,7 @@ pub(crate) async fn serve_all<F>(
 {
     let mut under_way = JoinSet::new();
     loop {
-        tokio::select! {
+        task::select! {
             request = requests.recv() => match request {
                 Some(request) => drop(under_way.spawn(task::boxed(serve(request)))),
                 None => return,
@@ -97,7 +97,7 @@ impl Peers {
             Ok(permit) => permit,
             Err(reason) => return reply.refuse(reason),
         };
-        tokio::select! {
+        task::select! {
             Some(fetched) = self.federation.serve(fetch) => reply.answer(fetched.encode()),
             () = reply.withdrawn() => {}
         }

@@ -310,10 +310,10 @@ impl Leader {
             crate::ProposalFate::Rejected => return Some(receiver),
             crate::ProposalFate::Late(delay) => {
                 let raft = member.raft.clone();
-                tokio::spawn(async move {
+                crate::runtime::spawn(Box::pin(async move {
                     sleep(delay).await;
                     raft.client_write(proposal).await
-                });
+                }));
                 return Some(receiver);
             }
         }

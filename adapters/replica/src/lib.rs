@@ -48,9 +48,6 @@ mod status;
 mod tests;
 mod types;
 
-#[cfg(feature = "testing")]
-#[doc(hidden)]
-pub use self::host::{Bug, ProposalFate};
 #[doc(hidden)]
 pub use self::{
     files::{Unusable, check_files},
@@ -62,4 +59,10 @@ pub use self::{
     server::Rejected,
     snapshot::is_replica_file,
     status::{Advert, Cluster, MemberState, Peer, Quorum, Role, Status, StoreName},
+};
+#[cfg(feature = "testing")]
+#[doc(hidden)]
+pub use self::{
+    host::{Bug, ProposalFate},
+    runtime::WRAP_TASK,
 };

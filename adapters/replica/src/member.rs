@@ -19,6 +19,7 @@ use crate::membership;
 use crate::message::{ENTRIES_MAX, Request};
 use crate::network::Network;
 use crate::replica::Shared;
+use crate::runtime;
 use crate::status::{Role, Status};
 use crate::types::{LogId, Types, term_of};
 
@@ -92,7 +93,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     let (host, identity) = (&shared.host, snapshot.identity.clone());
     let machine = Machine::new(Arc::clone(host), snapshot, snapshot_len);
     let (log, writer) = LogStore::new(Arc::clone(host), identity.replica, journal);
-    let mut writer = tokio::spawn(writer.run());
+    let mut writer = runtime::spawn(Box::pin(writer.run()));
     let stop_writer = writer.abort_handle();
     let _stop_writer = OnDrop(|| stop_writer.abort());
     let network = Network { host: Arc::clone(host), identity, reverted: Arc::default() };

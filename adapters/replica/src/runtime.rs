@@ -22,6 +22,25 @@ thread_local! {
     static RNG: RefCell<SmallRng> = RefCell::new(SmallRng::seed_from_u64(0));
 }
 
+#[cfg(feature = "testing")]
+type AnyTask = BoxFuture<'static, Box<dyn std::any::Any + Send>>;
+
+#[cfg(feature = "testing")]
+thread_local! {
+    /// Every task on this thread passes through this function, so that a simulation can schedule it.
+    pub static WRAP_TASK: std::cell::Cell<fn(AnyTask) -> AnyTask> = const { std::cell::Cell::new(|task| task) };
+}
+
+/// Takes a boxed future, because tokio compiles several thousand lines of code for each type that it spawns.
+pub(crate) fn spawn<T: Send + 'static>(task: BoxFuture<'static, T>) -> task::JoinHandle<T> {
+    #[cfg(feature = "testing")]
+    let task = {
+        let wrapped = WRAP_TASK.get()(Box::pin(async { Box::new(task.await) as _ }));
+        async { *wrapped.await.downcast().expect("the wrapper returns the task's output") }
+    };
+    tokio::spawn(task)
+}
+
 /// Seeds the election timeouts of the replicas on this thread.
 pub(crate) fn seed(seed: u64) {
     RNG.set(SmallRng::seed_from_u64(seed));
@@ -48,8 +67,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        // Tokio compiles several thousand lines of code for each type that it spawns.
-        tokio::spawn(Box::pin(future) as BoxFuture<'static, T::Output>)
+        spawn(Box::pin(future))
     }
 
     fn sleep(duration: Duration) -> time::Sleep {

@@ -9,6 +9,7 @@ use chrono::{DateTime, Utc};
 use super::rights::{Rights, merge};
 use super::rules::{Fault, Level, Resource, Rule};
 use super::secret::{Hash, Identity};
+use crate::util::env;
 
 pub(crate) const ANONYMOUS: &str = "anonymous";
 const CERTIFICATE: &str = "certificate";
@@ -52,7 +53,7 @@ pub(crate) struct Token {
 
 impl Token {
     pub(crate) fn has_expired(&self) -> bool {
-        self.spec.expires.is_some_and(|expires| expires <= Utc::now())
+        self.spec.expires.is_some_and(|expires| expires <= env::now())
     }
 }
 
@@ -166,7 +167,7 @@ impl Tokens {
                 "hash",
                 "this token applies to clients that send no secret, so it cannot have a 'hash'".to_owned(),
             )
-        } else if spec.expires.is_some_and(|expires| expires > Utc::now() + LIFETIME_MAX) {
+        } else if spec.expires.is_some_and(|expires| expires > env::now() + LIFETIME_MAX) {
             (
                 "expires",
                 "'expires' is more than 10 years in the future; omit it for a token that never expires"

@@ -64,7 +64,7 @@ async fn run_all(
     // A dropped reply counts as a failure, which the check that replaces a forbidden one would inherit.
     let mut withheld = std::collections::BTreeMap::new();
     loop {
-        tokio::select! {
+        task::select! {
             request = requests.recv() => match request {
                 Some(CheckRequest { spec, reply, .. }) if forbidden.iter().any(|it| Arc::ptr_eq(it, &spec)) => {
                     withheld.insert(spec.id.clone(), reply);

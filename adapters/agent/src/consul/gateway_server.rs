@@ -16,6 +16,7 @@ use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::peers::Peers;
 use crate::store::forward::{read_request, write_answer};
+use crate::util::task;
 use crate::util::unix_time;
 use crate::web::params;
 use crate::web::request::Request;
@@ -37,7 +38,7 @@ pub(super) async fn answer(api: Arc<ConsulApi>, peers: Arc<Peers>, request: Memb
         Err(error) => return reply.refuse(format!("cannot decode the request: {error}")),
     };
     let datacenter = api.registry.datacenter.as_str().into();
-    tokio::select! {
+    task::select! {
         outcome = outcome(&api, &from, fetch) => reply.answer(Fetched { datacenter, outcome }.encode()),
         () = reply.withdrawn() => {}
     }

@@ -33,6 +33,7 @@ use crate::store::api::snapshot_slots::Snapshots;
 use crate::store::serve::server::StoreServer;
 use crate::store::service::StoreService;
 use crate::tls::{CertificateError, Certificates};
+use crate::util::env;
 use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
 use crate::util::socket::Listener;
@@ -62,6 +63,7 @@ impl Bound {
         certificates: Option<Arc<Certificates>>,
         socket_mode: u32,
     ) -> Result<Bound, ListenError> {
+        env::simulated!(_ => Ok(Bound::default()));
         let http = match config.rules.socket() {
             Some(path) => Some(listen::unix(path, socket_mode)?),
             None => config.http_addr().map(bind_tcp).transpose()?,
@@ -268,6 +270,8 @@ impl Server {
             process: process.clone(),
             operator,
         });
+        #[cfg(test)]
+        crate::simulation::serve_clients(Arc::clone(&api));
         tasks.extend(members.serve(&api));
         tasks.push(task::spawn(replication::follow(Arc::clone(&api))));
         match (http, https, certificates.clone()) {

@@ -15,6 +15,7 @@ use crate::control::Control;
 use crate::event_hub::Hub;
 use crate::handlers::{Handlers, Job};
 use crate::log::{Log, Renderer};
+use crate::util::task;
 
 /// How long the node's first event is awaited.
 const FIRST_EVENT: Duration = Duration::from_millis(200);
@@ -77,7 +78,7 @@ impl Dispatcher {
     pub(super) async fn run(mut self, mut events: Events) {
         loop {
             let due = self.members.poll_timeout();
-            let notice = tokio::select! {
+            let notice = task::select! {
                 notice = events.next() => notice,
                 () = sleep_until(self.start, due) => {
                     self.flush_due();

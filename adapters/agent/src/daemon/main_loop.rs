@@ -21,6 +21,7 @@ use crate::config::{
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
 use crate::operations::examine::local::Unapplied;
+use crate::util::env;
 use crate::util::mutex::lock;
 use crate::util::task;
 
@@ -90,7 +91,7 @@ impl MainLoop<'_> {
         tokio::pin!(retried, telemetry, discovery);
         let mut reloads = agent.reloads.lock().await;
         loop {
-            let signal = tokio::select! {
+            let signal = task::select! {
                 signal = signals.next() => signal,
                 () = agent.process.left() => return Exit { status: 0, left: true },
                 Some(reply) = reloads.recv() => {
@@ -152,7 +153,7 @@ impl MainLoop<'_> {
         };
         // A longer propagation delay extends the time-out.
         let timeout = LEAVE_TIME + self.config.core.leave.propagate_delay.saturating_sub(LEAVE_DELAY);
-        tokio::select! {
+        task::select! {
             () = leave => {}
             () = another_signal(signals) => return Exit { status: 1, left: false },
             () = tokio::time::sleep(timeout) => return Exit { status: 1, left: false },
@@ -329,7 +330,7 @@ async fn read_again(
     flags: Flags,
     console: Console,
 ) -> Result<(ReloadableConfig, AccessConfig, Settings), ReloadError> {
-    let read = tokio::task::spawn_blocking(move || {
+    let read = env::spawn_blocking(move || {
         let settings = flags.read()?;
         settings.warn_of_files(&mut |notice| console.warning(notice));
         let live = ReloadableConfig::new(&settings)?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Agent;
 use crate::counters;
 use crate::counters::table::{Kind, debug_assert_described};
+use crate::util::env;
 use crate::util::hostname::hostname;
 
 /// Maximum characters of a script in a metric name.
@@ -50,7 +51,7 @@ impl Agent {
     /// Renders all metrics, one per line.
     pub(super) async fn metrics(&self) -> String {
         let Sample { host, gauges, counters, times } = self.sample().await;
-        let now = chrono::Utc::now().format("%Y-%m-%d %H:%M:%S +0000 UTC");
+        let now = env::now().format("%Y-%m-%d %H:%M:%S +0000 UTC");
         let mut text = String::new();
         for (name, value) in gauges {
             writeln!(text, "[{now}][G] 'serf-agent.{host}.{name}': {value}.000").expect("strings take all");

@@ -23,7 +23,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_tokio::{Error, Events, Handle, Options, spawn_with_events};
+use tidings_tokio::{Error, Events, Handle, Options};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -46,6 +46,7 @@ use crate::operations::examine::store::RecentFinding;
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
+use crate::util::env;
 use crate::util::listen::{self, RpcListener};
 use crate::util::task;
 use crate::{consul, dns};
@@ -93,7 +94,7 @@ impl Agent {
         options.interface = interface;
         options.custom_lookup = Some(Arc::new(SeedLookup::new(config, &log)));
         let (parts, members) = BoundParts::build(config, &mut core, &mut options, &log)?;
-        let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
+        let (node, events) = env::spawn_node(core, options).map_err(StartError::Node)?;
         match Agent::serve(config, log, parts, members, node.clone(), events, is_embedded).await {
             Ok(agent) => Ok(agent),
             Err(start) => Err(match node.shutdown().await {

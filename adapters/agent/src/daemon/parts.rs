@@ -36,6 +36,7 @@ use crate::store::local::Local;
 use crate::store::replicated::Replicated;
 use crate::store::replicated::transport::STREAMS_MAX;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
+use crate::util::env;
 use crate::util::task;
 use crate::util::version;
 use crate::{blued, dns};
@@ -279,7 +280,7 @@ impl Parts {
 
     /// Tells the other agents that the store is about to stop, and will be back.
     pub(super) async fn announce_store_stop(&self, control: &Control) {
-        announce(control, control.store().hosted().as_ref(), Some(Utc::now())).await;
+        announce(control, control.store().hosted().as_ref(), Some(env::now())).await;
     }
 
     pub(super) fn replica(&self) -> Option<&Replicated> {

@@ -4,6 +4,8 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::util::task;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AgentSignal {
     Interrupt,
@@ -30,17 +32,21 @@ pub(crate) fn exit_status() -> u8 {
 }
 
 /// The signals that the agent handles. Rust's runtime ignores SIGPIPE.
-pub(crate) struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-    hangup: Signal,
-    user1: Signal,
+pub(crate) enum Signals {
+    System {
+        interrupt: Signal,
+        terminate: Signal,
+        hangup: Signal,
+        user1: Signal,
+    },
+    #[cfg(test)]
+    Simulated(tokio::sync::mpsc::UnboundedReceiver<AgentSignal>),
 }
 
 impl Signals {
     /// Installs the handlers, so that these signals no longer terminate the process.
     pub(crate) fn listen() -> io::Result<Signals> {
-        Ok(Signals {
+        Ok(Signals::System {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
             hangup: signal(SignalKind::hangup())?,
@@ -49,11 +55,15 @@ impl Signals {
     }
 
     pub(crate) async fn next(&mut self) -> AgentSignal {
-        tokio::select! {
-            _ = self.interrupt.recv() => AgentSignal::Interrupt,
-            _ = self.terminate.recv() => AgentSignal::Terminate,
-            _ = self.hangup.recv() => AgentSignal::Reload,
-            _ = self.user1.recv() => AgentSignal::Metrics,
+        match self {
+            Signals::System { interrupt, terminate, hangup, user1 } => task::select! {
+                _ = interrupt.recv() => AgentSignal::Interrupt,
+                _ = terminate.recv() => AgentSignal::Terminate,
+                _ = hangup.recv() => AgentSignal::Reload,
+                _ = user1.recv() => AgentSignal::Metrics,
+            },
+            #[cfg(test)]
+            Signals::Simulated(signals) => signals.recv().await.expect("the world outlives its processes"),
         }
     }
 }

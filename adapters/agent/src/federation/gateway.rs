@@ -111,7 +111,7 @@ impl Gateway {
             if is_joined || !policy.has_seeds() || began.elapsed() >= JOIN_TIME {
                 federation.settle();
             }
-            tokio::select! {
+            task::select! {
                 _ = ticks.tick() => {}
                 Ok(()) = pool.changed() => {}
                 Ok(()) = local_gateways.changed() => {}

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
-use chrono::{SecondsFormat, Utc};
+use chrono::SecondsFormat;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Outcome;
+use crate::util::env;
 use crate::util::masked_url::MaskedUrl;
 use crate::util::quote::Quoted;
 
@@ -54,7 +55,7 @@ impl Counts {
         let output = &outcome.output.bytes;
         let end = &output[output.len().saturating_sub(OUTPUT_SHOWN)..];
         self.last = Some(Last {
-            time: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),
+            time: env::now().to_rfc3339_opts(SecondsFormat::Secs, true),
             seconds: took.as_secs_f64(),
             failure: outcome.failure.clone(),
             output: MaskedUrl::all_in(&String::from_utf8_lossy(end)),

@@ -117,7 +117,7 @@ impl Queue {
             drop(state);
             let (queue, mut ending) = (Arc::clone(self), self.context.ending.clone());
             task::spawn(async move {
-                tokio::select! {
+                task::select! {
                     () = queue.work(queued) => {}
                     // A running script continues; queued events are dropped.
                     _ = ending.changed() => {}

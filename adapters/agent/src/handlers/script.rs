@@ -109,7 +109,7 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
     let mut output = OutputTail::new(task.output_max);
     let mut chunk = [0; CHUNK];
     let status = loop {
-        tokio::select! {
+        task::select! {
             status = child.wait() => break status?,
             () = &mut time, if task.timeout.is_some() && !is_late => {
                 is_late = true;

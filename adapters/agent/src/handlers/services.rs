@@ -16,6 +16,7 @@ use super::queue::{Queue, QueuedEvent};
 use crate::catalog::LiveCatalog;
 use crate::catalog::json;
 use crate::store::announce::is_reserved;
+use crate::util::task;
 
 /// Changes within this time are one event. An instance and its checks are separate records, which may arrive apart.
 const COALESCE: Duration = Duration::from_millis(100);
@@ -65,7 +66,7 @@ pub(super) async fn follow(
     let mut follower =
         Follower { directory, datacenter, subscriptions: Vec::new(), fingerprints: HashMap::new() };
     loop {
-        tokio::select! {
+        task::select! {
             changed = subscriptions.changed() => match changed {
                 Ok(()) => follower.resubscribe(subscriptions.borrow_and_update().clone()),
                 Err(_) => return,

@@ -111,10 +111,10 @@ async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Opti
                 format_args!("Attempting re-join to previously known node: {}: {addr}", EscapedText(&name)),
             );
             let node = node.clone();
-            attempts.spawn(async move {
+            attempts.spawn(task::boxed(async move {
                 let joined = node.rejoin(vec![format!("{name}/{addr}")]).await;
                 (name, addr, joined)
-            });
+            }));
         }
         let ended = match timeout(HEAD_START, attempts.join_next()).await {
             // Some are still being tried.

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::query_set::{Changes, QuerySet};
 use crate::util::append_file::AppendFile;
+use crate::util::env;
 use crate::util::errors::FileError;
 use crate::util::files;
 use crate::web::response;
@@ -36,7 +37,7 @@ pub(super) async fn write_in_background(
     write: impl FnOnce(&Path) -> Result<(), FileError> + Send + 'static,
 ) -> Result<(), FileError> {
     let file = path.clone();
-    let task = tokio::task::spawn_blocking(move || write(&file));
+    let task = env::spawn_blocking(move || write(&file));
     task.await.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
 }
 

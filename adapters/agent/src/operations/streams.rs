@@ -133,7 +133,7 @@ pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, O
 
 /// Awaits `next`; `None`: the client has disconnected.
 async fn unless_closed<T>(sender: &mpsc::Sender<Bytes>, next: impl Future<Output = T>) -> Option<T> {
-    tokio::select! {
+    task::select! {
         next = next => Some(next),
         () = sender.closed() => None,
     }

@@ -12,6 +12,7 @@ use super::data_dir::RegistrationLog;
 use super::snapshot::SnapshotFile;
 use crate::config::render_keyring;
 use crate::log::Log;
+use crate::util::env;
 use crate::util::errors::FileError;
 use crate::util::files;
 use crate::util::task;
@@ -47,7 +48,7 @@ impl Writer {
         while timeout(RECHECK, requests.recv_many(&mut batch, BATCH)).await != Ok(0) {
             let taken = std::mem::take(&mut batch);
             // A disk may be slow, and the agent must not wait for it.
-            let written = tokio::task::spawn_blocking(move || {
+            let written = env::spawn_blocking(move || {
                 let failure = self.write(taken);
                 (self, failure)
             });

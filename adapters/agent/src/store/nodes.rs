@@ -12,7 +12,7 @@ use crate::catalog::SERF_HEALTH;
 /// Follows a store, so that the cost of a changed check depends on the number of referenced checks, not of sessions.
 #[derive(Default)]
 pub(super) struct Nodes {
-    on: HashMap<String, OnNode>,
+    on: BTreeMap<String, OnNode>,
     /// The node and the checks of each session.
     of: HashMap<SessionId, (String, Vec<String>)>,
 }

@@ -14,6 +14,7 @@ use super::indexes::Indexes;
 use crate::catalog::LiveCatalog;
 use crate::catalog::{SERF_HEALTH, Touched};
 use crate::log::Log;
+use crate::util::task;
 
 /// How long sessions of unknown nodes survive after start-up or a change of leader, while the agent learns the members.
 const STARTUP_GRACE: Duration = Duration::from_secs(60);
@@ -42,7 +43,7 @@ pub(crate) async fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: L
                     _ = touched.next() => continue,
                     _ = replica.leadership() => {}
                 }
-                tokio::select! {
+                task::select! {
                     () = replica.deposed() => {}
                     () = follow(&catalog, &touched, &backend, &log) => {}
                 }
@@ -70,7 +71,7 @@ async fn follow(catalog: &LiveCatalog, touched: &Touched, backend: &StoreBackend
                 false => tokio::time::sleep(PAUSE).await,
             }
         };
-        let mut nodes = tokio::select! {
+        let mut nodes = task::select! {
             nodes = touched.next() => nodes,
             () = again => BTreeSet::new(),
             () = &mut all_known, if !is_complete => {

@@ -12,6 +12,7 @@ use tidings_core::log::{Defect, Fault};
 use super::errors::FileError;
 use super::files;
 use crate::log::Level;
+use crate::util::env;
 
 #[derive(Debug)]
 pub(crate) struct AppendFile {
@@ -33,7 +34,10 @@ impl AppendFile {
 
     /// Appends all bytes or none. With `sync` they survive a power loss, not only the end of the process.
     pub(crate) fn append(&mut self, bytes: &[u8], sync: bool) -> Result<(), AppendError> {
-        let len = self.repair().and_then(|()| self.file.metadata());
+        let len = self
+            .repair()
+            .and_then(|()| env::before_write(bytes.len(), Some(&self.file)))
+            .and_then(|()| self.file.metadata());
         let len = len.map_err(|source| AppendError { source, is_torn: false })?.len();
         let written =
             self.file.write_all(bytes).and_then(|()| if sync { self.file.sync_data() } else { Ok(()) });

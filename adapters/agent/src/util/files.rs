@@ -8,6 +8,7 @@ use tidings_tokio::files::temporary;
 
 use super::errors::FileError;
 use super::text;
+use crate::util::env;
 
 /// Replaces a file: writes and syncs a temporary file beside it, then renames that.
 ///
@@ -15,7 +16,7 @@ use super::text;
 /// An I/O error, with the path. The old file is unchanged.
 pub(crate) async fn replace(path: PathBuf, text: String) -> Result<(), FileError> {
     let file = path.clone();
-    let task = tokio::task::spawn_blocking(move || replace_now(&file, text.as_bytes()));
+    let task = env::spawn_blocking(move || replace_now(&file, text.as_bytes()));
     task.await.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
 }
 
@@ -28,7 +29,9 @@ pub(crate) fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> 
     // Preserves symbolic links.
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let temporary = temporary(path);
-    let result = match tidings_tokio::files::replace(path, content) {
+    let result = match env::before_write(content.len(), None)
+        .and_then(|()| tidings_tokio::files::replace(path, content))
+    {
         Err(error) if is_fixed(path, error.kind()) => {
             sync_directory(path);
             write_in_place(path, content).map(|()| remove(&temporary))

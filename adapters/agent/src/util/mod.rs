@@ -4,6 +4,7 @@ pub(crate) mod append_file;
 pub(crate) mod child_process;
 pub(crate) mod clients;
 pub mod duration;
+pub(crate) mod env;
 pub mod errors;
 pub(crate) mod files;
 pub(crate) mod flag_syntax;

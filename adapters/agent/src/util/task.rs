@@ -5,13 +5,22 @@ use std::pin::Pin;
 use tokio::task::JoinHandle;
 
 /// Prepares a future for a `JoinSet`.
-pub(crate) fn boxed<'a, T>(
+pub(crate) fn boxed<'a, T: 'a>(
     future: impl Future<Output = T> + Send + 'a,
 ) -> Pin<Box<dyn Future<Output = T> + Send + 'a>> {
-    Box::pin(future)
+    let future = Box::pin(future);
+    super::env::simulated!(process => process.adopt(future));
+    future
 }
 
 /// Replaces `tokio::spawn` in the agent.
 pub(crate) fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(boxed(future))
 }
+
+// `tokio::select!`, except that the seed of a simulation picks among the branches that are ready.
+#[cfg(not(test))]
+pub(crate) use tokio::select;
+
+#[cfg(test)]
+pub(crate) use crate::simulation::select;

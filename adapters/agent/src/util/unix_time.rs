@@ -1,10 +1,10 @@
 //! The wall clock as Unix time.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Time since 1970, or zero if the clock is set to an earlier date.
 pub(crate) fn now() -> Duration {
-    UNIX_EPOCH.elapsed().unwrap_or_default()
+    SystemTime::from(super::env::now()).duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 /// [`now`] in milliseconds.

@@ -14,8 +14,7 @@ pub struct NoRandomBytes(getrandom::Error);
 /// # Errors
 /// The system's random source is unavailable.
 pub(crate) fn random() -> Result<String, NoRandomBytes> {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(NoRandomBytes)?;
+    let mut bytes = super::env::random::<16>().map_err(NoRandomBytes)?;
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;
     let mut text = String::with_capacity(36);

@@ -8,6 +8,7 @@ use http::header::CACHE_CONTROL;
 use tokio::time::Instant;
 
 use crate::util::duration;
+use crate::util::env;
 
 /// Parameters in the order they were given, decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,9 +45,8 @@ impl BlockingQuery {
 
     /// The deadline, with a jitter of up to a sixteenth, so that clients that began together do not return together.
     pub(crate) fn end(&self) -> Instant {
-        let mut bytes = [0; 4];
-        let spread = match getrandom::fill(&mut bytes) {
-            Ok(()) => (self.wait / 16).mul_f64(f64::from(u32::from_le_bytes(bytes)) / f64::from(u32::MAX)),
+        let spread = match env::random() {
+            Ok(bytes) => (self.wait / 16).mul_f64(f64::from(u32::from_le_bytes(bytes)) / f64::from(u32::MAX)),
             Err(_) => Duration::ZERO,
         };
         Instant::now() + self.wait + spread

@@ -1,4 +1,4 @@
-//! The formats and the storage. `sim/tests/replicas` tests whole stores.
+//! The formats and the storage. The agent's simulation tests whole stores.
 
 mod formats;
 mod storage;

@@ -79,7 +79,18 @@ pub fn spawn_with_events(
     options: Options,
     seed: u64,
 ) -> Result<(Handle, Events), SpawnError> {
-    let runtime = Turmoil::start(&config.name, seed)?;
+    spawn_wrapped(config, options, seed, |task| task)
+}
+
+/// Like [`spawn_with_events`], but passes the node's task through `wrap`. The agent's simulation pauses nodes that way.
+#[doc(hidden)]
+pub fn spawn_wrapped(
+    config: Config,
+    options: Options,
+    seed: u64,
+    wrap: fn(Task) -> Task,
+) -> Result<(Handle, Events), SpawnError> {
+    let runtime = Turmoil::start(&config.name, seed, wrap)?;
     let (handle, events, task) = crate::node(config, options, runtime.clone())?;
     runtime.spawn(task);
     Ok((handle, events))
@@ -98,7 +109,7 @@ pub fn spawn_actor<A: Actor>(
     actor: A,
     seed: u64,
 ) -> Result<ActorHandle<A>, SpawnError> {
-    let runtime = Turmoil::start(&config.name, seed)?;
+    let runtime = Turmoil::start(&config.name, seed, |task| task)?;
     let (handle, _, task) = crate::actor(config, options, runtime.clone(), actor)?;
     runtime.spawn(task);
     Ok(handle)
@@ -115,14 +126,14 @@ struct Turmoil {
 }
 
 impl Turmoil {
-    fn start(name: &str, seed: u64) -> Result<Turmoil, SpawnError> {
+    fn start(name: &str, seed: u64, wrap: fn(Task) -> Task) -> Result<Turmoil, SpawnError> {
         if turmoil::sim_elapsed().is_none() {
             let reason =
                 "this is not a turmoil host: start the node in the future that you pass to `Sim::host`";
             return Err(SpawnError::Socket(io::Error::other(reason)));
         }
         let (tasks, spawned) = mpsc::unbounded_channel();
-        tokio::spawn(run_tasks(spawned));
+        tokio::spawn(wrap(Box::pin(run_tasks(spawned))));
         Ok(Turmoil { name: name.to_owned(), seed, tasks })
     }
 

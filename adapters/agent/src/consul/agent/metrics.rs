@@ -11,6 +11,7 @@ use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
 use crate::counters;
 use crate::counters::family::{self, Family, NAMES_MAX, Reading};
+use crate::util::env;
 use crate::util::version::{COMMIT, VERSION};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
@@ -21,7 +22,7 @@ pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Response {
     if request.as_metrics {
         return prometheus(api, request).await;
     }
-    let timestamp = chrono::Utc::now().format("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
+    let timestamp = env::now().format("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
     Response::json(family::to_json(&collect(api, &request.caller).await, &timestamp))
 }
 

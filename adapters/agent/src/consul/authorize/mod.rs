@@ -46,7 +46,7 @@ pub(super) fn while_allowed<T: Send + 'static>(
     let (sender, items) = mpsc::channel(16);
     task::spawn(async move {
         loop {
-            let item = tokio::select! {
+            let item = task::select! {
                 item = source.recv() => item,
                 () = sender.closed() => None,
             };

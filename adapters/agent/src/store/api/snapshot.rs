@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use chrono::Utc;
 use http::{Method, StatusCode};
 use serde_json::json;
 
@@ -12,6 +11,7 @@ use crate::store::ApiError;
 use crate::store::backup::archive::{self, ArchiveError};
 use crate::store::backup::{RestoreReport, last, offload};
 use crate::store::{StoreBackend, StoreError};
+use crate::util::env;
 use crate::util::task;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
@@ -31,7 +31,7 @@ async fn save(call: &Call<'_>) -> Result<Response, ApiError> {
     let backup = store.backup().await?;
     let (index, datacenter) = (backup.index, call.agent.datacenter.clone());
     let (file, _working) =
-        offload(move || (archive::write(&backup, &datacenter, Utc::now()), working)).await?;
+        offload(move || (archive::write(&backup, &datacenter, env::now()), working)).await?;
     let file = file?;
     last::record(call.agent.catalog.node(), &call.agent.log).await;
     Ok(Response::indexed(index, Body::Other(GZIP, file.into())))

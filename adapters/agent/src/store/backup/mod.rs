@@ -21,6 +21,7 @@ pub(crate) use self::limits::{FILE_BYTES_MAX, STATE_BYTES_MAX};
 use super::StoreBackend;
 use super::types::StoreError;
 use crate::log::Log;
+use crate::util::env;
 use crate::util::uuid;
 
 /// The last part of the key in which a lock with several holders lists them.
@@ -158,7 +159,7 @@ pub(super) fn too_large() -> StoreError {
 pub(crate) async fn offload<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StoreError> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| StoreError::Unknown(error.to_string()))
+    env::spawn_blocking(work).await.map_err(|error| StoreError::Unknown(error.to_string()))
 }
 
 impl StoreBackend {

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use chrono::{SecondsFormat, Utc};
+use chrono::SecondsFormat;
 use prost::Message as _;
 use tidings_core::store::{Change, Condition, Entry, Operation};
 use tidings_net::etcd::calls::{REQUEST_BYTES, TXN_MAX, delete, prefix, put, txn, unchanged};
@@ -17,6 +17,7 @@ use super::records::{read_hold, write_entry};
 use super::{Backend, Etcd};
 use crate::store::backup::{Backup, QUERIES_VERSION, RestoreReport, STATE_BYTES_MAX, offload, too_large};
 use crate::store::types::{PAGE_BYTES, ReadTarget, StoreError, page_size};
+use crate::util::env;
 use crate::util::quote::EscapedText;
 
 /// The marker. Its value is the time at which the restore started.
@@ -64,7 +65,7 @@ impl Etcd {
             condition: Condition::Always,
         };
         if !writes.is_empty() {
-            let now = Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true);
+            let now = env::now().to_rfc3339_opts(SecondsFormat::Secs, true);
             self.apply(vec![set(RESTORING, now.into())]).await?;
         }
         let mut last: Vec<Operation> =

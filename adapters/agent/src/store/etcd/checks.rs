@@ -8,6 +8,7 @@ use tidings_net::etcd::EtcdError;
 use super::Etcd;
 use crate::catalog::LiveCatalog;
 use crate::store::crash_grace::{Liveness, liveness};
+use crate::util::task;
 
 /// Pause before a failed or postponed invalidation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -20,7 +21,7 @@ impl Etcd {
         // Nodes to retry, and whether their catalog entry has changed.
         let mut left_over: BTreeMap<String, bool> = BTreeMap::new();
         loop {
-            let (nodes, has_changed): (BTreeSet<String>, bool) = tokio::select! {
+            let (nodes, has_changed): (BTreeSet<String>, bool) = task::select! {
                 nodes = touched.next() => (nodes.iter().map(|node| node.to_string()).collect(), true),
                 nodes = self.backend.cache.unchecked() => (nodes, false),
                 () = tokio::time::sleep(PAUSE), if !left_over.is_empty() => (BTreeSet::new(), false),

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::Backend;
 use super::records::{read_session, write_mark};
 use crate::log::{Level, Log};
+use crate::util::task;
 
 /// Seconds without a heartbeat after which an agent counts as dead, which invalidates its `serfHealth` sessions.
 const NODE_TTL: i64 = 15;
@@ -110,7 +111,7 @@ impl Backend {
                     self.on_change(kv, event.kind == DELETED).await?;
                 }
             }
-            response = tokio::select! {
+            response = task::select! {
                 next = answers.next() => match next {
                     Ok(Some(next)) => next,
                     Ok(None) | Err(_) => break,

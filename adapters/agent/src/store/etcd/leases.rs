@@ -19,6 +19,7 @@ use super::Backend;
 use super::handover::Handovers;
 use super::records::{StoredSession, upgrade_hold, write_mark};
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// [`Handovers`] with this agent's clock. Supports one caller of [`next_due`](Self::next_due).
 pub(super) struct Leases {
@@ -59,7 +60,7 @@ impl Leases {
                 }
                 handovers.next_due()
             };
-            tokio::select! {
+            task::select! {
                 () = self.postponed.notified() => {}
                 () = sleep_until(self.start + due.unwrap_or(Time::ZERO).since(Time::ZERO)), if due.is_some() => {}
             }

@@ -16,7 +16,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use chrono::{DateTime, Utc};
+use chrono::DateTime;
 use prost::Message;
 use tidings_core::store::{Behavior, Entry, LOCK_DELAY_MAX, Session, SessionId};
 use tidings_net::etcd::EtcdError;
@@ -24,6 +24,7 @@ use tidings_net::etcd::messages::KeyValue;
 
 use crate::store::holders::{Holder, Since};
 use crate::store::or_empty::empty_entry;
+use crate::util::env;
 
 /// The format version that is written. Earlier ones can be read too.
 const FORMAT: u8 = 1;
@@ -321,7 +322,7 @@ pub(super) fn write_hold(session: &Session, agent: &str) -> Bytes {
         deletes: session.behavior == Behavior::Delete,
         is_lease,
         agent: agent.to_owned(),
-        acquired_ms: Utc::now().timestamp_millis(),
+        acquired_ms: env::now().timestamp_millis(),
     })
 }
 

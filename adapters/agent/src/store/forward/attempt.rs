@@ -29,6 +29,10 @@ impl Failure {
             RequestError::NotReached { .. } => Failure::Retry(StoreError::NoLeader),
             RequestError::Refused { .. } => Failure::refused(StoreError::NotTaken(error.to_string()), sent),
             RequestError::AnswerLost { .. } => match kind {
+                #[cfg(test)]
+                Kind::Write if crate::simulation::has_bug(crate::simulation::Bug::ResendsWrites) => {
+                    Failure::Retry(StoreError::NoLeader)
+                }
                 Kind::Write => Failure::Final(StoreError::Unknown(error.to_string())),
                 Kind::Watch => Failure::Interrupted(StoreError::NoLeader),
                 Kind::Read | Kind::Renewal => Failure::Retry(StoreError::NoLeader),

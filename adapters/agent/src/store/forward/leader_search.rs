@@ -55,14 +55,14 @@ async fn search(node: Handle, tracker: StoreTracker) {
     let others = replication.live_first(&node).into_iter().filter(|it| *it != node.config().name);
     for replica in others.take(ASKED_MAX) {
         let (node, request) = (node.clone(), request.clone());
-        asked.spawn(timeout(WAIT, async move {
+        asked.spawn(task::boxed(timeout(WAIT, async move {
             let response = node.ask_member(&replica, request, WAIT).await.ok()?.whole().await.ok()?;
             Some((replica, str::from_utf8(&response).ok()?.parse::<u64>().ok()?))
-        }));
+        })));
     }
     while let Some(response) = asked.join_next().await {
         let Ok(Ok(Some((node, term)))) = response else { continue };
-        tracker.on_claim(Claim { store_id: store_id.clone(), node, term, at: std::time::Instant::now() });
+        tracker.on_claim(Claim { store_id: store_id.clone(), node, term, at: Instant::now() });
         if Some(term) > known_term {
             return;
         }

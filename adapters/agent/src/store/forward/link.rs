@@ -237,7 +237,7 @@ impl Task {
             self.on_heard();
             self.serve(channel, &mut commands).await
         };
-        let ended = tokio::select! {
+        let ended = task::select! {
             ended = work => Ok(ended),
             Some(error) = async { Some(replaced(tracker.as_ref()?, &host).await) } => Err(error),
         };
@@ -272,7 +272,7 @@ impl Task {
         let (mut inbox, mut batch, mut has_callers) = (Inbox::new(Direction::RESPONSES), Vec::new(), true);
         // Keep-alives wake this loop, so it needs no timer.
         while !self.pending.is_empty() || has_callers && self.last_request.elapsed() < IDLE_MAX {
-            tokio::select! {
+            task::select! {
                 part = channel.next() => {
                     let part = part.map_err(|error| match request_error(&self.host, error) {
                         error @ RequestError::AnswerLost { .. } => error,

@@ -12,6 +12,7 @@ use super::shared::JoinWindow;
 use super::{Forwarder, Reply, StoreHost};
 use crate::store::request::{Kind, StoreRequest};
 use crate::store::types::StoreError;
+use crate::util::task;
 
 #[derive(Clone, Debug)]
 pub(super) struct Outgoing {
@@ -60,7 +61,7 @@ impl Forwarder {
         let node = self.0.catalog.node();
         // Boxed: it would enlarge the future of every watch.
         let answer = Box::pin(async { node.ask_member(&name, body, left()).await?.whole().await });
-        tokio::select! {
+        task::select! {
             answer = answer => answer.map_err(|error| failed(request_error(&name, error))),
             error = replaced(&self.0.tracker, &name), if kind == Kind::Watch => Err(failed(error)),
         }

@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
-use chrono::Utc;
 use tidings_core::store::{Change, Entry, SessionId, Store};
 
 use crate::store::holders::{Holder, Holders, Since};
+use crate::util::env;
 
 /// Has at most one entry for each locked key and each session of the store.
 #[derive(Default)]
@@ -19,7 +19,7 @@ pub(super) struct HolderIndex {
 
 impl HolderIndex {
     pub(super) fn of(store: &Store) -> HolderIndex {
-        let since = Since::Before(Utc::now());
+        let since = Since::Before(env::now());
         let locks =
             store.with_prefix(b"").filter_map(|entry| Some((entry.key.clone(), (entry.session?, since))));
         HolderIndex { locks: locks.collect(), agents: HashMap::new() }
@@ -37,7 +37,7 @@ impl HolderIndex {
                 Change::Put(Entry { key, session: Some(id), .. })
                     if self.locks.get(key).is_none_or(|(holder, _)| holder != id) =>
                 {
-                    self.locks.insert(key.clone(), (*id, Since::At(Utc::now())));
+                    self.locks.insert(key.clone(), (*id, Since::At(env::now())));
                 }
                 Change::Put(Entry { key, session: None, .. }) | Change::Delete { key, .. } => {
                     self.locks.remove(key);

@@ -279,7 +279,7 @@ async fn expire_sessions(shared: Arc<Shared>) {
                 None => std::future::pending().await,
             }
         };
-        tokio::select! {
+        task::select! {
             () = end => {}
             () = shared.sooner.notified() => {}
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::Shared;
@@ -11,7 +11,9 @@ use super::pending::Batch;
 use crate::log::Log;
 use crate::store::disk::{Compaction, Disk, LOG, WriteError};
 use crate::store::types::StoreError;
+use crate::util::env;
 use crate::util::errors::FileError;
+use crate::util::task;
 
 /// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;
@@ -28,7 +30,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
     loop {
         shared.lock().disk.log_bytes = disk.len();
         let mut is_outdated = false;
-        tokio::select! {
+        task::select! {
             () = shared.work.notified() => {
                 let Some((returned, is_written)) = write(&shared, disk, &log).await else { return };
                 disk = returned;
@@ -47,7 +49,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
             }
             () = tokio::time::sleep(RECHECK) => {
                 let log = log.clone();
-                let task = spawn_blocking(move || {
+                let task = env::spawn_blocking(move || {
                     // The next write reports a failure.
                     let _ = restore(&mut disk, &log);
                     disk
@@ -65,7 +67,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
             let durable = shared.lock().durable.clone();
             let now = shared.now();
             compacting =
-                durable.map(|durable| spawn_blocking(move || compaction.fill(durable.to_commit(now))));
+                durable.map(|durable| env::spawn_blocking(move || compaction.fill(durable.to_commit(now))));
         }
     }
 }
@@ -79,7 +81,7 @@ async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool
     } else {
         // A disk may be slow, and the agent must not wait for it.
         let (log, start) = (log.clone(), Instant::now());
-        let task = spawn_blocking(move || {
+        let task = env::spawn_blocking(move || {
             let written = restore(&mut disk, &log).and_then(|()| disk.append(&bytes));
             (disk, written)
         });
@@ -155,9 +157,9 @@ async fn switch_log(
     };
     let len = disk.len();
     if disk.unseen(&compaction) > COPY_MAX {
-        return Some((disk, Ok(Some(spawn_blocking(move || compaction.follow(len))))));
+        return Some((disk, Ok(Some(env::spawn_blocking(move || compaction.follow(len))))));
     }
-    let task = spawn_blocking(move || {
+    let task = env::spawn_blocking(move || {
         let adopted = compaction.follow(len).and_then(|compaction| disk.switch_to(compaction));
         (disk, adopted.map(|()| None))
     });

@@ -12,9 +12,9 @@ use nix::fcntl::Flock;
 use tidings_replica::File;
 use tidings_tokio::files::{sync_directory, temporary};
 use tokio::sync::Mutex;
-use tokio::task::spawn_blocking;
 
 use crate::util::append_file::AppendFile;
+use crate::util::env;
 use crate::util::errors::FileError;
 use crate::util::unix_time;
 
@@ -56,7 +56,9 @@ impl ReplicaFiles {
     ) -> io::Result<T> {
         let mut open = Arc::clone(if file == File::Log { &self.log } else { &self.store }).lock_owned().await;
         let dir = Arc::clone(&self.dir);
-        spawn_blocking(move || work(&dir.path.join(file.name()), &mut open)).await?.map_err(io::Error::other)
+        env::spawn_blocking(move || work(&dir.path.join(file.name()), &mut open))
+            .await?
+            .map_err(io::Error::other)
     }
 
     pub(super) async fn read(&self, file: File) -> io::Result<Option<Bytes>> {
@@ -126,7 +128,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
 
 /// Removes a file durably, if it exists.
 pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
-    match fs::remove_file(path) {
+    match env::before_write(0, None).and_then(|()| fs::remove_file(path)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => {
             removed.and_then(|()| sync_directory(path)).map_err(|error| FileError::new("remove", path, error))
@@ -136,6 +138,7 @@ pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
 
 /// Unlike the agent's other files, these are never written in place, and a failed sync of the directory is an error.
 fn replace(path: &Path, parts: &[Bytes]) -> io::Result<()> {
+    env::before_write(parts.iter().map(Bytes::len).sum(), None)?;
     let temporary = temporary(path);
     // A leftover might have other permissions, or be a link.
     let _ = fs::remove_file(&temporary);
@@ -160,6 +163,7 @@ pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, FileError> {
         set_aside_dirs(dir).last().and_then(|last| time_of(last)).map_or(0, |last| last.saturating_add(1));
     let target = parent.join(unix_time::millis().max(after).to_string());
     let save = || -> io::Result<()> {
+        env::before_write(0, None)?;
         DirBuilder::new().recursive(true).mode(0o700).create(&target)?;
         for name in [File::Store.name(), File::Log.name()].into_iter().filter(|name| dir.join(name).exists())
         {

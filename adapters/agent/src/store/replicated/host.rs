@@ -22,6 +22,7 @@ use crate::store::announce::{self, HostedStore};
 use crate::store::indexes::Indexes;
 use crate::store::tracker::StoreTracker;
 use crate::store::types::first_index;
+use crate::util::env;
 use crate::util::mutex::lock;
 
 /// Pause before a failed announcement is retried.
@@ -151,17 +152,29 @@ impl Host for AgentHost {
 
     fn offload(&self, work: Box<dyn FnOnce() + Send>) {
         // A replica that is dropped with its runtime has nothing left to protect from delays.
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn_blocking(work);
+        if tokio::runtime::Handle::try_current().is_ok() {
+            env::spawn_blocking(work);
         }
     }
 
     fn random(&self) -> u64 {
-        getrandom::u64().expect("the agent has generated its node ID from the same source")
+        env::random()
+            .map(u64::from_le_bytes)
+            .expect("the agent has generated its node ID from the same source")
     }
 
     fn first_index(&self) -> u64 {
         first_index()
+    }
+
+    #[cfg(test)]
+    fn has_bug(&self, bug: tidings_replica::Bug) -> bool {
+        crate::simulation::has_bug(crate::simulation::Bug::Replica(bug))
+    }
+
+    #[cfg(test)]
+    fn proposal_fate(&self) -> tidings_replica::ProposalFate {
+        crate::simulation::proposal_fate()
     }
 
     fn log(&self, level: Level, message: &str) {

@@ -40,6 +40,7 @@ use crate::access::Gate;
 use crate::catalog::LiveCatalog;
 use crate::counters::family::{Family, Reading};
 use crate::log::Log;
+use crate::util::env;
 use crate::util::mutex::lock;
 use crate::util::task;
 
@@ -83,7 +84,7 @@ impl Replicated {
             ..Settings::new(node, config.voters)
         };
         let host = Arc::new(AgentHost::new(files, config.seal.clone(), log));
-        Replicated { replica: Replica::new(host.clone(), settings), host, running: Mutex::default() }
+        Replicated { replica: new_replica(host.clone(), settings), host, running: Mutex::default() }
     }
 
     /// Starts the replica. The returned future publishes its state, until it is dropped.
@@ -185,7 +186,7 @@ impl Replicated {
                 changed.await;
             }
         };
-        tokio::select! {
+        task::select! {
             _ = timeout_at(since.end, changed) => {}
             () = self.deposed() => {}
         }
@@ -246,6 +247,11 @@ impl Replicated {
             .chain([Family::single("store.replica.rejected_messages", rejected)])
             .collect()
     }
+}
+
+fn new_replica(host: Arc<AgentHost>, settings: Settings) -> Replica {
+    env::simulated!(process => process.new_replica(host, settings));
+    Replica::new(host, settings)
 }
 
 impl Drop for Replicated {

@@ -10,6 +10,8 @@ use bytes::Bytes;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 
+use crate::util::env;
+
 const SALT_LEN: usize = 16;
 
 /// Without a key, messages pass unchanged.
@@ -54,8 +56,8 @@ impl Seal {
     /// The system has no random bytes.
     pub(super) fn seal(&self, purpose: Purpose, message: Bytes) -> io::Result<Bytes> {
         let Some(key) = &self.0 else { return Ok(message) };
-        let (mut salt, mut sealed) = ([0; SALT_LEN], Vec::from(message));
-        getrandom::fill(&mut salt).map_err(|error| io::Error::other(error.to_string()))?;
+        let mut sealed = Vec::from(message);
+        let salt = env::random().map_err(|error| io::Error::other(error.to_string()))?;
         sealed.reserve_exact(AES_256_GCM.tag_len() + SALT_LEN);
         cipher(key, purpose, &salt)
             .seal_in_place_append_tag(nonce(), Aad::empty(), &mut sealed)

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use crate::store::forward::write_request;
 use crate::store::tracker::Replication;
+use crate::util::task;
 use crate::web::params::Params;
 use crate::web::request::Request;
 
@@ -68,12 +69,12 @@ impl ReplicaReport {
         let mut asked = JoinSet::new();
         for name in replicas.chain(spares.cloned()) {
             let (node, request) = (node.clone(), request.clone());
-            asked.spawn(async move {
+            asked.spawn(task::boxed(async move {
                 let ask =
                     async { node.ask_any_member(&name, request, RESPONSE_TIMEOUT).await?.whole().await };
                 let response = timeout(RESPONSE_TIMEOUT, ask).await.ok().and_then(Result::ok);
                 (name, response.and_then(|json| serde_json::from_slice(&json).ok()))
-            });
+            }));
         }
         ReplicaReport::new(store_id, replication.voters, asked.join_all().await)
     }

@@ -15,7 +15,7 @@ use tidings_core::requests::SILENCE_MAX;
 use tidings_replica::{Lane, Rejected, Replica};
 use tidings_tokio::{Handle, MemberChannel, MemberReply};
 use tokio::sync::Semaphore;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 use super::Replicated;
 use super::host::AgentHost;
@@ -25,6 +25,7 @@ use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority}
 use crate::store::forward::link::Link;
 use crate::store::forward::write_request;
 use crate::store::request::Kind;
+use crate::util::env;
 use crate::util::mutex::lock;
 use crate::util::quote::Quoted;
 use crate::util::task;
@@ -114,7 +115,7 @@ impl Transport {
             return Ok(work(&self.seal, bytes));
         }
         let seal = self.seal.clone();
-        Ok(spawn_blocking(move || work(&seal, bytes)).await?)
+        Ok(env::spawn_blocking(move || work(&seal, bytes)).await?)
     }
 
     /// Counts and logs a message that no correct replica of this store sends. Returns the reason.
@@ -156,7 +157,7 @@ impl Replicated {
                 Err(error) => reply.refuse(transport.reject(&from, &error)),
             };
         }
-        tokio::select! {
+        task::select! {
             handled = transport.handle(&self.replica, &from, request.body.into()) => match handled {
                 Ok(response) => reply.answer(response),
                 Err(reason) => reply.refuse(reason),
@@ -170,7 +171,7 @@ async fn serve_channel(host: &Arc<AgentHost>, replica: &Replica, from: Arc<str>,
     let (mut inbox, mut outbox) = (Inbox::new(Direction::REQUESTS), Outbox::new(Direction::RESPONSES));
     let mut in_progress = JoinSet::new();
     loop {
-        tokio::select! {
+        task::select! {
             part = channel.next() => {
                 let Ok(part) = part else { return };
                 let mut part = part.as_deref().unwrap_or_default();

@@ -84,7 +84,7 @@ pub(crate) async fn serve(store: &Arc<StoreServer>, name: Arc<str>, opening: &Re
     let mut inbox = Inbox::new(Direction::REQUESTS);
     loop {
         let mut finished = None;
-        tokio::select! {
+        task::select! {
             part = channel.next() => {
                 let Ok(part) = part else { return };
                 let mut part = part.as_deref().unwrap_or_default();

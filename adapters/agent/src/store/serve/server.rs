@@ -13,6 +13,7 @@ use crate::store::replicated::Replicated;
 use crate::store::request::{StoreRequest, Subject};
 use crate::store::service::StoreService;
 use crate::store::{ApiError, StoreBackend, StoreError, api};
+use crate::util::task;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
@@ -66,7 +67,7 @@ impl StoreServer {
                 write_answer(response)
             })
         };
-        tokio::select! {
+        task::select! {
             encoded = encoded => match encoded {
                 Ok(bytes) => reply.answer(bytes),
                 Err(refusal) => reply.refuse(refusal.to_string()),
@@ -88,7 +89,7 @@ impl StoreServer {
             Ok(permit) => permit,
             Err(refusal) => return reply.refuse(refusal.to_string()),
         };
-        tokio::select! {
+        task::select! {
             term = replica.leadership() => reply.answer(term.to_string()),
             () = tokio::time::sleep(leader_search::WAIT) => reply.refuse(StoreError::NotLeader.to_string()),
             () = reply.withdrawn() => {}

@@ -17,6 +17,7 @@ use crate::store::request::StoreRequest;
 use crate::store::tracker::{Location, StoreState};
 use crate::store::transaction::Transaction;
 use crate::store::{ApiError, StoreBackend, StoreError};
+use crate::util::task;
 use crate::web::audit;
 use crate::web::request::Request;
 use crate::web::response::{Response, STORE_HOST};
@@ -134,7 +135,7 @@ impl HostProperty<'_> {
     /// Waits until the value may have changed, and returns it. `None`: the node has stopped.
     pub(crate) async fn next(&mut self) -> Option<String> {
         loop {
-            tokio::select! {
+            task::select! {
                 changed = self.properties.changed() => changed.ok()?,
                 changed = self.locations.changed() => changed.ok()?,
             }

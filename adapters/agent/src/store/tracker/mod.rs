@@ -11,7 +11,7 @@ mod state;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use tidings_core::registry::REPLICA_PROPERTY;
@@ -19,6 +19,7 @@ use tidings_core::{Event, MemberEventKind, Status};
 use tidings_replica::{Advert, BoxFuture, Peer};
 use tidings_tokio::{Events, Notice};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use self::memory::{Cluster, Decision, Memory};
 use self::replicas::CLAIM_TIME;
@@ -29,7 +30,9 @@ pub(crate) use self::state::{Away, AwayCause, Replaced, StoreState};
 use super::announce::{self, HostedStore, SERVICE};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::Log;
+use crate::util::env;
 use crate::util::mutex::lock;
+use crate::util::task;
 
 /// Bytes of a peer's memory; a larger one is ignored.
 const MEMORY_BYTES_MAX: usize = 8 << 10;
@@ -275,7 +278,7 @@ impl StoreTracker {
                 let begun = Instant::now();
                 let has_claim = self.update(context);
                 tokio::time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
-                tokio::select! {
+                task::select! {
                     () = self.0.outdated.notified() => {}
                     Ok(()) = announcements.changed() => {}
                     () = tokio::time::sleep(STARTING_POLL_INTERVAL), if self.state() == StoreState::Starting => {}
@@ -427,7 +430,7 @@ impl Tracking {
 
     fn away(&mut self, host: String, cause: AwayCause, stopped: Option<DateTime<Utc>>) -> StoreState {
         let noticed = self.saved.away_since.and_then(|seconds| DateTime::from_timestamp(seconds, 0));
-        let since = stopped.or(noticed).unwrap_or_else(Utc::now);
+        let since = stopped.or(noticed).unwrap_or_else(env::now);
         self.saved.away_since = Some(since.timestamp());
         StoreState::Away(Away { host, since, cause })
     }

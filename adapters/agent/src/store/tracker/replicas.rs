@@ -1,11 +1,12 @@
 //! Reads what replicas and spares publish, and picks the leader.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings_core::Status;
 use tidings_core::registry::REPLICA_PROPERTY;
 use tidings_replica::{Advert, Peer, Quorum};
 use tidings_tokio::Handle;
+use tokio::time::Instant;
 
 /// Bytes of an advert; a larger one is ignored.
 const ADVERT_BYTES_MAX: usize = 8 << 10;

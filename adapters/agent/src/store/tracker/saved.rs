@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use super::memory::Memory;
 use crate::log::Log;
 use crate::util::files;
+use crate::util::task;
 
 /// The file in the data directory.
 pub(crate) const FILE: &str = "known-store.json";
@@ -71,7 +72,7 @@ pub(super) async fn write_changes(
             log.warn("store", format_args!("Failed to record which store this agent uses: {error}"));
         }
         is_failing = error.is_some();
-        tokio::select! {
+        task::select! {
             changed = changes.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(RETRY_PAUSE), if is_failing => {}
         }

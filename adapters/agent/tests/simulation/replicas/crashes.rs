@@ -3,20 +3,21 @@
 use std::time::Duration;
 
 use tidings_core::store::Condition;
-use tidings_replica::Level;
 
-use crate::replicas::world::{Dump, World, secs};
-use crate::replicas::{converted, single_store, three_voters};
+use super::{converted, replicas, single_store, three_voters};
+use crate::simulation::harness::store::Dump;
+use crate::simulation::harness::{World, secs};
 
 /// Runs `scenario` with a crash at each of its steps. A node that has crashed is started again by [`settle`].
 fn crash_at_each_step(setup: fn() -> World, scenario: fn(&mut World)) {
-    for step in 1.. {
+    // Without optimization, all steps would take minutes. `.ci/long` runs them.
+    for step in (1..).step_by(if cfg!(debug_assertions) { 7 } else { 1 }) {
         let mut world = setup();
         let crash_at = world.shared.lock().disk_steps + step;
         world.shared.lock().crash_at_step = Some(crash_at);
         println!("crash at step {step}");
         scenario(&mut world);
-        assert_eq!(world.logged(Level::Error), [""; 0]);
+        assert_eq!(world.store_errors(), [""; 0]);
         if world.shared.lock().disk_steps < crash_at {
             return assert!(step > 10, "the scenario writes too little to test anything");
         }
@@ -42,7 +43,7 @@ fn settle(world: &mut World) -> Dump {
 #[test]
 fn conversion_and_growth() {
     let setup = || {
-        let world = World::new(1, 3, 3, None);
+        let world = replicas(1, 3, 3, None);
         single_store(&world, 0);
         world
     };
@@ -52,9 +53,9 @@ fn conversion_and_growth() {
 #[test]
 fn bootstrap() {
     let setup = || {
-        let mut world = World::new(1, 3, 3, None);
+        let mut world = replicas(1, 3, 3, None);
         world.start_all();
-        world.run(Duration::from_millis(9900));
+        world.run(Duration::from_millis(14_900));
         world
     };
     crash_at_each_step(setup, |world| {
@@ -82,7 +83,7 @@ fn snapshot_installation() {
         let mut world = three_voters(1, 3, None);
         world.crash(2);
         for round in 0..3 {
-            world.put_if(0, "large", &vec![round; 3000], Condition::Always).unwrap();
+            world.write_if(0, "large", &vec![round; 3000], Condition::Always).unwrap();
         }
         world.run(secs(1));
         world
@@ -90,7 +91,7 @@ fn snapshot_installation() {
     crash_at_each_step(setup, |world| {
         world.start(2);
         // Further writes follow the snapshot into the log.
-        let is_written = world.put(0, "after", "1").is_ok();
+        let is_written = world.write(0, "after", "1").is_ok();
         let (_, entries, _) = settle(world);
         assert!(entries.iter().any(|entry| entry.key == "large" && entry.value[0] == 2));
         assert!(!is_written || entries.iter().any(|entry| entry.key == "after"));
@@ -103,7 +104,7 @@ fn a_commit_of_several_entries() {
         || three_voters(1, 3, None),
         |world| {
             let value: Vec<u8> = (0..600_000).map(|at| (at % 251) as u8).collect();
-            let is_written = world.put_if(0, "large", &value, Condition::Always).is_ok();
+            let is_written = world.write_if(0, "large", &value, Condition::Always).is_ok();
             // Includes the snapshots and the compaction that follow.
             world.run(secs(1));
             let (_, entries, _) = settle(world);

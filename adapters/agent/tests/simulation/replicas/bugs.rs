@@ -5,33 +5,33 @@ use std::time::Duration;
 use tidings_core::store::Condition;
 use tidings_replica::{Bug, Error, ProposalFate};
 
-use crate::replicas::clients::{acquire, session_id};
-use crate::replicas::world::{World, secs};
-use crate::replicas::{next_leader, random, three_voters};
+use super::{acquire, next_leader, session_id, three_voters};
+use crate::simulation::harness::{World, secs};
 
 type Scenario = fn(&mut World) -> Result<(), String>;
 
 fn assert_detects(bug: Bug, check: &str, scenario: Scenario) {
     assert_eq!(scenario(&mut three_voters(1, 3, None)), Ok(()));
-    let wrong = scenario(&mut three_voters(1, 3, Some(bug))).expect_err("the bug goes unnoticed");
+    let wrong = scenario(&mut three_voters(1, 3, Some(crate::simulation::Bug::Replica(bug))))
+        .expect_err("the bug goes unnoticed");
     assert!(wrong.starts_with(check), "{wrong}");
 }
 
 /// Cuts off and pauses the leader, so that it still believes that it leads when it continues.
 fn depose_leader(world: &mut World) -> usize {
     world.isolate(&[0]);
-    world.process(0).unwrap().is_paused = true;
+    world.set_paused(0, true);
     next_leader(world, 0)
 }
 
 #[test]
 fn a_deposed_leader_serves_no_read() {
     assert_detects(Bug::UnconfirmedRead, "stale", |world| {
-        world.put(0, "key", "old").unwrap();
+        world.write(0, "key", "old").unwrap();
         let leader = depose_leader(world);
-        world.put(leader, "key", "new").unwrap();
-        world.process(0).unwrap().is_paused = false;
-        match world.get(0, "key") {
+        world.write(leader, "key", "new").unwrap();
+        world.set_paused(0, false);
+        match world.read(0, "key") {
             Err(Error::NotLeader) => Ok(()),
             other => Err(format!("stale: {other:?}")),
         }
@@ -47,7 +47,7 @@ fn a_deposed_leader_renews_no_session() {
         world.call(0, move |replica| acquire(replica, id, ttl)).unwrap().unwrap();
         let leader = depose_leader(world);
         world.run(secs(5));
-        world.process(0).unwrap().is_paused = false;
+        world.set_paused(0, false);
         let sent = world.shared.now();
         if let Ok(Some(_)) = world.call(0, move |replica| async move { replica.renew(id).await }) {
             lease_end = sent + ttl * 2;
@@ -68,17 +68,17 @@ fn a_deposed_leader_renews_no_session() {
 fn a_proposal_from_before_a_takeover_is_skipped() {
     assert_detects(Bug::NoEpochCheck, "order", |world| {
         // The first piece of each epoch has the same sequence number, and the second, and so on.
-        let old = world.put(0, "key", "old").unwrap().unwrap();
+        let old = world.write(0, "key", "old").unwrap().unwrap();
         world.shared.lock().fates.push_back(ProposalFate::Late(secs(2)));
         assert_eq!(
-            world.put_if(0, "key", b"swapped", Condition::Index(old.modify_index)),
+            world.write_if(0, "key", b"swapped", Condition::Index(old.modify_index)),
             Err(Error::Unknown)
         );
         world.run(secs(1));
-        world.put(0, "other", "first piece").unwrap();
-        world.put(0, "key", "new").unwrap();
+        world.write(0, "other", "first piece").unwrap();
+        world.write(0, "key", "new").unwrap();
         world.run(secs(2));
-        match world.get(0, "key") {
+        match world.read(0, "key") {
             Ok(Some(value)) if value == "new" => Ok(()),
             other => Err(format!("order: a swap of the old value has replaced the new one: {other:?}")),
         }
@@ -89,7 +89,7 @@ fn a_proposal_from_before_a_takeover_is_skipped() {
 fn a_commit_with_a_rejected_piece_has_no_effect() {
     assert_detects(Bug::NoSequenceCheck, "liveness", |world| {
         world.shared.lock().fates.extend([ProposalFate::Accepted, ProposalFate::Rejected]);
-        assert_eq!(world.put_if(0, "large", &vec![7; 900_000], Condition::Always), Err(Error::Unknown));
+        assert_eq!(world.write_if(0, "large", &vec![7; 900_000], Condition::Always), Err(Error::Unknown));
         let (_, entries, _) = world.converge(secs(15))?;
         assert!(entries.iter().all(|entry| entry.key != "large"));
         Ok(())
@@ -110,12 +110,12 @@ fn an_empty_disk_joins_as_a_new_replica() {
 fn an_acknowledged_write_survives_a_power_failure() {
     assert_detects(Bug::AcknowledgesBeforeSync, "durable", |world| {
         for round in 0..10 {
-            (0..3).for_each(|node| world.disk(node, |disk| disk.extra_delay = Duration::from_millis(300)));
+            (0..3).for_each(|node| world.disk(node, |disk| disk.sync_time = Duration::from_millis(300)));
             let (leader, value) = (world.leader().unwrap(), round.to_string());
-            world.put(leader, "key", &value).unwrap();
+            world.write(leader, "key", &value).unwrap();
             for node in 0..3 {
                 world.crash(node);
-                world.disk(node, |disk| disk.extra_delay = Duration::ZERO);
+                world.disk(node, |disk| disk.sync_time = Duration::ZERO);
             }
             world.start_all();
             let (_, entries, _) = world.converge(secs(10))?;
@@ -145,15 +145,4 @@ fn a_new_leader_restarts_all_ttls() {
             other => Err(format!("lock: taken during its holder's lease: {other:?}")),
         }
     });
-}
-
-/// Shows that the checks of the random runs can fail.
-#[test]
-#[ignore = "takes minutes without optimization; .ci/long runs it"]
-fn random_runs_find_bugs_too() {
-    for (bug, check) in [(Bug::KeepsTtls, "lock"), (Bug::UnconfirmedRead, "order")] {
-        let found =
-            (0..200).find(|seed| random::run(*seed, Some(bug)).is_err_and(|wrong| wrong.starts_with(check)));
-        println!("{bug:?} is found by seed {}", found.unwrap_or_else(|| panic!("no run finds {bug:?}")));
-    }
 }

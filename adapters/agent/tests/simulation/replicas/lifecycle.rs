@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use tidings_core::store::Condition;
-use tidings_replica::{Error, File, Level, Role, Survivor};
+use tidings_replica::{Error, File, Role, Survivor};
 
-use crate::replicas::clients::{acquire, session_id};
-use crate::replicas::host::EPOCH_MILLIS;
-use crate::replicas::world::{World, secs};
-use crate::replicas::{converted, next_leader, single_store, three_voters};
+use super::{STORE_KEY, acquire, converted, next_leader, replicas, session_id, single_store, three_voters};
+use crate::daemon::signals::AgentSignal;
+use crate::simulation::harness::hooks::EPOCH_MILLIS;
+use crate::simulation::harness::{World, secs};
 
 fn role(world: &World, node: usize) -> Role {
     world.status(node).unwrap().role
@@ -18,12 +18,13 @@ fn waiting(world: &World, node: usize) -> String {
     world.status(node).unwrap().waiting.unwrap_or_default()
 }
 
+/// An agent considers its catalog complete after 10 s, and the spares must then agree for 5 s.
 #[test]
-fn spares_bootstrap_one_store_after_ten_seconds() {
+fn spares_bootstrap_one_store_after_fifteen_seconds() {
     for (nodes, voters) in [(3, 3), (4, 3), (5, 5)] {
-        let mut world = World::new(1, nodes, voters, None);
+        let mut world = replicas(1, nodes, voters, None);
         world.start_all();
-        world.run(Duration::from_millis(9900));
+        world.run(Duration::from_millis(14_900));
         assert!((0..nodes).all(|node| role(&world, node) == Role::Spare));
         let (index, ..) = world.converge(secs(3)).unwrap();
         assert!(index > EPOCH_MILLIS);
@@ -39,17 +40,25 @@ fn a_bootstrap_waits_and_says_why() {
     type Case = (fn(&mut World), &'static str);
     let cases: [Case; 6] = [
         (|world| world.isolate(&[2]), "needs 3 agents with -store=3, but has 2"),
-        (|world| world.settings[2].voters = 5, "-store=3 on n0, n1, but -store=5 on n2"),
-        (|world| world.settings[1].key_fingerprint = "x".into(), "store_key on n1 differs"),
-        (|world| world.settings[1].bootstrap = false, "not allowed by n1"),
-        (|world| world.disk(2, |disk| disk.set_aside.push([].into())), "not allowed by n2"),
+        (|world| world.hosts[2].config["store"] = 5.into(), "-store=3 on n0, n1, but -store=5 on n2"),
+        (|world| world.hosts[1].config["store_key"] = STORE_KEY.into(), "store_key on n1 differs"),
+        (|world| world.hosts[1].config["store_bootstrap"] = false.into(), "not allowed by n1"),
         (
-            |world| world.disk(0, |disk| disk.known_store_host = Some("old".into())),
+            |world| world.disk(2, |disk| std::fs::create_dir_all(disk.dir.join("set-aside/1")).unwrap()),
+            "not allowed by n2",
+        ),
+        (
+            |world| {
+                let old = world.launch("old", serde_json::json!({"store": true}));
+                world.start(0);
+                world.run(secs(3));
+                world.retire(old);
+            },
             "already has a store on old",
         ),
     ];
     for (prepare, reason) in cases {
-        let mut world = World::new(1, 3, 3, None);
+        let mut world = replicas(1, 3, 3, None);
         prepare(&mut world);
         world.start_all();
         world.run(secs(20));
@@ -60,14 +69,20 @@ fn a_bootstrap_waits_and_says_why() {
 
 #[test]
 fn of_two_competing_bootstraps_at_most_one_serves() {
-    // n0 and n1 cannot see each other, but both see the other three.
-    let mut world = World::new(1, 5, 3, None);
-    world.shared.lock().cut.extend([(0, 1), (1, 0)]);
+    let mut world = replicas(1, 5, 3, None);
     world.start_all();
-    world.run(secs(30));
+    // n0 is cut off before it can tell anyone about its store, so n1 creates another.
+    let has_store =
+        |world: &mut World, node| world.disk(node, |disk| disk.files().contains_key(&File::Store));
+    world.disk(0, |disk| disk.sync_time = Duration::from_millis(50));
+    world.run_until(secs(20), "n0 creates a store", |world| has_store(world, 0)).unwrap();
+    world.stall(0);
+    world.run_until(secs(30), "n1 creates a store", |world| has_store(world, 1)).unwrap();
+    world.heal();
+    world.run(secs(15));
     let adverts: Vec<_> = (0..5).map(|node| world.status(node).unwrap().advert).collect();
     assert_ne!(adverts[0].store.as_ref().unwrap().id, adverts[1].store.as_ref().unwrap().id);
-    let serving: Vec<usize> = (0..5).filter(|node| world.put(*node, "key", "1").is_ok()).collect();
+    let serving: Vec<usize> = (0..5).filter(|node| world.write(*node, "key", "1").is_ok()).collect();
     assert!(serving.len() <= 1, "{serving:?}");
     assert!((0..2).filter(|node| !serving.contains(node)).all(|node| world.status(node).unwrap().is_new));
 }
@@ -81,17 +96,17 @@ fn two_spares_beside_one_survivor_start_nothing() {
     }
     world.run(secs(80));
     assert_eq!([role(&world, 0), role(&world, 1)], [Role::Spare; 2]);
-    assert!((0..3).all(|node| world.get(node, "old") == Err(Error::NotLeader)));
+    assert!((0..3).all(|node| world.read(node, "old") == Err(Error::NotLeader)));
 }
 
 #[test]
 fn a_converted_store_serves_alone_and_grows_only_by_two() {
-    let mut world = World::new(1, 3, 3, None);
+    let mut world = replicas(1, 3, 3, None);
     single_store(&world, 0);
     world.start(0);
     world.start(1);
     world.run(secs(5));
-    assert_eq!((world.get(0, "old"), role(&world, 1)), (Ok(Some("kept".into())), Role::Learner));
+    assert_eq!((world.read(0, "old"), role(&world, 1)), (Ok(Some("kept".into())), Role::Learner));
     assert!(waiting(&world, 0).contains("start 1 more with -store=3"), "{}", waiting(&world, 0));
     world.start(2);
     converted(&world.converge(secs(5)).unwrap()).unwrap();
@@ -105,7 +120,7 @@ fn a_converted_store_serves_alone_and_grows_only_by_two() {
 #[test]
 fn three_voters_grow_to_five_when_all_of_them_ask_for_it() {
     let mut world = three_voters(1, 5, None);
-    world.settings.iter_mut().for_each(|settings| settings.voters = 5);
+    world.hosts.iter_mut().for_each(|host| host.config["store"] = 5.into());
     world.start_all();
     for node in 0..3 {
         world.run(secs(5));
@@ -128,7 +143,7 @@ fn a_spare_replaces_a_dead_voter_which_returns_as_a_spare() {
     assert_eq!(world.healthy_voters().unwrap(), [0, 1, 3]);
     world.start(2);
     world.run(secs(6));
-    assert_eq!((role(&world, 2), world.disk(2, |disk| disk.set_aside.len())), (Role::Spare, 1));
+    assert_eq!((role(&world, 2), world.disk(2, |disk| disk.set_aside().len())), (Role::Spare, 1));
     assert_eq!(world.leader(), Some(0), "the old voter has not disturbed the leader");
 }
 
@@ -141,12 +156,12 @@ fn without_a_spare_a_dead_voter_stays() {
     assert_eq!(world.status(0).unwrap().advert.quorum.unwrap().failure_tolerance, 0);
     world.start(2);
     world.converge(secs(5)).unwrap();
-    assert!(world.disk(2, |disk| disk.set_aside.is_empty()));
+    assert!(world.disk(2, |disk| disk.set_aside().is_empty()));
 }
 
 #[test]
 fn a_learner_that_dies_is_removed_and_another_takes_its_place() {
-    let mut world = World::new(1, 4, 3, None);
+    let mut world = replicas(1, 4, 3, None);
     single_store(&world, 0);
     world.start(0);
     world.start(1);
@@ -166,7 +181,7 @@ fn failover_takes_two_seconds_after_a_crash_and_a_moment_after_a_stop() {
         for (is_planned, limit) in [(false, secs(2)), (true, Duration::from_millis(150))] {
             let (old, begun) = (world.leader().unwrap(), world.shared.now());
             if is_planned {
-                world.stop(old)
+                world.signal(old, AgentSignal::Interrupt)
             } else {
                 world.crash(old)
             }
@@ -208,14 +223,14 @@ fn a_replica_with_damaged_files_sets_them_aside_and_joins_again() {
         let mut world = three_voters(1, 3, None);
         world.crash(2);
         let files = world.disk(2, |disk| {
-            damage(&mut disk.files);
-            disk.files.clone()
+            disk.edit(damage);
+            disk.files()
         });
         world.start(2);
         world.run(secs(1));
         converted(&world.converge(secs(10)).unwrap()).unwrap();
-        assert_eq!(world.disk(2, |disk| disk.set_aside.clone()), [files]);
-        assert!(world.logged(Level::Error)[0].ends_with(reason));
+        assert_eq!(world.disk(2, |disk| disk.set_aside()), [files]);
+        assert!(world.store_errors()[0].ends_with(reason));
     }
 }
 
@@ -224,16 +239,16 @@ fn a_leader_whose_disk_fails_or_hangs_makes_way_and_returns() {
     for is_full in [true, false] {
         let mut world = three_voters(1, 3, None);
         world.disk(0, |disk| {
-            (disk.is_full, disk.extra_delay) = (is_full, if is_full { secs(0) } else { secs(100_000) })
+            (disk.is_full, disk.sync_time) = (is_full, if is_full { secs(0) } else { secs(100_000) })
         });
-        let _ = world.put(0, "key", "1");
+        let _ = world.write(0, "key", "1");
         world
-            .run_until(secs(11), "the replica has stopped", |world| !world.logged(Level::Error).is_empty())
+            .run_until(secs(11), "the replica has stopped", |world| !world.store_errors().is_empty())
             .unwrap();
         let leader = next_leader(&mut world, 0);
-        world.put(leader, "key", "2").unwrap();
+        world.write(leader, "key", "2").unwrap();
         world.crash(0);
-        world.disk(0, |disk| (disk.is_full, disk.extra_delay) = (true, Duration::ZERO));
+        world.disk(0, |disk| (disk.is_full, disk.sync_time) = (true, Duration::ZERO));
         world.start(0);
         world.run(secs(3));
         assert!(waiting(&world, 0).contains("will restart"));
@@ -247,19 +262,18 @@ fn a_leader_whose_disk_fails_or_hangs_makes_way_and_returns() {
 fn a_follower_whose_disk_was_rolled_back_catches_up_under_a_new_leader() {
     for (seed, writes) in (0..4).flat_map(|seed| [(seed, false), (seed, true)]) {
         let mut world = three_voters(seed, 3, None);
-        let old_files = world.disk(2, |disk| disk.files.clone());
-        world.put(0, "key", "1").unwrap();
+        let old_files = world.disk(2, |disk| disk.files());
+        world.write(0, "key", "1").unwrap();
         world.run(secs(1));
         world.crash(2);
-        world.disk(2, |disk| disk.files = old_files);
+        world.disk(2, |disk| disk.edit(|files| *files = old_files));
         world.start(2);
         world.run(Duration::from_millis(20));
         if writes {
-            let _ = world.put(0, "other", "1");
+            let _ = world.write(0, "other", "1");
         }
-        world
-            .run_until(secs(1), "the leader has stopped", |world| !world.logged(Level::Error).is_empty())
-            .unwrap();
+        world.run_until(secs(1), "the leader has stopped", |world| !world.store_errors().is_empty()).unwrap();
+        world.shared.lock().panics = 0;
         let (_, entries, _) = world.converge(secs(15)).unwrap();
         assert!(entries.iter().any(|entry| entry.key == "key"));
     }
@@ -268,25 +282,25 @@ fn a_follower_whose_disk_was_rolled_back_catches_up_under_a_new_leader() {
 #[test]
 fn a_survivor_is_recovered_and_replicated_again() {
     let mut world = three_voters(1, 3, None);
-    world.put_if(0, "large", &[1; 5000], Condition::Always).unwrap();
+    world.write_if(0, "large", &[1; 5000], Condition::Always).unwrap();
     world.run(secs(1));
-    let last = world.put(0, "key", "in the log only").unwrap().unwrap();
+    let last = world.write(0, "key", "in the log only").unwrap().unwrap();
     world.run(secs(1));
     let old_id = world.status(2).unwrap().advert.store.unwrap().id;
     (0..2).for_each(|node| world.wipe(node));
     world.crash(2);
 
     let survivor =
-        world.disk(2, |disk| Survivor::read(&disk.files[&File::Store], &disk.files[&File::Log])).unwrap();
+        world.disk(2, |disk| Survivor::read(&disk.files()[&File::Store], &disk.files()[&File::Log])).unwrap();
     assert_eq!(
         (&survivor.other_voters[..], survivor.is_log_incomplete),
         (&["n0".to_owned(), "n1".to_owned()][..], false)
     );
-    world.settings[2].predecessors = survivor.predecessors.clone();
+    world.disk(2, |disk| std::fs::write(disk.dir.join("store-id"), &survivor.predecessors[0])).unwrap();
     // The clock is far behind.
     let recovered = survivor.recover(1);
     assert_eq!(recovered.ended_sessions, 1);
-    world.disk(2, |disk| disk.files.insert(File::Store, recovered.file));
+    world.disk(2, |disk| disk.edit(|files| drop(files.insert(File::Store, recovered.file))));
     world.start_all();
     let (index, entries, sessions) = world.converge(secs(10)).unwrap();
     assert!(index > last.modify_index + 1_000_000 && sessions.is_empty());

@@ -1,0 +1,53 @@
+//! What the agent takes from its machine, besides tokio's timers: the wall clock, randomness, threads and the network.
+//!
+//! The simulation in `tests/simulation` replaces all of these, so code that bypasses this module keeps a seed from
+//! replaying. Only the crate's unit tests are built with the hooks.
+
+use std::fs::File;
+use std::io;
+
+use chrono::{DateTime, Utc};
+use tidings_core::Config;
+use tidings_tokio::{Events, Handle, Options, SpawnError};
+use tokio::task::JoinHandle;
+
+/// In a simulated process, returns this expression from the enclosing function.
+macro_rules! simulated {
+    ($process:pat => $result:expr) => {
+        #[cfg(test)]
+        if let Some($process) = crate::simulation::Process::current() {
+            return $result;
+        }
+    };
+}
+pub(crate) use simulated;
+
+pub(crate) fn now() -> DateTime<Utc> {
+    simulated!(process => process.wall_clock());
+    std::time::SystemTime::now().into()
+}
+
+/// Cryptographically secure random bytes.
+pub(crate) fn random<const N: usize>() -> Result<[u8; N], getrandom::Error> {
+    simulated!(process => Ok(process.random()));
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map(|()| bytes)
+}
+
+/// Runs file I/O or a long computation on another thread.
+pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    simulated!(process => process.spawn_blocking(work));
+    tokio::task::spawn_blocking(work)
+}
+
+/// Precedes each change to the data directory, so that a simulated disk can fail, delay or tear it.
+#[cfg_attr(not(test), expect(unused_variables))]
+pub(crate) fn before_write(bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
+    simulated!(process => process.before_write(bytes, appended_to));
+    Ok(())
+}
+
+pub(crate) fn spawn_node(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
+    simulated!(process => process.spawn_node(config, options));
+    tidings_tokio::spawn_with_events(config, options)
+}

@@ -1,0 +1,93 @@
+//! A disk that can be slow, full or damaged. Its files are real, so the agent's own file code runs.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tidings_sim::SeededRng;
+
+use crate::store::replicated::files::set_aside_dirs;
+
+/// The contents of a replica's files.
+pub(crate) type Files = BTreeMap<tidings_replica::File, Vec<u8>>;
+
+const REPLICA_FILES: [tidings_replica::File; 2] = [tidings_replica::File::Store, tidings_replica::File::Log];
+
+#[derive(Default)]
+pub(crate) struct Disk {
+    /// The agent's data directory.
+    pub(crate) dir: PathBuf,
+    /// Added to the few milliseconds that each write takes.
+    pub(crate) sync_time: Duration,
+    pub(crate) is_full: bool,
+    pub(super) writes: u64,
+    /// The appends that a crash can still tear, by their number.
+    unsynced: BTreeMap<u64, (File, Range<u64>)>,
+}
+
+impl Disk {
+    pub(super) fn new(dir: PathBuf) -> Disk {
+        fs::create_dir(&dir).unwrap();
+        Disk { dir, ..Disk::default() }
+    }
+
+    pub(super) fn before_write(&mut self, bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
+        if self.is_full && bytes > 0 {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        if let Some(file) = appended_to {
+            let start = file.metadata()?.len();
+            self.unsynced.insert(self.writes, (file.try_clone()?, start..start + bytes as u64));
+        }
+        self.writes += 1;
+        Ok(())
+    }
+
+    pub(super) fn sync(&mut self, writes: &Range<u64>) {
+        self.unsynced.retain(|number, _| !writes.contains(number));
+    }
+
+    /// The last append to each file is lost, kept, cut short or left with a hole, unless it was synced.
+    pub(super) fn lose_power(&mut self, rng: &mut SeededRng) {
+        for (mut file, range) in std::mem::take(&mut self.unsynced).into_values() {
+            if file.metadata().unwrap().len() != range.end {
+                continue;
+            }
+            let mut torn = vec![0; (range.end - range.start) as usize];
+            file.read_exact_at(&mut torn, range.start).unwrap();
+            let at = rng.index(torn.len() + 1);
+            match rng.below(4) {
+                0 => torn.clear(),
+                1 => torn.truncate(at),
+                2 => torn[..at].fill(0),
+                _ => {}
+            }
+            file.set_len(range.start).and_then(|()| file.write_all(&torn)).unwrap();
+        }
+    }
+
+    pub(crate) fn files(&self) -> Files {
+        read(&self.dir)
+    }
+
+    /// Changes the replica's files while the agent is down.
+    pub(crate) fn edit(&self, change: impl FnOnce(&mut Files)) {
+        let mut files = self.files();
+        files.keys().for_each(|file| fs::remove_file(self.dir.join(file.name())).unwrap());
+        change(&mut files);
+        files.iter().for_each(|(file, bytes)| fs::write(self.dir.join(file.name()), bytes).unwrap());
+    }
+
+    /// The files of earlier replicas, oldest first.
+    pub(crate) fn set_aside(&self) -> Vec<Files> {
+        set_aside_dirs(&self.dir).iter().map(|dir| read(dir)).collect()
+    }
+}
+
+fn read(dir: &Path) -> Files {
+    REPLICA_FILES.into_iter().filter_map(|file| Some((file, fs::read(dir.join(file.name())).ok()?))).collect()
+}

@@ -1,0 +1,12 @@
+//! Whole agents under turmoil, in virtual time and on simulated disks (`.github/ARCHITECTURE.md#the-agents-simulation`).
+//!
+//! This is a module of the agent's unit tests, because it needs the hooks in `util::env`. To try more seeds, run
+//! `TIDINGS_SIM_SEEDS=0..100 cargo test -p tidings --lib survive_random_faults`.
+
+mod harness;
+mod random;
+mod replicas;
+mod single;
+
+pub(crate) use self::harness::hooks::{Bug, has_bug, proposal_fate, select, select_start, serve_clients};
+pub(crate) use self::harness::process::Process;

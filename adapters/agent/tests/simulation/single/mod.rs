@@ -1,0 +1,41 @@
+//! One agent hosts the store, and the others forward requests to it.
+
+mod forwarding;
+mod reboots;
+mod watches;
+
+use serde_json::{Value, json};
+
+use super::harness::World;
+
+const HOST: usize = 0;
+const OTHER: usize = 1;
+
+/// A store host with the key `x`, and another agent that has written the key.
+fn cluster() -> World {
+    cluster_with(json!({}), json!({}))
+}
+
+fn cluster_with(mut host: Value, other: Value) -> World {
+    let mut world = World::new(1, None);
+    host["store"] = true.into();
+    world.launch("host", host);
+    world.launch("other", other);
+    world.set(OTHER, "x", "1");
+    world
+}
+
+#[track_caller]
+fn reads_the_key(world: &mut World, host: usize) {
+    world.eventually("the key is read", |world| world.value(host, "x") == "1");
+}
+
+#[track_caller]
+fn has_status(world: &mut World, host: usize, status: u16) {
+    world.eventually("the status is returned", |world| world.get(host, "/v1/kv/x").status == status);
+}
+
+#[track_caller]
+fn logs(world: &mut World, host: usize, text: &str) {
+    world.eventually(text, |world| world.count_logged(host, text) > 0);
+}
