@@ -1,23 +1,32 @@
 //! The channel between an agent and the store host: many watches, frozen peers, and agents of the last release.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use serde_json::json;
 use tidings_test_support::wait::until_async;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 
 use super::agents::Agent;
 use super::elsewhere::{blocking_queries, finds_the_store, gauge, sockets};
-use super::waiting::{index, wait_for, write_keys};
-use crate::support::web::{get, put};
+use crate::support::web::{Response, get, put};
 use crate::support::{Host, skipped};
 
-/// Longer than the silence after which a channel fails.
-const FREEZE: Duration = Duration::from_secs(8);
+async fn index(http: SocketAddr, key: &str) -> String {
+    get(http, &format!("/v1/kv/{key}")).await.headers["x-consul-index"].clone()
+}
+
+/// Writes the keys `0` to `count - 1`, and returns an index that none of them exceeds.
+async fn write_keys(http: SocketAddr, count: usize) -> String {
+    for key in 0..count {
+        assert_eq!(put(http, &format!("/v1/kv/{key}"), "").await.json(), json!(true));
+    }
+    index(http, &(count - 1).to_string()).await
+}
+
+fn wait_for(http: SocketAddr, key: &str, index: &str) -> JoinHandle<Response> {
+    let path = format!("/v1/kv/{key}?raw&index={index}&wait=60s");
+    tokio::spawn(async move { get(http, &path).await })
+}
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
@@ -78,57 +87,6 @@ async fn a_frozen_agent_costs_the_store_host_little_and_catches_up() {
     assert!(growth < 20 << 20, "{growth}");
     frozen.process().signal("CONT");
     assert_eq!(clients.join_all().await, [500_000; WATCHES]);
-}
-
-/// Creates sessions with distinct names until it is told to stop, and returns the response for each name.
-async fn create_sessions(http: SocketAddr, client: usize, stop: Arc<AtomicBool>) -> Vec<(String, String)> {
-    let mut responses = Vec::new();
-    while !stop.load(Ordering::Relaxed) {
-        let name = format!("{client}-{}", responses.len());
-        let body = json!({"Name": name, "Checks": []}).to_string();
-        responses.push((name, put(http, "/v1/session/create", &body).await.text()));
-    }
-    responses
-}
-
-#[tokio::test]
-async fn a_write_to_a_frozen_host_is_applied_at_most_once_and_only_if_its_error_allows_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let holder = Agent::start(dir.path(), "holder", &["-store"], &[]);
-    let [busy, quiet] = ["busy", "quiet"].map(|name| Agent::start(dir.path(), name, &[], &[&holder]));
-    finds_the_store(&busy).await;
-    finds_the_store(&quiet).await;
-    let stop = Arc::new(AtomicBool::new(false));
-    let clients: JoinSet<_> = (0..8).map(|n| create_sessions(busy.http, n, Arc::clone(&stop))).collect();
-    let sessions = async || get(busy.http, "/v1/session/list").await.json().as_array().unwrap().clone();
-    until_async("the writes flow", async || sessions().await.len() > 50).await;
-    holder.process().signal("STOP");
-    let frozen = tokio::time::sleep(FREEZE);
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    // An agent whose channel was quiet finds out that the host is gone before it sends the write.
-    let held = put(quiet.http, "/v1/kv/held", "1").await.text();
-    assert!(held.starts_with("No cluster leader"), "{held}");
-    frozen.await;
-    stop.store(true, Ordering::Relaxed);
-    holder.process().signal("CONT");
-    let responses = clients.join_all().await.concat();
-    let mut created = BTreeMap::<String, usize>::new();
-    for session in sessions().await {
-        *created.entry(session["Name"].as_str().unwrap().to_owned()).or_default() += 1;
-    }
-    let is_unknown = |response: &str| response.starts_with("it is not known whether");
-    for (name, response) in &responses {
-        let allowed = if is_unknown(response) {
-            0..=1
-        } else if response.contains("\"ID\"") {
-            1..=1
-        } else {
-            0..=0
-        };
-        assert!(allowed.contains(created.get(name).unwrap_or(&0)), "{name}: {response}");
-    }
-    assert!(responses.iter().any(|(_, response)| is_unknown(response)));
-    assert_eq!(get(holder.http, "/v1/kv/held").await.status, 404);
 }
 
 #[tokio::test]

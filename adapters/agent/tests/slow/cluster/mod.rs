@@ -1,12 +1,8 @@
-//! One agent has the store, all others pass requests on to it: as recorded, over kills, and with a second store. The agents
-//! are processes.
+//! One agent hosts the store, and the others forward to it. These tests need real processes, for their sockets, memory or
+//! commands. The rest are in `tests/simulation/single`.
 
 pub(crate) mod agents;
 mod channel;
-mod detection;
 mod early;
 mod elsewhere;
-mod reboots;
 mod recorded;
-mod stale;
-mod waiting;

@@ -1,12 +1,12 @@
 //! Clients keep working while one replica at a time is lost.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tidings_test_support::wait::until_async;
 
 use super::Cluster;
 use crate::cluster::agents::Agent;
 use crate::support::store::{Indexes, Replay};
-use crate::support::web::{get, put};
+use crate::support::web::get;
 
 #[tokio::test]
 async fn locks_watches_and_queries_survive_the_loss_of_each_replica() {
@@ -62,65 +62,6 @@ async fn locks_watches_and_queries_survive_the_loss_of_each_replica() {
             && metrics.contains(r#"role="leader"} 1"#)
     })
     .await;
-}
-
-#[tokio::test]
-async fn a_frozen_leader_is_replaced_and_its_successor_ends_the_sessions_of_failed_nodes() {
-    let mut cluster = Cluster::of_three();
-    let mut worker = Agent::start(cluster.path(), "worker", &[], &[&cluster.client]);
-    let session = cluster.call(&worker, "PUT", "/v1/session/create", "").await.json();
-    let acquire = format!("/v1/kv/job?acquire={}", session["ID"].as_str().unwrap());
-    assert_eq!(cluster.call(&worker, "PUT", &acquire, "").await.json(), json!(true));
-
-    let leader = cluster.healthy();
-    cluster.agent(&leader).process().signal("STOP");
-    cluster.put("x", "after the failover").await;
-    cluster.agent(&leader).process().signal("CONT");
-    // It still believes that it leads, and must not answer from its old copy.
-    let former = &cluster.replicas.iter().find(|(name, _)| *name == leader).unwrap().1;
-    assert_eq!(cluster.call(former, "GET", "/v1/kv/x?raw", "").await.text(), "after the failover");
-
-    cluster.healthy();
-    let holder =
-        async || cluster.call(&cluster.client, "GET", "/v1/kv/job", "").await.json()[0]["Session"].clone();
-    assert_eq!(holder().await, session["ID"]);
-    worker.kill();
-    until_async("the lock is released", async || holder().await == Value::Null).await;
-}
-
-#[tokio::test]
-async fn every_replica_serves_transactions_and_backups_and_can_leave() {
-    let mut cluster = Cluster::of_three();
-    for (name, agent) in &cluster.replicas {
-        let both = json!([
-            {"KV": {"Verb": "set", "Key": name, "Value": "MQ=="}},
-            {"Node": {"Verb": "set", "Node": {"Node": format!("printer-{name}"), "Address": "192.0.2.9"}}},
-        ]);
-        let results = cluster.call(agent, "PUT", "/v1/txn", &both.to_string()).await.json()["Results"].take();
-        assert_eq!(
-            (&results[0]["KV"]["Key"], results[1]["Node"].is_object()),
-            (&json!(name), true),
-            "{results}"
-        );
-    }
-    // The backup needs several log entries, and several parts on its way to the leader.
-    let noise = |seed| {
-        let mut random = fastrand::Rng::with_seed(seed);
-        (0..500_000).map(|_| random.alphanumeric()).collect::<String>()
-    };
-    for seed in 0..4 {
-        cluster.put(&format!("large/{seed}"), &noise(seed)).await;
-    }
-    assert_eq!(cluster.run("backup saved").0, 0);
-    cluster.call(&cluster.client, "DELETE", "/v1/kv/?recurse", "").await;
-    until_async("the backup is restored", async || cluster.run("restore saved").0 == 0).await;
-
-    let leader = cluster.healthy();
-    let http = cluster.agent(&leader).http;
-    assert_eq!(put(http, "/v1/agent/leave", "").await.status, 200);
-    assert!(cluster.get("large/3").await == noise(3) && cluster.get("a").await == "1");
-    cluster.status_is(2, "it can lose 0 of its 3 voters");
-    assert!(cluster.agent(&leader).server.output().contains("This agent no longer leads the store"));
 }
 
 #[tokio::test]

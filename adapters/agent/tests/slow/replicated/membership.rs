@@ -1,12 +1,11 @@
-//! A store grows from one agent to three and five, and replaces its voters.
+//! The store of an earlier release grows from one agent to three.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
-use tidings_test_support::wait::{poll_within, until_async};
+use tidings_test_support::wait::until_async;
 
 use super::Cluster;
 use crate::cluster::agents::Agent;
@@ -63,60 +62,6 @@ async fn a_released_directory_grows_to_three_voters_while_a_lock_is_held() {
     }
     assert_eq!(cluster.get("x").await, "");
     holder.assert_uninterrupted();
-}
-
-#[tokio::test]
-async fn lost_and_damaged_voters_are_replaced_and_the_store_grows_to_five() {
-    let mut cluster = Cluster::of_three();
-    cluster.put("x", "kept").await;
-    cluster.agent("b").kill();
-    let snapshot = cluster.path().join("b/store.log");
-    let mut bytes = fs::read(&snapshot).unwrap();
-    *bytes.last_mut().unwrap() ^= 1;
-    fs::write(&snapshot, &bytes).unwrap();
-    cluster.agent("b").come_back();
-    cluster
-        .agent("b")
-        .process()
-        .wait_for("The replica's files were set aside, because store.log is damaged", 1);
-    let saved = fs::read_dir(cluster.path().join("b/set-aside")).unwrap().next().unwrap().unwrap().path();
-    assert_eq!(fs::read(saved.join("store.log")).unwrap(), bytes);
-    cluster.healthy();
-
-    cluster.start("d", &["-store=3"]);
-    cluster.status_is(0, "spare");
-    cluster.agent("a").kill();
-    let is_replaced = || match cluster.run("store status") {
-        (0, status) if !status.contains("spare") => Ok(()),
-        (_, status) => Err(status),
-    };
-    poll_within(Duration::from_secs(180), is_replaced);
-    cluster.restart("a", &["-store=5"]);
-    cluster.agent("a").process().wait_for("This replica was removed from the store, and is now a spare", 1);
-
-    cluster.start("e", &["-store=5"]);
-    for name in ["b", "c", "d"] {
-        cluster.healthy();
-        cluster.restart(name, &["-store=5"]);
-        cluster.put(name, "restarted").await;
-    }
-    cluster.status_is(0, "can lose 2 of its 5 voters");
-    ["b", "c"].iter().for_each(|name| cluster.agent(name).kill());
-    assert_eq!(cluster.get("x").await, "kept");
-}
-
-#[tokio::test]
-async fn the_store_survives_a_restart_of_all_agents_at_new_addresses() {
-    let mut cluster = Cluster::of_three();
-    cluster.put("x", "kept").await;
-    let index = cluster.call(&cluster.client, "GET", "/v1/kv/x", "").await.headers["x-consul-index"].clone();
-    cluster.replicas.iter_mut().for_each(|(_, agent)| agent.kill());
-    cluster.client.kill();
-    let mut cluster = Cluster::new(cluster.dir, &[], "");
-    ["c", "b", "a"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
-    cluster.status_is(0, "can lose 1 of its 3 voters");
-    let read = cluster.call(&cluster.client, "GET", "/v1/kv/x?raw", "").await;
-    assert_eq!((read.text(), &read.headers["x-consul-index"]), ("kept".to_owned(), &index));
 }
 
 #[tokio::test]

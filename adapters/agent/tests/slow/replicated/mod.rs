@@ -1,6 +1,5 @@
-//! The replicated store with real processes. `sim/tests/replicas` covers the replication itself under faults.
+//! The replicated store with real processes, commands and released files. `tests/simulation` covers the rest.
 
-mod crashes;
 mod failover;
 mod membership;
 mod outage;

@@ -1,10 +1,9 @@
-//! Settings and directories that a replica rejects, and what keeps spares from creating a store.
+//! Settings and directories that a replica rejects, and files that it reads.
 
 use std::fs;
 use std::path::Path;
 
 use super::{Cluster, failed_start};
-use crate::support::web::get;
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
@@ -45,35 +44,9 @@ fn an_agent_does_not_start_with_invalid_settings_or_another_nodes_replica() {
 }
 
 #[tokio::test]
-async fn spares_say_why_they_do_not_create_a_store() {
-    let mut cluster = Cluster::new(tempfile::tempdir().unwrap(), &[], "");
-    cluster.status_is(1, "This agent knows of no store");
-    fs::write(cluster.path().join("no.hcl"), "store_bootstrap = false").unwrap();
-    cluster.start("a", &["-store=3"]);
-    cluster.status_is(1, "a new store needs 3 agents with -store=3, but has 1");
-    // A 501 would tell clients that the cluster has no store.
-    let response = get(cluster.client.http, "/v1/kv/x").await;
-    assert_eq!(response.status, 500);
-    assert!(response.text().starts_with("No cluster leader: the replicated store has not been created yet"));
-    cluster.start("b", &["-store=5"]);
-    cluster.status_is(1, "the spares disagree: -store=3 on a, but -store=5 on b");
-    cluster.restart("b", &["-store=3", "-config-file=no.hcl"]);
-    cluster.status_is(1, "a new store is not allowed by b");
-
-    cluster.start("single", &["-store"]);
-    cluster.put("x", "1").await;
-    cluster.agent("single").kill();
-    cluster.restart("b", &["-store=3"]);
-    cluster.start("c", &["-store=3"]);
-    cluster.agent("c").process().wait_for("the cluster already has a store on single", 1);
-    assert_eq!(cluster.run("force-leave -prune single").0, 0);
-    cluster.status_is(0, "can lose 1 of its 3 voters");
-    assert_eq!(cluster.get("x").await, "");
-}
-
-#[tokio::test]
 async fn the_files_of_this_version_are_read_completely() {
     let mut cluster = Cluster::new(tempfile::tempdir().unwrap(), &[], "");
+    cluster.status_is(1, "This agent knows of no store");
     for node in ["a", "b"] {
         fs::create_dir(cluster.path().join(node)).unwrap();
         for name in ["store.log", "replica.log"] {
