@@ -1,4 +1,4 @@
-//! The modules of the core and of the agent form layers: a module imports only from its own layer and those below.
+//! A crate's modules form layers: a module imports only from its own layer and those below.
 //!
 //! An import is a path that starts at the crate's root, by `crate::` or by enough `super::`. Comments and unit tests
 //! do not count.
@@ -71,6 +71,59 @@ const AGENT: Rules = Rules {
         "os",
     ],
     exceptions: &[("handlers/", "checks::http", "webhooks use the HTTP client of health checks")],
+};
+
+const SIM: Rules = Rules {
+    layers: &[
+        "cli",
+        "bench compare explain federation measure shrink spread statistics",
+        "paper report trace",
+        "run",
+        "script",
+        "actor history replies",
+        "check harness",
+        "world",
+        "traffic",
+        "rider",
+        "timeline watch",
+        "registry workload",
+        "events selector",
+        "faults",
+        "machine",
+        "net",
+        "build decode",
+        "digest marks rng span speed streams util",
+    ],
+    exceptions: &[
+        ("faults/plan.rs", "harness::action_log::ScriptClock", RECORDING),
+        ("world/mod.rs", "harness::action_log::ScriptClock", RECORDING),
+        ("harness/recorded.rs", "script", RECORDING),
+        ("harness/seeds.rs", "paper::pool", "seeds run on the thread pool of the experiments"),
+        ("net/stream.rs", "rider::RiderStream", "a rider can own a stream"),
+        ("registry/", "harness::cluster::Cluster", REGISTRY),
+        ("registry/", "rider::Rider", REGISTRY),
+        ("registry/inspect.rs", "world", REGISTRY),
+    ],
+};
+const RECORDING: &str = "a test's actions are recorded as a script";
+const REGISTRY: &str = "the released module `registry` has both plain data and helpers for whole clusters";
+
+const REPLICA: Rules = Rules {
+    layers: &[
+        "fuzz recover",
+        // The life cycle of a replica, whose parts share its state.
+        "replica member leader membership server",
+        "files network spare",
+        "log_store machine",
+        "journal message",
+        "snapshot",
+        "codec",
+        "types",
+        "runtime",
+        "host",
+        "status",
+    ],
+    exceptions: &[],
 };
 
 /// Source texts by their path below `src`.
@@ -179,6 +232,55 @@ fn the_agent_imports_only_downwards() {
     assert_layered("adapters/agent/src", &AGENT);
 }
 
+#[test]
+fn the_simulator_imports_only_downwards() {
+    assert_layered("sim/src", &SIM);
+}
+
+#[test]
+fn the_replica_imports_only_downwards() {
+    assert_layered("adapters/replica/src", &REPLICA);
+}
+
+/// Asserts that no product code in this folder of the agent contains any of these texts.
+fn assert_never_mentions(folder: &str, texts: &[&str]) {
+    let mut sources = Sources::new();
+    read_sources(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src").join(folder),
+        "",
+        &mut sources,
+    );
+    for (file, text) in sources {
+        let code =
+            product_code(&text).split_whitespace().collect::<String>().replace("tokio::select!{biased;", "");
+        texts.iter().for_each(|text| assert!(!code.contains(text), "{folder}/{file} uses {text}"));
+    }
+}
+
+#[test]
+fn the_http_api_never_asks_who_leads_the_store() {
+    assert_never_mentions(
+        "consul",
+        &["tracker::", "replicated::", "NotLeader", ".store().state", ".location()", ".replica()"],
+    );
+}
+
+/// Any of these would keep a seed of the agent's simulation from replaying.
+#[test]
+fn the_store_gets_time_randomness_and_threads_from_its_environment() {
+    let texts = [
+        "Utc::now",
+        "SystemTime",
+        "std::time::Instant",
+        "getrandom",
+        "thread::",
+        "task::spawn_blocking",
+        "tokio::spawn",
+        "tokio::select!",
+    ];
+    assert_never_mentions("store", &texts);
+}
+
 /// The files that each file imports from. A `mod` declaration is not an import, but a path through a submodule is.
 fn import_graph(sources: &Sources) -> BTreeMap<&str, BTreeSet<&str>> {
     let module = |file: &str| file.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
@@ -245,7 +347,15 @@ fn no_import_cycle_in_the_agent_has_more_than_four_files() {
 
 #[test]
 fn no_folder_has_more_than_25_source_files() {
-    for package in ["core", "sim", "adapters/agent", "adapters/client", "adapters/net", "adapters/tokio"] {
+    for package in [
+        "core",
+        "sim",
+        "adapters/agent",
+        "adapters/client",
+        "adapters/net",
+        "adapters/replica",
+        "adapters/tokio",
+    ] {
         let mut sources = Sources::new();
         read_sources(
             &Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(package).join("src"),
