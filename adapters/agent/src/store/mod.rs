@@ -47,7 +47,7 @@ mod types;
 
 use std::sync::Arc;
 
-use tidings_core::store::{Operation, Outcome, Session, SessionId};
+use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
 use tidings_replica::{Advert, BoxFuture};
 
 pub use self::disk::LogError;
@@ -154,9 +154,10 @@ impl StoreBackend {
         operations: Vec<Operation>,
         or_empty: &[usize],
     ) -> Result<Outcome, StoreError> {
+        let transact = |store: &mut Store, now| or_empty::transact(store, now, &operations, or_empty);
         match self {
-            StoreBackend::Local(it) => it.transact(operations, or_empty).await,
-            StoreBackend::Replicated(it) => it.transact(operations, or_empty).await,
+            StoreBackend::Local(it) => it.write(transact).await,
+            StoreBackend::Replicated(it) => it.write(transact).await,
             StoreBackend::Etcd(it) => it.transact(operations, or_empty).await,
         }
     }
@@ -167,11 +168,16 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
-        match self {
-            StoreBackend::Local(it) => it.raise(index).await,
-            StoreBackend::Replicated(it) => it.raise(index).await,
-            StoreBackend::Etcd(it) => it.index().await,
-        }
+        let raise = |store: &mut Store, now| {
+            let last = store.index();
+            let commit = (index > last).then(|| Commit { index, changes: Vec::new() });
+            (last, commit.inspect(|commit| store.apply(now, commit.clone())))
+        };
+        Ok(index.max(match self {
+            StoreBackend::Local(it) => it.write(raise).await.inspect(|last| it.on_raised(*last, index))?,
+            StoreBackend::Replicated(it) => it.write(raise).await?,
+            StoreBackend::Etcd(it) => return it.index().await,
+        }))
     }
 
     /// Creates a session. Its node and checks must exist, and its ID must be new.
@@ -179,9 +185,13 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn create_session(&self, session: Session) -> Result<(), StoreError> {
+        let create = |store: &mut Store, now| match store.create_session(now, session.clone()) {
+            Ok(commit) => (Ok(()), Some(commit)),
+            Err(failure) => (Err(StoreError::Refused(failure)), None),
+        };
         match self {
-            StoreBackend::Local(it) => it.begin(session).await,
-            StoreBackend::Replicated(it) => it.begin(session).await,
+            StoreBackend::Local(it) => it.write(create).await?,
+            StoreBackend::Replicated(it) => it.write(create).await?,
             StoreBackend::Etcd(it) => it.begin(session).await,
         }
     }
@@ -203,9 +213,10 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn destroy_session(&self, id: SessionId) -> Result<(), StoreError> {
+        let destroy = |store: &mut Store, now| ((), store.destroy_session(now, id));
         match self {
-            StoreBackend::Local(it) => it.end(id).await,
-            StoreBackend::Replicated(it) => it.end(id).await,
+            StoreBackend::Local(it) => it.write(destroy).await,
+            StoreBackend::Replicated(it) => it.write(destroy).await,
             StoreBackend::Etcd(it) => it.end(id).await,
         }
     }
@@ -241,9 +252,7 @@ impl StoreBackend {
             );
         }
     }
-}
 
-impl StoreBackend {
     /// The holders of all locks.
     ///
     /// # Errors

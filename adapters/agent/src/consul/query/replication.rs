@@ -223,8 +223,10 @@ pub(crate) async fn follow(api: Arc<ConsulApi>) {
 /// Loads the queries whenever another agent that hosts the store gossips a new version.
 async fn follow_store_host(api: &ConsulApi) {
     let (mut known, mut offered) = (None::<String>, HashSet::new());
-    let mut versions = api.store.host_property(PROPERTY);
-    while let Some(version) = versions.next().await {
+    loop {
+        let has_own = || api.lookups.queries.own().iter().any(|query| !offered.contains(&query.id));
+        let needs_sync = |version: &String| known.as_ref() != Some(version) || has_own();
+        let Some(version) = api.store.host_property(PROPERTY, needs_sync).await else { return };
         let sync = async {
             // A store that never had a query need not be asked.
             let is_empty = version == NO_VERSION && api.lookups.queries.with_shared(QuerySet::is_empty);
@@ -236,7 +238,6 @@ async fn follow_store_host(api: &ConsulApi) {
         };
         if let Err(error) = sync.await {
             pause_after(api, error).await;
-            versions.repeat();
         }
     }
 }

@@ -145,3 +145,12 @@ pub(super) fn index_of(store: &Store, target: &ReadTarget) -> u64 {
         ReadTarget::Session(_) | ReadTarget::Sessions => store.sessions_index(),
     }
 }
+
+/// Calls a function that unregisters a blocking query, when the query finishes or is canceled.
+pub(super) struct WatchGuard<F: Fn()>(pub(super) F);
+
+impl<F: Fn()> Drop for WatchGuard<F> {
+    fn drop(&mut self) {
+        (self.0)();
+    }
+}

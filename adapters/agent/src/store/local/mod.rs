@@ -15,15 +15,14 @@ use std::time::Duration;
 
 use nix::fcntl::Flock;
 use tidings_core::Time;
-use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
+use tidings_core::store::{Commit, Session, SessionId, Store};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::pending::{CommitWait, NextWrite};
 use super::disk::{Disk, LogError, OpenedLog};
-use super::indexes::{DiskStats, Indexes, index_of};
-use super::or_empty;
+use super::indexes::{DiskStats, Indexes, WatchGuard, index_of};
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index};
 use crate::counters::family::Family;
 use crate::log::Log;
@@ -117,54 +116,35 @@ impl Local {
                 }
                 let notifier = state.indexes.watch(target);
                 // The future receives notifications from now on, not only once it is polled.
-                (WatchGuard { shared: &self.shared, target }, notifier.notified_owned())
+                (WatchGuard(|| self.shared.lock().indexes.unwatch(target)), notifier.notified_owned())
             };
             let _ = tokio::time::timeout_at(since.end, changed).await;
             drop(guard);
         }
     }
 
-    pub(super) async fn transact(
+    /// Runs a request, and returns its result once its commit is durable.
+    pub(super) async fn write<T>(
         &self,
-        operations: Vec<Operation>,
-        or_empty: &[usize],
-    ) -> Result<Outcome, StoreError> {
-        let (outcome, wait) = {
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
+    ) -> Result<T, StoreError> {
+        let (result, wait) = {
             let mut state = self.shared.lock();
-            let (outcome, commit) =
-                or_empty::transact(&mut state.working, self.shared.now(), &operations, or_empty);
-            (outcome, self.shared.settle(&mut state, commit))
-        };
-        wait.durable().await?;
-        Ok(outcome)
-    }
-
-    /// Raises the store's index to at least `index`, and returns it.
-    pub(super) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
-        let (last, wait) = {
-            let mut state = self.shared.lock();
-            let last = state.working.index();
-            if index <= last {
-                return Ok(last);
+            let expiry = state.working.next_expiry();
+            let (result, commit) = request(&mut state.working, self.shared.now());
+            if state.working.next_expiry() != expiry {
+                self.shared.sooner.notify_one();
             }
-            let commit = Commit { index, changes: Vec::new() };
-            state.working.apply(self.shared.now(), commit.clone());
-            (last, self.shared.settle(&mut state, Some(commit)))
+            (result, self.shared.settle(&mut state, commit))
         };
-        wait.durable().await?;
-        self.shared.lock().skipped = last + 1..=index;
-        Ok(index)
+        wait.durable().await.map(|()| result)
     }
 
-    pub(super) async fn begin(&self, session: Session) -> Result<(), StoreError> {
-        let wait = {
-            let mut state = self.shared.lock();
-            let commit =
-                state.working.create_session(self.shared.now(), session).map_err(StoreError::Refused)?;
-            self.shared.settle(&mut state, Some(commit))
-        };
-        self.shared.sooner.notify_one();
-        wait.durable().await
+    /// Records that a raise has skipped the indexes after `last`, if any.
+    pub(super) fn on_raised(&self, last: u64, index: u64) {
+        if last < index {
+            self.shared.lock().skipped = last + 1..=index;
+        }
     }
 
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
@@ -175,15 +155,6 @@ impl Local {
             durable.renew_session(now, id);
         }
         Ok(renewed)
-    }
-
-    pub(super) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
-        let wait = {
-            let mut state = self.shared.lock();
-            let commit = state.working.destroy_session(self.shared.now(), id);
-            self.shared.settle(&mut state, commit)
-        };
-        wait.durable().await
     }
 
     pub(super) fn write_error(&self) -> Option<String> {
@@ -221,18 +192,6 @@ impl Drop for Local {
         self.timer.abort();
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         writer.iter().for_each(JoinHandle::abort);
-    }
-}
-
-/// Unregisters a blocking query when it finishes or is cancelled.
-struct WatchGuard<'a> {
-    shared: &'a Shared,
-    target: &'a ReadTarget,
-}
-
-impl Drop for WatchGuard<'_> {
-    fn drop(&mut self) {
-        self.shared.lock().indexes.unwatch(self.target);
     }
 }
 

@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidings_core::Time;
-use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
+use tidings_core::store::{Commit, Session, SessionId, Store};
 use tidings_replica::{Advert, Error, Replica, Settings, Status};
 use tokio::sync::{OwnedRwLockReadGuard, watch};
 use tokio::task::JoinHandle;
@@ -32,8 +32,7 @@ use tokio::time::{sleep, timeout, timeout_at};
 pub use self::config::ReplicaConfig;
 use self::files::ReplicaFiles;
 use self::host::AgentHost;
-use super::indexes::{DiskStats, Indexes, index_of};
-use super::or_empty;
+use super::indexes::{DiskStats, Indexes, WatchGuard, index_of};
 use super::tracker::StoreTracker;
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
 use crate::access::Gate;
@@ -179,7 +178,7 @@ impl Replicated {
                 if is_foreign || index_of(contents.store(), target) > since.index {
                     return;
                 }
-                let _guard = WatchGuard { indexes: &self.host.indexes, target };
+                let _guard = WatchGuard(|| lock(&self.host.indexes).unwatch(target));
                 // The future receives notifications from now on, not only once it is polled.
                 let changed = lock(&self.host.indexes).watch(target).notified_owned();
                 drop(contents);
@@ -192,38 +191,15 @@ impl Replicated {
         }
     }
 
-    pub(super) async fn transact(
+    pub(super) async fn write<T>(
         &self,
-        operations: Vec<Operation>,
-        or_empty: &[usize],
-    ) -> Result<Outcome, StoreError> {
-        Ok(self.replica.write(|store, now| or_empty::transact(store, now, &operations, or_empty)).await?)
-    }
-
-    /// Raises the store's index to at least `index`, and returns it.
-    pub(super) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
-        let raise = |store: &mut Store, now: Time| {
-            let commit = (index > store.index()).then(|| Commit { index, changes: Vec::new() });
-            commit.iter().for_each(|commit| store.apply(now, commit.clone()));
-            (store.index(), commit)
-        };
-        Ok(self.replica.write(raise).await?)
-    }
-
-    pub(super) async fn begin(&self, session: Session) -> Result<(), StoreError> {
-        let create = |store: &mut Store, now: Time| match store.create_session(now, session) {
-            Ok(commit) => (Ok(()), Some(commit)),
-            Err(failure) => (Err(StoreError::Refused(failure)), None),
-        };
-        self.replica.write(create).await?
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
+    ) -> Result<T, StoreError> {
+        Ok(self.replica.write(request).await?)
     }
 
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         Ok(self.replica.renew(id).await?)
-    }
-
-    pub(super) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
-        Ok(self.replica.write(|store, now| ((), store.destroy_session(now, id))).await?)
     }
 
     pub(super) fn with_indexes<T>(&self, read: impl FnOnce(&Indexes) -> T) -> T {
@@ -257,17 +233,5 @@ fn new_replica(host: Arc<AgentHost>, settings: Settings) -> Replica {
 impl Drop for Replicated {
     fn drop(&mut self) {
         lock(&self.running).take().iter().for_each(JoinHandle::abort);
-    }
-}
-
-/// Unregisters a blocking query when it finishes or is canceled.
-struct WatchGuard<'a> {
-    indexes: &'a Mutex<Indexes>,
-    target: &'a ReadTarget,
-}
-
-impl Drop for WatchGuard<'_> {
-    fn drop(&mut self) {
-        lock(self.indexes).unwatch(self.target);
     }
 }

@@ -5,7 +5,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use http::StatusCode;
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::{Route, Served, StoreService};
@@ -68,11 +67,25 @@ impl StoreService {
         }
     }
 
-    /// Follows a property of whichever other agent serves the store.
-    pub(crate) fn host_property(&self, key: &'static str) -> HostProperty<'_> {
-        let (properties, mut locations) = (self.agent.catalog.node().changes(), self.tracker.changes());
-        locations.mark_changed();
-        HostProperty { store: self, key, properties, locations }
+    /// Waits until another agent serves the store, and has a wanted value in this property. `None`: the node has stopped.
+    pub(crate) async fn host_property(
+        &self,
+        key: &str,
+        is_wanted: impl Fn(&String) -> bool,
+    ) -> Option<String> {
+        let node = self.agent.catalog.node();
+        let (mut properties, mut locations) = (node.changes(), self.tracker.changes());
+        loop {
+            if let StoreState::At { host } = self.tracker.state()
+                && let Some(value) = node.property(&host, key).filter(&is_wanted)
+            {
+                return Some(value);
+            }
+            task::select! {
+                changed = properties.changed() => changed.ok()?,
+                changed = locations.changed() => changed.ok()?,
+            }
+        }
     }
 
     /// The operations on keys that are sure to be denied, by position. Only the ACLs of the serving agent count.
@@ -121,34 +134,5 @@ impl StoreService {
             }
         };
         Some(response.with(STORE_HOST, host))
-    }
-}
-
-pub(crate) struct HostProperty<'a> {
-    store: &'a StoreService,
-    key: &'static str,
-    properties: watch::Receiver<()>,
-    locations: watch::Receiver<Option<Location>>,
-}
-
-impl HostProperty<'_> {
-    /// Waits until the value may have changed, and returns it. `None`: the node has stopped.
-    pub(crate) async fn next(&mut self) -> Option<String> {
-        loop {
-            task::select! {
-                changed = self.properties.changed() => changed.ok()?,
-                changed = self.locations.changed() => changed.ok()?,
-            }
-            if let StoreState::At { host } = self.store.tracker.state()
-                && let Some(value) = self.store.agent.catalog.node().property(&host, self.key)
-            {
-                return Some(value);
-            }
-        }
-    }
-
-    /// Makes [`next`](Self::next) return the current value again.
-    pub(crate) fn repeat(&mut self) {
-        self.locations.mark_changed();
     }
 }
