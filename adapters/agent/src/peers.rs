@@ -13,8 +13,8 @@ use crate::log::ConditionLog;
 use crate::operations::{datacenters, examine};
 use crate::store::forward::{frames, leader_search, read_request, write_answer};
 use crate::store::replicated::{status, transport};
+use crate::store::serve::StoreServer;
 use crate::store::serve::channel;
-use crate::store::serve::server::StoreServer;
 use crate::util::{listen, task};
 use crate::web::response::{self, Response};
 

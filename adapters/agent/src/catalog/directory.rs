@@ -15,8 +15,7 @@ use tokio::time::Instant;
 
 use super::join_state::{JoinState, NotJoined, Readiness};
 use crate::util::mutex::lock;
-use crate::util::task;
-use crate::util::unix_time;
+use crate::util::{task, unix_time};
 
 /// A part of the catalog whose changes a request can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

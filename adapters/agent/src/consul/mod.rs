@@ -12,7 +12,7 @@
 //! | `authorize` | permission checks that handlers make after they have read a request |
 //! | `agent`, `catalog`, `query`, `acl`, `acl_blocking`, `events`, `status` | handlers, by feature |
 //! | `event_log`, `history` | recent events and changes, which only this API keeps |
-//! | `store`, `store_extension` | passes requests to the store, and serves the forwarded requests that the store passes back |
+//! | `store` | passes requests to the store, and serves the forwarded requests that the store passes back |
 //! | `remote_dc`, `gateway_server` | sends requests to remote datacenters, and serves theirs |
 //! | `unsupported` | Consul endpoints that this agent lacks |
 
@@ -35,7 +35,6 @@ mod routes;
 mod server;
 mod status;
 mod store;
-mod store_extension;
 mod traffic;
 mod unsupported;
 

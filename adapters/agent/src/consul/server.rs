@@ -28,17 +28,14 @@ use crate::lookup::Lookups;
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::peers::{Peers, serve_all};
 use crate::store;
-use crate::store::api::call::Context;
-use crate::store::api::snapshot_slots::Snapshots;
-use crate::store::serve::server::StoreServer;
+use crate::store::api::call::{Context, Snapshots};
+use crate::store::serve::StoreServer;
 use crate::store::service::StoreService;
 use crate::tls::{CertificateError, Certificates};
-use crate::util::env;
 use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
 use crate::util::socket::Listener;
-use crate::util::task;
-use crate::util::unix_time;
+use crate::util::{env, task, unix_time};
 use crate::web::{Style, serve, serve_with_https};
 
 /// Loads the server's TLS certificates, if it has any.

@@ -1,12 +1,17 @@
 //! Passes requests for keys, sessions, transactions and backups to the store.
 
+use tidings_replica::BoxFuture;
+
 use super::api::ConsulApi;
 use super::catalog::txn;
+use super::dispatch;
+use super::query::{self, replication};
 use crate::access::Need;
-use crate::store::ApiError;
 use crate::store::api::audited;
-use crate::store::request::{KEYS, StoreRequest, Subject};
+use crate::store::request::{KEYS, QUERIES, StoreRequest, Subject};
+use crate::store::serve::Extension;
 use crate::store::transaction::Transaction;
+use crate::store::{ApiError, StoreBackend};
 use crate::web::paths::moved;
 use crate::web::request::Request;
 use crate::web::response::Response;
@@ -21,7 +26,7 @@ pub(super) async fn call(api: &ConsulApi, http: &Request) -> Result<Response, Ap
     }
 }
 
-pub(super) async fn catalog_transaction(
+async fn catalog_transaction(
     api: &ConsulApi,
     request: &Request,
     transaction: &Transaction,
@@ -45,4 +50,43 @@ pub(super) async fn redirect_to_keys(_: &ConsulApi, request: &Request) -> Respon
 pub(super) fn asks_store_host(request: &Request) -> bool {
     matches!(&*request.path, "/v1/acl/token/self" | "/v1/internal/acl/authorize")
         && request.params.has("store-host")
+}
+
+/// Serves the forwarded requests that need more than the store.
+impl Extension for ConsulApi {
+    fn accepts(&self, request: &Request) -> bool {
+        request.path == QUERIES || replication::is_change(request) || asks_store_host(request)
+    }
+
+    fn validate(&self, request: &mut Request) -> Result<(), Response> {
+        if request.path == QUERIES { Ok(()) } else { dispatch::resolve(self, request).map(drop) }
+    }
+
+    fn execute<'a>(
+        &'a self,
+        backend: &'a StoreBackend,
+        request: StoreRequest<'a>,
+    ) -> BoxFuture<'a, Result<Response, ApiError>> {
+        Box::pin(async move {
+            let mut http = request.http.into_owned();
+            if let Subject::CatalogTransaction(transaction) = &request.subject {
+                return catalog_transaction(self, &http, transaction).await;
+            }
+            // Any member may read the prepared queries.
+            if http.path == QUERIES {
+                return replication::serve(self, backend, &http).await;
+            }
+            if asks_store_host(&http) {
+                http.params = http.params.without(&["store-host"]);
+                return Ok(dispatch::answer(self, http).await);
+            }
+            http.caller = self.control.gate().identify(http.credentials);
+            let result = match http.caller.check(Need::InHandler, "") {
+                Ok(()) if http.path == "/v1/query" => query::queries(self, &http).await,
+                Ok(()) => query::query(self, &http).await,
+                Err(denied) => Err(denied.into()),
+            };
+            audited(self.name(), &http.caller, &http, result)
+        })
+    }
 }

@@ -21,9 +21,8 @@ use crate::config::{
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
 use crate::operations::examine::local::Unapplied;
-use crate::util::env;
 use crate::util::mutex::lock;
-use crate::util::task;
+use crate::util::{env, task};
 
 /// Time-out of a graceful leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);

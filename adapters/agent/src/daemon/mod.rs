@@ -46,9 +46,8 @@ use crate::operations::examine::store::RecentFinding;
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
-use crate::util::env;
 use crate::util::listen::{self, RpcListener};
-use crate::util::task;
+use crate::util::{env, task};
 use crate::{consul, dns};
 
 /// Time at shutdown for the last events to reach the log and the streams.

@@ -36,9 +36,7 @@ use crate::store::local::Local;
 use crate::store::replicated::Replicated;
 use crate::store::replicated::transport::STREAMS_MAX;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
-use crate::util::env;
-use crate::util::task;
-use crate::util::version;
+use crate::util::{env, task, version};
 use crate::{blued, dns};
 
 /// Capacity of the queue of requests that other agents forward; further ones are refused.

@@ -20,11 +20,10 @@ use super::script::{self, Task};
 use super::socket::Socket;
 use super::webhook::Webhook;
 use crate::log::Log;
-use crate::util::duration;
 use crate::util::masked_url::MaskedUrl;
 use crate::util::mutex::lock;
 use crate::util::quote::EscapedText;
-use crate::util::task;
+use crate::util::{duration, task};
 
 /// Bytes of script output that are retained.
 const OUTPUT_MAX: usize = 8192;

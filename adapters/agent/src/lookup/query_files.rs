@@ -13,9 +13,8 @@ use serde_json::Value;
 
 use super::query_set::{Changes, QuerySet};
 use crate::util::append_file::AppendFile;
-use crate::util::env;
 use crate::util::errors::FileError;
-use crate::util::files;
+use crate::util::{env, files};
 use crate::web::response;
 
 /// A list of up to this many bytes is rewritten for each change, which takes no longer than syncing an append.

@@ -18,8 +18,7 @@ use super::{authorize, payload};
 use crate::access::{Need, Resource};
 use crate::handlers::EventFilter;
 use crate::log::{Level, Line, Subscription};
-use crate::util::duration;
-use crate::util::task;
+use crate::util::{duration, task};
 
 /// Lines buffered for a slow client, before the source's own queue fills.
 const LINES_WAITING: usize = 64;

@@ -12,10 +12,8 @@ use super::data_dir::RegistrationLog;
 use super::snapshot::SnapshotFile;
 use crate::config::render_keyring;
 use crate::log::Log;
-use crate::util::env;
 use crate::util::errors::FileError;
-use crate::util::files;
-use crate::util::task;
+use crate::util::{env, files, task};
 
 /// Capacity of the write queue; further writes fail.
 const WRITES: usize = 4096;

@@ -7,8 +7,7 @@ use http::HeaderMap;
 use http::header::CACHE_CONTROL;
 use tokio::time::Instant;
 
-use crate::util::duration;
-use crate::util::env;
+use crate::util::{duration, env};
 
 /// Parameters in the order they were given, decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,16 +7,15 @@ use serde_json::{Map, Value, json};
 use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
+use super::registration::{read_erase, read_write};
 use crate::access::{Caller, Level, Resource};
 use crate::catalog::{RegistrationError, json as shown};
 use crate::consul::agent::services::{refusal, run_command};
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::registry::RegistryAuthorizer;
-use crate::consul::catalog::registration::{read_erase, read_write};
 use crate::store::ApiError;
 use crate::store::api::txn::failure;
-use crate::store::transaction::Transaction;
-use crate::store::transaction::catalog::{Kind, Step};
+use crate::store::transaction::{Kind, Step, Transaction};
 use crate::util::quote::Quoted;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};

@@ -6,7 +6,6 @@ pub(crate) mod kv;
 pub(crate) mod locks;
 pub(crate) mod session;
 mod snapshot;
-pub(crate) mod snapshot_slots;
 pub(crate) mod txn;
 
 use std::sync::Arc;

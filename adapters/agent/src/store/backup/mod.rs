@@ -21,8 +21,7 @@ pub(crate) use self::limits::{FILE_BYTES_MAX, STATE_BYTES_MAX};
 use super::StoreBackend;
 use super::types::StoreError;
 use crate::log::Log;
-use crate::util::env;
-use crate::util::uuid;
+use crate::util::{env, uuid};
 
 /// The last part of the key in which a lock with several holders lists them.
 const HOLDERS: &[u8] = b".lock";

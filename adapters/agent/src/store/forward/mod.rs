@@ -6,12 +6,10 @@
 //! | `shared` | identical reads share one request |
 //! | `stale`, `last_known` | `?stale` reads while the store is unreachable |
 //! | `leader_search`, `replica_reads` | finding the leader of a replicated store, and `?stale` reads without one |
-//! | `attempt` | which failures allow another attempt |
 //! | `send`, `limits` | sends a request once, and limits the requests in flight |
 //! | `link`, `frames` | the one channel that carries the requests |
 //! | `upload` | bodies that exceed a request |
 
-pub(super) mod attempt;
 pub(crate) mod frames;
 mod last_known;
 pub(crate) mod leader_search;
@@ -19,7 +17,7 @@ pub(crate) mod limits;
 pub(super) mod link;
 mod message;
 pub(crate) mod replica_reads;
-mod send;
+pub(super) mod send;
 mod shared;
 mod stale;
 pub(crate) mod upload;
@@ -31,16 +29,12 @@ use http::Method;
 use tidings_core::config::Requests;
 use tokio::time::{Instant, timeout_at};
 
-use self::attempt::{Failure, Progress};
 use self::last_known::LastKnown;
 use self::leader_search::LeaderSearch;
 use self::limits::Permits;
 use self::link::Link;
 use self::message::is_reading;
-pub(crate) use self::message::{
-    STORE_ID, read_answer, read_request, write_answer, write_request, write_request_as,
-};
-use self::send::Outgoing;
+use self::send::{Failure, Outgoing, Progress};
 use self::shared::{ReadHandle, SharedReads};
 use super::announce::mode_of;
 use super::request::{Kind, StoreRequest};
@@ -52,6 +46,10 @@ use crate::log::{ConditionLog, Log};
 use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::Response;
+
+pub(crate) use self::message::{
+    STORE_ID, read_answer, read_request, write_answer, write_request, write_request_as,
+};
 
 /// The wait time of a shared blocking query: the maximum that a client may request.
 const WAIT: &str = "10m";

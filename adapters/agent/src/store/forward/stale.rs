@@ -9,10 +9,10 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::attempt::{Failure, PAUSE, Progress};
 use super::last_known::Known;
 use super::message::{read_answer, write_request_as};
 use super::replica_reads::{self, FAILOVER_TIME, lasting_outage};
+use super::send::{Failure, PAUSE, Progress};
 use super::{Forwarder, Reply, STORE_ID, StoreHost};
 use crate::access::{Caller, Credentials, Level, Resource};
 use crate::store::request::{KEYS, Kind, StoreRequest};

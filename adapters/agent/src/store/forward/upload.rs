@@ -9,16 +9,15 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::time::{Instant, sleep_until};
 
-use super::attempt::{Failure, Progress};
 use super::message::{read_answer, write_request_as};
+use super::send::{Failure, Progress};
 use super::{Forwarder, Outgoing, Reply, StoreHost};
 use crate::access::Credentials;
 use crate::store::backup::limits::FILE_BYTES_MAX;
 use crate::store::request::{Kind, StoreRequest};
 use crate::store::types::StoreError;
 use crate::util::mutex::lock;
-use crate::util::task;
-use crate::util::uuid;
+use crate::util::{task, uuid};
 use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};

@@ -11,9 +11,8 @@ use super::pending::Batch;
 use crate::log::Log;
 use crate::store::disk::{Compaction, Disk, LOG, WriteError};
 use crate::store::types::StoreError;
-use crate::util::env;
 use crate::util::errors::FileError;
-use crate::util::task;
+use crate::util::{env, task};
 
 /// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;

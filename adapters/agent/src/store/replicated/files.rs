@@ -14,9 +14,8 @@ use tidings_tokio::files::{sync_directory, temporary};
 use tokio::sync::Mutex;
 
 use crate::util::append_file::AppendFile;
-use crate::util::env;
 use crate::util::errors::FileError;
-use crate::util::unix_time;
+use crate::util::{env, unix_time};
 
 /// The subdirectory with the files of earlier replicas, each in a directory that is named after the Unix time in
 /// milliseconds.

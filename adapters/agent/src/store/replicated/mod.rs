@@ -39,9 +39,8 @@ use crate::access::Gate;
 use crate::catalog::LiveCatalog;
 use crate::counters::family::{Family, Reading};
 use crate::log::Log;
-use crate::util::env;
 use crate::util::mutex::lock;
-use crate::util::task;
+use crate::util::{env, task};
 
 /// Time for a replica to stop. It is longer only if its disk hangs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -25,10 +25,9 @@ use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority}
 use crate::store::forward::link::Link;
 use crate::store::forward::write_request;
 use crate::store::request::Kind;
-use crate::util::env;
 use crate::util::mutex::lock;
 use crate::util::quote::Quoted;
-use crate::util::task;
+use crate::util::{env, task};
 use crate::web::params::Params;
 use crate::web::request::Request;
 

@@ -11,7 +11,7 @@ use tidings_tokio::MemberReply;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::server::StoreServer;
+use super::StoreServer;
 use crate::store::api::kv;
 use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::store::forward::limits::{IN_FLIGHT_MAX, watch_weight};

@@ -30,9 +30,8 @@ pub(crate) use self::state::{Away, AwayCause, Replaced, StoreState};
 use super::announce::{self, HostedStore, SERVICE};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::Log;
-use crate::util::env;
 use crate::util::mutex::lock;
-use crate::util::task;
+use crate::util::{env, task};
 
 /// Bytes of a peer's memory; a larger one is ignored.
 const MEMORY_BYTES_MAX: usize = 8 << 10;

@@ -10,8 +10,7 @@ use tokio::sync::watch;
 
 use super::memory::Memory;
 use crate::log::Log;
-use crate::util::files;
-use crate::util::task;
+use crate::util::{files, task};
 
 /// The file in the data directory.
 pub(crate) const FILE: &str = "known-store.json";

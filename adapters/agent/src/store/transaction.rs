@@ -1,18 +1,16 @@
 //! Parses the body of `/v1/txn`.
 
-pub(crate) mod catalog;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use thiserror::Error;
 use tidings_core::store::{Condition, Operation, RESERVED};
 
-use self::catalog::Step;
 use super::tenancy;
 use crate::catalog::decode::{self, DecodeError, Fields, Names};
+use crate::catalog::unsupported;
 use crate::util::quote::Quoted;
 use crate::web::response::Response;
 
@@ -114,7 +112,7 @@ fn step(at: usize, value: Value, parsed: &mut Transaction) -> Result<(), DecodeE
         return Err(DecodeError::Unknown { field: "Session".to_owned(), known: Vec::new() });
     }
     let key = fields.object(&["KV"])?;
-    let others = catalog::read(&mut fields)?;
+    let others = catalog_step(&mut fields)?;
     fields.done(&[])?;
     if let Some(fields) = key {
         let step = key_step(at, fields)?;
@@ -199,5 +197,73 @@ fn unsigned(fields: &mut Fields, names: Names) -> Result<u64, DecodeError> {
             found: if value.is_number() { format!("number {value}") } else { "value".into() },
             expected_type: "uint64",
         }),
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Node,
+    Service,
+    Check,
+}
+
+/// An operation on a node, service or check. The store does not execute it.
+#[derive(Clone)]
+pub(crate) struct Step {
+    pub(crate) kind: Kind,
+    pub(crate) verb: String,
+    pub(crate) node: String,
+    /// The ID of the node, service or check.
+    pub(crate) id: String,
+    /// The record to write.
+    pub(crate) object: Map<String, Value>,
+    /// For `cas` and `delete-cas`: the expected modify index; 0: the record must not exist.
+    pub(crate) index: u64,
+}
+
+/// Parses a step's node, service or check operation.
+fn catalog_step(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
+    let (node, service) = (fields.object(&["Node"])?, fields.object(&["Service"])?);
+    let (kind, mut outer) = match (node, service, fields.object(&["Check"])?) {
+        (Some(outer), ..) => (Kind::Node, outer),
+        (None, Some(outer), _) => (Kind::Service, outer),
+        (None, None, Some(outer)) => (Kind::Check, outer),
+        (None, None, None) => return Ok(None),
+    };
+    let verb = outer.text(&["Verb"])?;
+    let of_service = if kind == Kind::Service { outer.text(&["Node"])? } else { String::new() };
+    let object = outer.object(match kind {
+        Kind::Node => &["Node"],
+        Kind::Service => &["Service"],
+        Kind::Check => &["Check"],
+    })?;
+    let object = object.unwrap_or_default().into_map();
+    let mut names = Fields::from_map(object.clone());
+    if let Some(found) = [&mut outer, &mut names].into_iter().flat_map(unsupported::scope).next() {
+        return Err(DecodeError::Json(found.to_string()));
+    }
+    outer.done_or_empty(&[])?;
+    let index = names.number(&["ModifyIndex"])?.unwrap_or(0).max(0).unsigned_abs();
+    let node = if kind == Kind::Service { of_service } else { names.text(&["Node"])? };
+    let (id_field, name_field): (Names, Names) = match kind {
+        Kind::Node => (&["ID"], &[]),
+        Kind::Service => (&["ID"], &["Service", "Name"]),
+        Kind::Check => (&["CheckID", "ID", "check_id"], &["Name"]),
+    };
+    let mut id = names.text(id_field)?;
+    match &*verb {
+        "set" | "cas" if id.is_empty() => id = names.text(name_field)?,
+        // A deregistration without an ID would remove the whole node.
+        "delete" | "delete-cas" if id.is_empty() && kind != Kind::Node => {
+            return Err(DecodeError::Json(format!("the {verb} operation needs the field {}", id_field[0])));
+        }
+        _ => {}
+    }
+    Ok(Some(Step { kind, verb, node, id, object, index }))
+}
+
+impl Step {
+    pub(crate) fn writes(&self) -> bool {
+        self.verb != "get"
     }
 }
