@@ -51,20 +51,6 @@
 //! | `web`, `tls`, `filter`, `log` | Generic HTTP code, certificates, filter expressions, logging |
 //! | `util` | Helpers for files, sockets, text and durations |
 //! | `os` | Everything that differs between Linux and macOS |
-//!
-//! # Finding your way around the source
-//!
-//! | Task | Where to start |
-//! |---|---|
-//! | Trace a health check | `tidings-core` schedules checks, and `checks/mod.rs` runs them; each check type has its own file |
-//! | Trace a user event or query to its handler | Read `daemon/event_dispatch.rs`, then `handlers/` |
-//! | Add a setting | Add an entry to the table in `config/settings/mod.rs` |
-//! | Add an HTTP endpoint | Add an entry to the table in `consul/routes.rs`, and write its handler |
-//! | Add a command to both RPC and HTTP | Add an entry to the table in `operations/mod.rs` |
-//! | Add a metric | Compute it in `consul/agent/metrics.rs` or `counters/mod.rs`, and add an entry to `counters/table.rs` |
-//! | Add a CLI command | Add an entry to the table in `cli/mod.rs` |
-//! | Add a store backend | Add a `StoreBackend` variant in `store/mod.rs`, and select it in `daemon/parts.rs` |
-//! | Add a server | Write a `Bound` type with `build` and `serve` methods, as in `dns/server.rs`, and call both from `daemon/parts.rs` |
 #![forbid(unsafe_code)]
 
 #[cfg(not(unix))]

@@ -1,8 +1,8 @@
 //! The faults and operations of a random run.
 //!
-//! Some triggers are left out because of the [known faults](crate::simulation::replicas): a disk is only lost while all
-//! voters are healthy, and only one host at a time is distant or slow when progress is checked. Damage never hits a running
-//! replica, or the last record of a log.
+//! Some triggers are left out because of known faults, most of which are in `replicas/known_faults.rs`. A disk is only
+//! lost while all voters are healthy. Round trips stay below 100 ms, and at most one disk is slow or full while progress is
+//! checked. Damage never hits a running replica, or the last record of a log.
 
 use std::time::Duration;
 
