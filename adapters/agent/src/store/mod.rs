@@ -1,4 +1,4 @@
-//! The key-value store. Every request enters through [`service::StoreService`].
+//! The key-value store. Every request enters through `service::StoreService`.
 //!
 //! Its backends are this host, replicas, or etcd. All apply the rules of `tidings_core::store`. A
 //! new backend is a variant of `StoreBackend`. The stores for registrations and elections are in
