@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use tidings_core::Config;
@@ -12,7 +13,7 @@ use tidings_core::registry::ETCD_PROPERTY;
 use tidings_tokio::Options;
 use tokio::runtime::{self, RuntimeFlavor};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 
 use super::config_services::ConfigServices;
 use super::error::{Interface, ReloadError, ServicesError, StartError};
@@ -41,6 +42,8 @@ use crate::{blued, dns};
 
 /// Capacity of the queue of requests that other agents forward; further ones are refused.
 const FORWARDED_MAX: usize = 1024;
+/// Time at shutdown for the last write to the data directory. It is longer only if the disk hangs.
+const LAST_WRITE_TIME: Duration = Duration::from_secs(5);
 
 /// The parts before the node runs.
 pub(super) struct BoundParts {
@@ -55,6 +58,7 @@ pub(super) struct BoundParts {
     checks: Option<ProbeQueue>,
     /// The agent is about to join a cluster.
     joins: bool,
+    writer: Option<JoinHandle<()>>,
 }
 
 impl BoundParts {
@@ -100,11 +104,14 @@ impl BoundParts {
             core.requests.open_max = core.requests.open_max.saturating_add(STREAMS_MAX);
             core.requests.per_member_max = core.requests.per_member_max.saturating_add(STREAMS_MAX);
         }
-        writer.spawn(options);
+        let writer = writer.spawn(options);
         let checks = registry.is_on().then(|| ProbeQueue::build(options));
         let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
         let joins = has_seeds || !members.known.is_empty() || config.mdns.is_some();
-        Ok((BoundParts { http, rest, dns, store, gateway, members: requests, checks, joins }, members))
+        Ok((
+            BoundParts { http, rest, dns, store, gateway, members: requests, checks, joins, writer },
+            members,
+        ))
     }
 
     /// Attaches the parts to the running node, whose RPC server listens at `rpc_addr`.
@@ -115,7 +122,7 @@ impl BoundParts {
         rpc_addr: SocketAddr,
     ) -> Result<Parts, StartError> {
         let (registry, control, log) = (&config.registry, &operator.control, operator.control.log());
-        let mut parts = Parts { store: self.store.backend, ..Parts::default() };
+        let mut parts = Parts { store: self.store.backend, writer: self.writer, ..Parts::default() };
         let Some(checks) = self.checks else {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
@@ -242,6 +249,8 @@ pub(super) struct Parts {
     pub(super) dns: Option<dns::Server>,
     store: Option<Arc<StoreBackend>>,
     services: Option<ConfigServices>,
+    /// Holds the lock on the data directory until its last write is done.
+    writer: Option<JoinHandle<()>>,
 }
 
 impl Parts {
@@ -308,6 +317,9 @@ impl Parts {
     pub(super) async fn close(self) {
         if let Some(store) = &self.store {
             store.close().await;
+        }
+        if let Some(writer) = self.writer {
+            let _ = tokio::time::timeout(LAST_WRITE_TIME, writer).await;
         }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tidings_core::Persist;
 use tidings_tokio::{Options, PersistReply, PersistRequest};
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::data_dir::RegistrationLog;
@@ -30,13 +31,13 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Spawns the writer and connects the node to it, if there is any file to write.
-    pub(crate) fn spawn(self, options: &mut Options) {
-        if self.keyring.is_some() || self.registrations.is_some() || self.snapshot.is_some() {
+    /// Spawns the writer and connects the node to it, if there is any file to write. It ends after the node.
+    pub(crate) fn spawn(self, options: &mut Options) -> Option<JoinHandle<()>> {
+        (self.keyring.is_some() || self.registrations.is_some() || self.snapshot.is_some()).then(|| {
             let (sender, requests) = mpsc::channel(WRITES);
             options.persist = Some(sender);
-            task::spawn(self.write_all(requests));
-        }
+            task::spawn(self.write_all(requests))
+        })
     }
 
     /// Writes until the node stops. A request that is dropped counts as failed for the node.

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{HOST, OTHER, cluster, has_status, logs, reads_the_key};
-use crate::daemon::signals::AgentSignal::Interrupt;
+use crate::daemon::signals::AgentSignal::{Interrupt, Terminate};
 use crate::simulation::harness::{World, secs};
 
 /// Waits until a read fails with this message. No read may claim that the key or the store does not exist.
@@ -123,4 +123,20 @@ fn a_second_store_leaves_when_it_is_stopped() {
     world.stop(second, Interrupt);
     logs(&mut world, OTHER, "EventMemberLeave: second");
     reads_the_key(&mut world, OTHER);
+}
+
+/// Otherwise the data directory would still be locked when a program that embeds the agent starts it again.
+#[test]
+fn a_shutdown_waits_for_the_last_write_unless_the_disk_hangs() {
+    for (sync_time, expected) in [(secs(4), secs(3)..secs(4)), (secs(1000), secs(5)..secs(7))] {
+        let mut world = cluster();
+        world.run(secs(1));
+        world.disk(HOST, |disk| disk.sync_time = sync_time);
+        let _client = world.shared.send(HOST, "PUT", "/v1/agent/service/register", r#"{"Name": "web"}"#);
+        world.run(secs(1) / 2);
+        let started = world.shared.now();
+        world.stop(HOST, Terminate);
+        let time = world.shared.now() - started;
+        assert!(expected.contains(&time), "{time:?}");
+    }
 }
