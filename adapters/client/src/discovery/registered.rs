@@ -156,6 +156,9 @@ impl ServiceHandle {
 
     /// Deregisters the service, and waits until the store has removed it.
     ///
+    /// A registration that was never [accepted](Self::accepted) is not removed. If one of its writes has timed out but
+    /// reached the store, the instance stays until its TTL ends.
+    ///
     /// # Errors
     /// The store did not confirm before the TTL ended, at which point the service expires.
     pub async fn leave(self) -> Result<(), Error> {

@@ -313,6 +313,10 @@ pub(crate) async fn a_thousand_come_and_go_past_a_reader_that_never_reads(place:
     }
     assert_eq!(reader.view().available().len(), 1000);
     until("who does not read sees them, too", async || deaf.view().available().len() == 1000).await;
+    // A registration whose only write has timed out is visible too, but is left to its TTL when it is dropped.
+    for registration in &many {
+        timeout(TIMEOUT, registration.accepted()).await.unwrap().unwrap();
+    }
     drop(many);
     until("all are gone", async || reader.view().available().is_empty()).await;
     until("for all", async || deaf.view().available().is_empty()).await;
