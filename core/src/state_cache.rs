@@ -209,7 +209,7 @@ impl SentState {
         let mut user_state = Vec::new();
         encode_push_pull(
             [serf_state.ltime, serf_state.event_ltime, serf_state.query_ltime],
-            listed().map(|member| (member.name(), member.status_ltime)),
+            listed().map(|member| (member.name(), member.pushed_ltime())),
             listed().filter(|member| member.status == Status::Left).map(Member::name),
             serf_state.events.flatten().map(|slot| Some((slot.ltime, slot.events))),
             serf_state.registry,

@@ -29,7 +29,7 @@ impl Serf {
         });
         encode_push_pull(
             self.clocks.now(),
-            members().map(|member| (member.name(), member.status_ltime)),
+            members().map(|member| (member.name(), member.pushed_ltime())),
             left.map(|member| member.name()),
             events,
             registry,

@@ -1,10 +1,10 @@
 //! Leaving, and being made to.
 
-use tidings_core::{Command, CommandError, MemberEventKind, Reply, State, Status};
+use tidings_core::{Command, CommandError, Config, MemberEventKind, Reply, State, Status};
 use tidings_sim::{Cluster, address};
 
 use crate::protocol::{
-    assert_never_reported, assert_reported_once, force_leave, held, node, outsider, secs, wire,
+    assert_never_reported, assert_reported_once, force_leave, held, ms, node, outsider, secs, wire,
 };
 
 #[test]
@@ -17,6 +17,21 @@ fn a_leave_is_seen_as_one() {
     cluster.assert(|c| c.all_hold(4, Some(Status::Left)));
     assert_reported_once(&cluster, &rest, MemberEventKind::Leave, 4);
     assert_never_reported(&cluster, MemberEventKind::Failed);
+}
+
+/// A push/pull can overtake the leave intent, and has no way to say that a member is leaving.
+#[test]
+fn a_push_pull_does_not_turn_a_leave_into_a_failure() {
+    for seed in 0..200 {
+        let often = |_, config: &mut Config| config.push_pull.interval = Some(ms(300));
+        let mut cluster = Cluster::lan(2).seed(seed).configure(often).alone().start();
+        let join = Command::Join { addresses: vec![address(0).to_string()], replay: false };
+        cluster.ask(1, join).unwrap();
+        cluster.ask(1, Command::Leave).unwrap();
+        cluster.crash(1);
+        cluster.run(secs(5));
+        assert_eq!(held(&cluster, 0, "n1").unwrap().status(), Status::Left, "seed {seed}");
+    }
 }
 
 #[test]

@@ -178,6 +178,12 @@ impl Member {
         self.status_ltime
     }
 
+    /// The status time to send in a push/pull. The receiver applies it as a join intent, so the time of a pending leave
+    /// would make it ignore the leave intent, and report a failure.
+    pub(crate) fn pushed_ltime(&self) -> LamportTime {
+        LamportTime(self.status_ltime.0.saturating_sub(u64::from(self.status == Status::Leaving)))
+    }
+
     /// The tags, decoded.
     #[must_use]
     pub fn tags(&self) -> Tags {
