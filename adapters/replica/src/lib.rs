@@ -7,7 +7,7 @@
 //! ordinary commit.
 //!
 //! The network, the disk and gossip are supplied by a `Host`. Time comes from tokio, so a simulation runs this same code
-//! on a paused runtime. All tasks must run on one thread, because the library has a race between threads.
+//! on a paused runtime. All tasks must run on one thread.
 //!
 //! | file | purpose |
 //! |---|---|

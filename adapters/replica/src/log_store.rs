@@ -87,6 +87,10 @@ impl LogStore {
         lock(&self.journal).last()
     }
 
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        lock(&self.journal).vote
+    }
+
     pub(crate) fn file_len(&self) -> u64 {
         self.file_len.load(Ordering::Relaxed)
     }
@@ -195,7 +199,7 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(lock(&self.journal).vote)
+        Ok(self.vote())
     }
 }
 

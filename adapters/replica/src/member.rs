@@ -78,7 +78,8 @@ fn library_config(settings: &Settings) -> Config {
         quorum_loss_probe_interval: Some(20 * heartbeat),
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
-        allow_log_reversion: Some(false),
+        // A follower that has dropped a damaged record needs those entries again.
+        allow_log_reversion: Some(true),
         max_payload_entries: ENTRIES_MAX as u64,
         // The library counts entries, whose sizes vary. `compact` counts bytes.
         snapshot_policy: SnapshotPolicy::Never,
@@ -96,7 +97,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     let mut writer = runtime::spawn(Box::pin(writer.run()));
     let stop_writer = writer.abort_handle();
     let _stop_writer = OnDrop(|| stop_writer.abort());
-    let network = Network { host: Arc::clone(host), identity, reverted: Arc::default() };
+    let network = Network { host: Arc::clone(host), identity };
     if log.sync().await.is_err() {
         return Ended::Failed(writer.await.unwrap_or_else(io::Error::other));
     }
@@ -118,10 +119,6 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         biased;
         error = &mut writer => Ended::Failed(error.unwrap_or_else(io::Error::other)),
         error = member.lead_when_elected() => Ended::Failed(error),
-        // The library would keep counting that follower as current, and never send the entries again. A new leader does.
-        () = member.network.reverted.notified() => {
-            Ended::Failed(io::Error::other("a follower has lost log entries, probably because its disk was rolled back"))
-        }
         () = member.wait_until_removed() => Ended::Removed { has_data: member.log.last().is_some() },
         never = member.compact() => match never {},
         () = member.hand_over_on_stop() => Ended::Stopped,
@@ -165,11 +162,6 @@ impl Member {
     pub(crate) fn invite(&self, replica: u64) -> impl Drop {
         lock(&self.state).invited = Some(replica);
         OnDrop(|| lock(&self.state).invited = None)
-    }
-
-    /// The end of the snapshot or of the log. The caller syncs the log first.
-    pub(crate) fn durable_position(&self) -> Option<LogId> {
-        self.log.last().max(self.machine.saved_position())
     }
 
     pub(crate) fn on_leader_contact(&self, committed: Option<LogId>) {
@@ -311,7 +303,6 @@ impl Member {
             };
             self.raft.metrics().wait_until(is_replaced).await.ok()
         };
-        // A transfer has no timeout in the library, which is why it happens only before an exit.
         let _ = timeout(self.shared.settings.election_timeout_max() * 2, hand_over).await;
     }
 

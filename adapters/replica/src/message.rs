@@ -5,9 +5,7 @@
 //! the order of [`Request`] and [`Response`], and `codec` describes the fields.
 
 use bytes::Bytes;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use tidings_core::Malformed;
 use tidings_core::wire::msgpack::Reader;
 
@@ -55,7 +53,7 @@ pub(crate) enum Request {
 
 #[derive(Debug)]
 pub(crate) enum Response {
-    Append(AppendEntriesResponse<Types>),
+    Append(Appended),
     Vote(VoteResponse<Types>),
     /// The receiver's vote after an offer of a snapshot.
     Installed(Vote),
@@ -63,12 +61,20 @@ pub(crate) enum Response {
     Decision(bool),
 }
 
+#[derive(Debug)]
+pub(crate) enum Appended {
+    Success,
+    /// The receiver lacks the entry that precedes those of the request.
+    Conflict,
+    HigherVote(Vote),
+}
+
 impl Request {
     pub(crate) fn encode(&self, envelope: &Envelope) -> Bytes {
         let vote_request = |w: &mut Out<'_>, request: &VoteRequest<Types>| {
             write_vote(w, &request.vote);
             write_log_id(w, request.last_log_id.as_ref());
-            w.bool(request.leadership_transfer);
+            w.bool(request.leadership_transfer_from.is_some());
         };
         let bytes = encode(|w| {
             w.uint(VERSION).str(&envelope.store).uint(envelope.from).uint(envelope.to);
@@ -116,11 +122,9 @@ impl Request {
                     .map(|()| vote)
             };
             let vote_request = |r: &mut Reader<'_>| -> Result<_, Malformed> {
-                Ok(VoteRequest {
-                    vote: sender_vote(r, false)?,
-                    last_log_id: read_log_id(r)?,
-                    leadership_transfer: r.bool()?,
-                })
+                let (vote, last_log_id) = (sender_vote(r, false)?, read_log_id(r)?);
+                // The message does not name the previous leader. The server fills it in.
+                Ok(VoteRequest { vote, last_log_id, leadership_transfer_from: r.bool()?.then_some(vote) })
             };
             let request = match r.u64()? {
                 0 => {
@@ -168,12 +172,9 @@ fn is_in_order(request: &AppendEntriesRequest<Types>) -> bool {
 impl Response {
     pub(crate) fn encode(&self) -> Bytes {
         let bytes = encode(|w| match self {
-            Response::Append(AppendEntriesResponse::Success) => _ = w.uint(0).uint(0),
-            Response::Append(AppendEntriesResponse::Conflict) => _ = w.uint(0).uint(1),
-            Response::Append(AppendEntriesResponse::HigherVote(vote)) => write_vote(w.uint(0).uint(2), vote),
-            Response::Append(AppendEntriesResponse::PartialSuccess(id)) => {
-                write_log_id(w.uint(0).uint(3), id.as_ref())
-            }
+            Response::Append(Appended::Success) => _ = w.uint(0).uint(0),
+            Response::Append(Appended::Conflict) => _ = w.uint(0).uint(1),
+            Response::Append(Appended::HigherVote(vote)) => write_vote(w.uint(0).uint(2), vote),
             Response::Vote(response) => {
                 write_vote(w.uint(1), &response.vote);
                 write_log_id(w.bool(response.vote_granted), response.last_log_id.as_ref());
@@ -188,10 +189,9 @@ impl Response {
         decode(bytes, |r| {
             Ok(match r.u64()? {
                 0 => Response::Append(match r.u64()? {
-                    0 => AppendEntriesResponse::Success,
-                    1 => AppendEntriesResponse::Conflict,
-                    2 => AppendEntriesResponse::HigherVote(read_vote(r)?),
-                    3 => AppendEntriesResponse::PartialSuccess(read_log_id(r)?),
+                    0 => Appended::Success,
+                    1 => Appended::Conflict,
+                    2 => Appended::HigherVote(read_vote(r)?),
                     _ => return Err(Malformed::Type),
                 }),
                 1 => Response::Vote(VoteResponse {

@@ -8,15 +8,14 @@ use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable}
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
-use tokio::sync::Notify;
 
-use crate::host::{Host, Lane};
+use crate::host::{Host, Lane, Level};
 use crate::machine::SnapshotData;
-use crate::message::{Envelope, Request, Response};
+use crate::message::{Appended, Envelope, Request, Response};
 use crate::snapshot::Identity;
 use crate::types::{Types, Vote};
 
@@ -25,8 +24,6 @@ use crate::types::{Types, Vote};
 pub(crate) struct Network {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) identity: Identity,
-    /// Notified when a follower has lost entries that it had acknowledged.
-    pub(crate) reverted: Arc<Notify>,
 }
 
 /// Sends requests to one other replica.
@@ -95,15 +92,20 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        match self.call(self.lane, Request::Append(request)).await {
-            // A heartbeat names the last entry that the follower has acknowledged.
-            Ok(Response::Append(AppendEntriesResponse::Conflict)) if self.lane == Lane::Control => {
-                self.network.reverted.notify_one();
-                Err(Unreachable::from_string("the follower has lost entries").into())
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let (previous, last) = (request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
+        match (self.call(self.lane, Request::Append(request)).await, previous) {
+            (Ok(Response::Append(Appended::Success)), _) => Ok(Ok(last.or(previous))),
+            (Ok(Response::Append(Appended::HigherVote(vote))), _) => Ok(Err(AppendError::HigherVote(vote))),
+            (Ok(Response::Append(Appended::Conflict)), Some(log_id)) => {
+                // A heartbeat names the last entry that the follower has acknowledged.
+                if self.lane == Lane::Control {
+                    let text = "has lost log entries that it had acknowledged. Its disk is damaged or was rolled back";
+                    self.network.host.log(Level::Warn, &format!("{} {text}", self.node));
+                }
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
             }
-            Ok(Response::Append(response)) => Ok(response),
-            other => Err(unreachable(other).into()),
+            (other, _) => Err(unreachable(other).into()),
         }
     }
 

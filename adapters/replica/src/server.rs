@@ -3,14 +3,14 @@
 use std::io;
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
 use thiserror::Error;
 use tidings_core::Malformed;
 
 use crate::host::{BoxFuture, Lane};
 use crate::machine::SnapshotData;
 use crate::member::Member;
-use crate::message::{Envelope, Request, Response};
+use crate::message::{Appended, Envelope, Request, Response};
 use crate::types::{LogId, Types, Vote, term_of};
 
 /// Why a message was not handled.
@@ -45,9 +45,7 @@ impl Member {
             }
             let response = match request {
                 Request::Append(request) => Response::Append(self.append(request).await?),
-                Request::Vote(request) => {
-                    Response::Vote(self.raft.vote(request).await.map_err(io::Error::other)?)
-                }
+                Request::Vote(request) => Response::Vote(self.vote(request).await?),
                 Request::PreVote(request) => {
                     Response::Vote(self.raft.pre_vote(request).await.map_err(io::Error::other)?)
                 }
@@ -78,19 +76,28 @@ impl Member {
         })
     }
 
-    async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<AppendEntriesResponse<Types>> {
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<Appended> {
         // A leader knows what is committed only after it has committed an entry in the current term.
         let committed = request.leader_commit.filter(|id| term_of(id) == request.vote.leader_id.term);
-        let response = self.raft.append_entries(request).await.map_err(io::Error::other)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.on_leader_contact(committed);
-        }
+        let response = match self.raft.append_entries(request).await.map_err(io::Error::other)? {
+            Ok(_) => Appended::Success,
+            Err(AppendError::Conflict { .. }) => Appended::Conflict,
+            Err(AppendError::HigherVote(vote)) => return Ok(Appended::HigherVote(vote)),
+        };
+        self.on_leader_contact(committed);
         Ok(response)
+    }
+
+    async fn vote(&self, mut request: VoteRequest<Types>) -> io::Result<VoteResponse<Types>> {
+        // A transfer overrides only the lease of the leader that has started it.
+        let previous = self.log.vote().filter(|it| it.leader_id.term + 1 == request.vote.leader_id.term);
+        request.leadership_transfer_from = request.leadership_transfer_from.and(previous);
+        self.raft.vote(request).await.map_err(io::Error::other)
     }
 
     /// Fetches a snapshot from the leader, and installs it.
     async fn install(&self, vote: Vote, position: LogId, node: &str) -> io::Result<Vote> {
-        // With two at once, the library can acknowledge the second before the first is durable.
+        // One at a time bounds the memory.
         let _only_one =
             self.snapshots.try_lock().map_err(|_| io::Error::other("it is busy with another snapshot"))?;
         let leader = self.network.client(vote.leader_id.voted_for, node, Lane::Snapshot);
@@ -103,13 +110,6 @@ impl Member {
             return Err(io::Error::other("the leader's snapshot is not the one that it has offered"));
         }
         let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Decoded(snapshot, body) };
-        let response = self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?;
-        // If the log already reaches the position, the library responds at once, even if those entries are not synced.
-        self.log.sync().await?;
-        // An earlier installation may still be running, if its request was canceled.
-        if response.vote == vote && self.durable_position() < Some(position) {
-            return Err(io::Error::other("the snapshot is not durable yet"));
-        }
-        Ok(response.vote)
+        Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?.vote)
     }
 }

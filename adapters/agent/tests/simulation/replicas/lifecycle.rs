@@ -257,9 +257,9 @@ fn a_leader_whose_disk_fails_or_hangs_makes_way_and_returns() {
     }
 }
 
-/// A heartbeat reveals the loss, or else the next write does. In a debug build, the latter makes the library panic.
+/// A heartbeat reveals the loss, or else the next write does.
 #[test]
-fn a_follower_whose_disk_was_rolled_back_catches_up_under_a_new_leader() {
+fn a_follower_whose_disk_was_rolled_back_catches_up_without_an_election() {
     for (seed, writes) in (0..4).flat_map(|seed| [(seed, false), (seed, true)]) {
         let mut world = three_voters(seed, 3, None);
         let old_files = world.disk(2, |disk| disk.files());
@@ -272,10 +272,9 @@ fn a_follower_whose_disk_was_rolled_back_catches_up_under_a_new_leader() {
         if writes {
             let _ = world.write(0, "other", "1");
         }
-        world.run_until(secs(1), "the leader has stopped", |world| !world.store_errors().is_empty()).unwrap();
-        world.shared.lock().panics = 0;
         let (_, entries, _) = world.converge(secs(15)).unwrap();
         assert!(entries.iter().any(|entry| entry.key == "key"));
+        assert_eq!((world.leader(), world.count_logged(0, "leads the store in term")), (Some(0), 1));
     }
 }
 
