@@ -48,8 +48,7 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(control: Control, federation: Federation, store: Arc<StoreServer>) -> Peers {
-        let files = usize::try_from(listen::files_max() / 2).unwrap_or(usize::MAX);
-        let max = files.min(federation::SERVED_MAX.into());
+        let max = listen::member_connections_max(federation::SERVED_MAX);
         let conditions = ConditionLog::new(control.log().clone(), "store");
         Peers { control, federation, store, wan: (max, Semaphore::new(max)), conditions }
     }

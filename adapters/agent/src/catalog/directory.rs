@@ -217,6 +217,11 @@ impl LiveCatalog {
         self.0.catalog.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// A node's name in the catalog's letter case. Names are case-insensitive.
+    pub(crate) fn canonical_name(&self, name: Text) -> Text {
+        node_named(&self.catalog(), &name).map_or(name, |node| node.name().clone())
+    }
+
     /// Updates the catalog, and wakes the affected blocking queries. The result includes every change that the node
     /// confirmed before the call.
     ///

@@ -6,12 +6,13 @@ use super::api::ConsulApi;
 use super::catalog::txn;
 use super::dispatch;
 use super::query::{self, replication};
-use crate::access::Need;
+use crate::access::{Caller, Need};
 use crate::store::api::audited;
 use crate::store::request::{KEYS, QUERIES, StoreRequest, Subject};
 use crate::store::serve::Extension;
 use crate::store::transaction::Transaction;
 use crate::store::{ApiError, StoreBackend};
+use crate::util::task::boxed;
 use crate::web::paths::moved;
 use crate::web::request::Request;
 use crate::web::response::Response;
@@ -32,11 +33,21 @@ async fn catalog_transaction(
     transaction: &Transaction,
 ) -> Result<Response, ApiError> {
     let caller = api.control.gate().identify(request.credentials);
+    authorized(api, &caller, request, txn::execute(api, &caller, request, transaction)).await
+}
+
+/// Runs a handler unless the caller's token is rejected, and logs the result.
+async fn authorized(
+    api: &ConsulApi,
+    caller: &Caller,
+    request: &Request,
+    handler: impl Future<Output = Result<Response, ApiError>>,
+) -> Result<Response, ApiError> {
     let result = match caller.check(Need::InHandler, "") {
-        Ok(()) => txn::execute(api, &caller, request, transaction).await,
+        Ok(()) => handler.await,
         Err(denied) => Err(denied.into()),
     };
-    audited(api.name(), &caller, request, result)
+    audited(api.name(), caller, request, result)
 }
 
 /// Redirects `/v1/kv` to `/v1/kv/`.
@@ -81,12 +92,12 @@ impl Extension for ConsulApi {
                 return Ok(dispatch::answer(self, http).await);
             }
             http.caller = self.control.gate().identify(http.credentials);
-            let result = match http.caller.check(Need::InHandler, "") {
-                Ok(()) if http.path == "/v1/query" => query::queries(self, &http).await,
-                Ok(()) => query::query(self, &http).await,
-                Err(denied) => Err(denied.into()),
+            let handler = if http.path == "/v1/query" {
+                boxed(query::queries(self, &http))
+            } else {
+                boxed(query::query(self, &http))
             };
-            audited(self.name(), &http.caller, &http, result)
+            authorized(self, &http.caller, &http, handler).await
         })
     }
 }

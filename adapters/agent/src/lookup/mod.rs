@@ -26,14 +26,12 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 use tidings_core::registry::catalog::{Catalog, Instance};
-use tidings_core::registry::service::Text;
 
 use self::external_coordinates::ExternalCoordinates;
 use self::queries::Queries;
 use crate::access::{Caller, Denied, Gate, Resource};
 use crate::catalog::LiveCatalog;
 use crate::catalog::join_state::NotJoined;
-use crate::catalog::node_named;
 use crate::federation::Federation;
 
 /// Everything that lookups read.
@@ -72,11 +70,6 @@ impl Lookups {
     ) -> Lookups {
         let (queries, external_coordinates) = (Queries::new(queries), ExternalCoordinates::default());
         Lookups { catalog, gate, federation, queries, external_coordinates }
-    }
-
-    /// A node's name in the catalog's letter case. Names are case-insensitive.
-    pub(crate) fn canonical_name(&self, name: Text) -> Text {
-        node_named(&self.catalog.catalog(), &name).map_or(name, |node| node.name().clone())
     }
 }
 

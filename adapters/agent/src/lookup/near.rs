@@ -71,7 +71,7 @@ impl Near {
         let origin = if near == AGENT {
             lookups.catalog.node().config().name.clone()
         } else {
-            lookups.canonical_name(near.into()).to_string()
+            lookups.catalog.canonical_name(near.into()).to_string()
         };
         let names: Vec<Text> = lookups.catalog.catalog().nodes().map(|node| node.name().clone()).collect();
         let (external, from) = (lookups.external_coordinates.all(), origin.clone());

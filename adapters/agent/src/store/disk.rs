@@ -15,7 +15,7 @@ use tidings_core::store::{Commit, Store, log};
 use crate::log::{Level, Log};
 use crate::util::append_file::{AppendError, AppendFile, back_up_damaged};
 use crate::util::errors::FileError;
-use crate::util::files;
+use crate::util::{env, files};
 
 /// The log in a data directory.
 pub(crate) const LOG: &str = "store.log";
@@ -253,6 +253,7 @@ impl Compaction {
                     &mut bytes,
                     &Commit { index, changes: changes.by_ref().take(log::DUMP_CHANGES).collect() },
                 );
+                env::before_write(bytes.len(), None)?;
                 file.write_all(&bytes)?;
                 bytes.clear();
             }
@@ -275,6 +276,7 @@ impl Compaction {
     /// An I/O error. The new file is removed.
     pub(super) fn follow(mut self, len: u64) -> Result<Compaction, FileError> {
         let copy = |file: &mut File| -> io::Result<()> {
+            env::before_write((len - self.seen) as usize, None)?;
             let mut old = File::open(&self.old)?;
             old.seek(SeekFrom::Start(self.seen))?;
             io::copy(&mut old.take(len - self.seen), file)?;

@@ -1,7 +1,9 @@
 //! What a request asks of the store. Each agent decides that once, when the request arrives.
 
 use std::borrow::Cow;
+use std::sync::OnceLock;
 
+use bytes::Bytes;
 use http::Method;
 
 use super::transaction::{self, InvalidTransaction, Transaction};
@@ -10,7 +12,7 @@ use crate::web::request::Request;
 
 /// The path prefix of all keys.
 pub(crate) const KEYS: &str = "/v1/kv/";
-pub(super) const SESSIONS: &str = "/v1/session/";
+const SESSIONS: &str = "/v1/session/";
 pub(super) const TRANSACTION: &str = "/v1/txn";
 pub(crate) const SNAPSHOT: &str = "/v1/snapshot";
 /// The path at which the store host gives the prepared queries to other members, and takes theirs. HTTP does not serve it.
@@ -27,6 +29,8 @@ pub(crate) struct StoreRequest<'a> {
     /// Another member has forwarded it. It is never forwarded again, because the leader would take its client for one of
     /// this agent's.
     pub(super) is_from_member: bool,
+    /// Computed on first use, because only an agent that forwards the request needs it.
+    pub(super) cache_key: OnceLock<Option<Bytes>>,
 }
 
 pub(crate) enum Subject {
@@ -85,7 +89,7 @@ impl<'a> StoreRequest<'a> {
         };
         let is_stale =
             is_read && !matches!(subject, Subject::Snapshot) && http.params.consistency() == Ok("stale");
-        StoreRequest { http, subject, kind, wait, is_stale, is_from_member }
+        StoreRequest { http, subject, kind, wait, is_stale, is_from_member, cache_key: OnceLock::new() }
     }
 
     /// Whether it reads a key or a prefix in one response.

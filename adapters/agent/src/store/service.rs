@@ -148,10 +148,11 @@ impl StoreService {
         if request.is_from_member {
             return here(self.backend_for_member().await?).await.map(Served::Here);
         }
+        let has_fallback = request.is_stale && (self.backend.is_none() || self.replica().is_some());
         tokio::select! {
             biased;
             result = self.retry(request, here) => result,
-            response = async { boxed(self.forwarder.stale_response(request)).await }, if request.is_stale => {
+            response = async { boxed(self.forwarder.stale_response(request)).await }, if has_fallback => {
                 Ok(Served::Forwarded(response))
             }
         }

@@ -192,6 +192,11 @@ pub(crate) fn files_max() -> u64 {
     getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft)
 }
 
+/// `wanted` connections from other members, or fewer if they would take more than half of the open file limit.
+pub(crate) fn member_connections_max(wanted: u16) -> usize {
+    u16::try_from(files_max() / 2).map_or(wanted, |files| files.min(wanted)).into()
+}
+
 /// Estimates the remaining descriptors from that of a new connection, which has the lowest free number.
 pub(crate) fn files_left(connection: &impl AsRawFd) -> Files {
     let most = files_max();

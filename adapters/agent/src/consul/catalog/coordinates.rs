@@ -138,7 +138,7 @@ pub(crate) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Response
 pub(crate) async fn node(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let Request { params, argument: name, .. } = request;
     let (index, _) = awaited(api, params).await?;
-    match coordinates(api, vec![api.lookups.canonical_name(name.as_str().into()).to_string()]).await {
+    match coordinates(api, vec![api.catalog.canonical_name(name.as_str().into()).to_string()]).await {
         found if found.is_empty() => Ok(Response::new(StatusCode::NOT_FOUND, Body::Empty)),
         found => Ok(Response::indexed(index, Body::Json(found.iter().map(entry).collect()))),
     }

@@ -28,7 +28,7 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
         read_write(&request.body)?;
     api.check_datacenter(&datacenter)?;
     wait_for_owner(api, &write.node).await;
-    write.node = api.lookups.canonical_name(write.node);
+    write.node = api.catalog.canonical_name(write.node);
     if skip_node_update {
         if api.catalog.catalog().node(&write.node).is_some() {
             write.info = None;
@@ -56,7 +56,7 @@ pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Res
     let (datacenter, erase) = read_erase(&request.body)?;
     api.check_datacenter(&datacenter)?;
     wait_for_owner(api, &erase.node).await;
-    let erase = Erase { node: api.lookups.canonical_name(erase.node), ..erase };
+    let erase = Erase { node: api.catalog.canonical_name(erase.node), ..erase };
     if erase.what != Erased::Node || !has_failed(api, &erase.node) {
         return Ok(true_on_success(run_command(api, &request.caller, RegistryCommand::Erase(erase)).await));
     }

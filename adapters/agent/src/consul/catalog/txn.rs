@@ -54,7 +54,7 @@ pub(crate) async fn execute(
 impl Step {
     /// Adopts the catalog's letter case of the node's name.
     fn resolve_node(&mut self, api: &ConsulApi) {
-        self.node = api.lookups.canonical_name(self.node.as_str().into()).to_string();
+        self.node = api.catalog.canonical_name(self.node.as_str().into()).to_string();
     }
 
     /// Finds the node that an operation names by ID. As in Consul, the ID takes precedence over the name only for `get`.

@@ -212,8 +212,9 @@ async fn offer(api: &ConsulApi, batch: &[PreparedQuery]) -> Result<(), ApiError>
 /// Keeps this agent's copy up to date, until aborted.
 pub(crate) async fn follow(api: Arc<ConsulApi>) {
     let own_store = async {
+        let offered = tokio::sync::Mutex::default();
         loop {
-            let error = api.store.while_serving(|backend| follow_backend(&api, backend)).await;
+            let error = api.store.while_serving(|backend| follow_backend(&api, backend, &offered)).await;
             pause_after(&api, error).await;
         }
     };
@@ -248,8 +249,12 @@ async fn pause_after(api: &ConsulApi, error: ApiError) {
 }
 
 /// Loads the queries of this agent's store after each change. Returns only if the store fails.
-async fn follow_backend(api: &ConsulApi, backend: &StoreBackend) -> Result<Infallible, ApiError> {
-    let (mut since, mut known, mut offered) = (None, None, HashSet::new());
+async fn follow_backend(
+    api: &ConsulApi,
+    backend: &StoreBackend,
+    offered: &tokio::sync::Mutex<HashSet<String>>,
+) -> Result<Infallible, ApiError> {
+    let (mut since, mut known, mut offered) = (None, None, offered.lock().await);
     loop {
         let read = backend.read(ReadTarget::Key(VERSION.into()), since, false).await?;
         let value = Some(read.entries.first().map(|entry| entry.value.clone()));

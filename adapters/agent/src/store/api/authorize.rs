@@ -85,9 +85,14 @@ pub(super) async fn raise(call: &Call<'_>, above: u64) -> Result<(), ApiError> {
 /// The node on which a session is authorized. A lease has none, and counts as one of the node at which its client asks.
 pub(super) fn node_of<'a>(call: &'a Call<'_>, request: &'a Request, session: &'a Session) -> &'a str {
     match &*session.node {
-        "" => request.forwarded_by.as_deref().unwrap_or(call.agent.name()),
+        "" => called_agent(call, request),
         node => node,
     }
+}
+
+/// The agent to which the client sent its request.
+pub(super) fn called_agent<'a>(call: &'a Call<'_>, request: &'a Request) -> &'a str {
+    request.forwarded_by.as_deref().unwrap_or(call.agent.name())
 }
 
 /// Authorizes the renewal or destruction of a session.

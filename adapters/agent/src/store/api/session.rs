@@ -9,7 +9,7 @@ use tidings_core::registry::check::Health;
 use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
-use super::authorize::{change_session, hides_all_sessions, node_of};
+use super::authorize::{called_agent, change_session, hides_all_sessions, node_of};
 use super::call::Call;
 use super::kv::with_index;
 use crate::access::{Level, Resource};
@@ -19,13 +19,11 @@ use crate::catalog::node_named;
 use crate::catalog::registration::RegistrationError;
 use crate::store::ApiError;
 use crate::store::ReadTarget;
-use crate::store::request::SESSIONS;
 use crate::store::session_invalidation::health;
 use crate::store::tenancy;
 use crate::store::transaction::NO_UUID;
 use crate::util::{duration, uuid};
 use crate::web::audit::mark_hidden;
-use crate::web::params;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::Response;
@@ -41,8 +39,7 @@ const LOCK_DELAY: Duration = Duration::from_secs(15);
 const SECONDS_BELOW: i64 = 1000;
 
 pub(super) async fn session(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
-    let path = params::argument(&request.path[SESSIONS.len()..]);
-    let (verb, argument) = path.split_once('/').unwrap_or((&path, ""));
+    let (verb, argument) = request.argument.split_once('/').unwrap_or((&request.argument, ""));
     let (method, allow) = match verb {
         "create" | "destroy" | "renew" => (Method::PUT, "OPTIONS,PUT"),
         "info" | "node" | "list" => (Method::GET, "OPTIONS,GET"),
@@ -70,17 +67,11 @@ pub(super) async fn session(call: &Call<'_>, request: &Request) -> Result<Respon
         "info" => list(call, request, ReadTarget::Session(id(argument)?), |_| true).await,
         "node" if argument.is_empty() => Err(Response::bad("Missing node name").into()),
         "node" => {
-            let node = node_named(&call.agent.catalog.catalog(), argument)
-                .map_or(argument.into(), |it| it.name().clone());
+            let node = call.agent.catalog.canonical_name(argument.into());
             list(call, request, ReadTarget::Sessions, |session| *session.node == *node).await
         }
         _ => list(call, request, ReadTarget::Sessions, |_| true).await,
     }
-}
-
-/// The agent to which the client sent its request.
-fn called_agent<'a>(call: &'a Call<'_>, request: &'a Request) -> &'a str {
-    request.forwarded_by.as_deref().unwrap_or(call.agent.name())
 }
 
 fn id(text: &str) -> Result<SessionId, Response> {

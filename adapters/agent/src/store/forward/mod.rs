@@ -115,7 +115,7 @@ impl Forwarder {
     ) -> Result<Response, Failure> {
         let bytes = match stale::cache_key(request) {
             // Boxed: it would enlarge the future of every request.
-            Some(key) => Box::pin(self.read_and_keep(host, request, &key, progress)).await?,
+            Some(key) => Box::pin(self.read_and_keep(host, request, key, progress)).await?,
             None => self.ask(host, request, request.wait, progress).await?,
         };
         // Releases up to 0.2.0 do not name themselves in a 403.

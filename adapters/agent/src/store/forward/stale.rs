@@ -30,7 +30,11 @@ const NEUTRAL: &[&str] =
 
 /// The key under which the response to a request is kept; `None` unless it is a stale or blocking read of keys. The key
 /// includes the client's token, so a response is only recalled for a token that the store host has authorized.
-pub(super) fn cache_key(request: &StoreRequest<'_>) -> Option<Bytes> {
+pub(super) fn cache_key<'a>(request: &'a StoreRequest<'_>) -> Option<&'a Bytes> {
+    request.cache_key.get_or_init(|| new_cache_key(request)).as_ref()
+}
+
+fn new_cache_key(request: &StoreRequest<'_>) -> Option<Bytes> {
     let (http, params) = (&request.http, &request.http.params);
     let is_valid = || !params.has("hash") && params.consistency().is_ok() && params.waiting().is_ok();
     ((request.is_stale || request.wait.is_some()) && request.reads_keys() && is_valid()).then(|| {
@@ -170,7 +174,7 @@ impl Forwarder {
 
     /// The last known response to a request, unless the client has seen a later one.
     fn known_for(&self, request: &StoreRequest<'_>) -> Option<Known> {
-        self.known(&cache_key(request)?).filter(|known| known.index >= wait_of(request).index)
+        self.known(cache_key(request)?).filter(|known| known.index >= wait_of(request).index)
     }
 
     /// The last known response, unless the store was removed or there is doubt about which store is the right one.

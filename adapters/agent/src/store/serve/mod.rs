@@ -178,11 +178,10 @@ struct WaitLimits {
 impl WaitLimits {
     fn new(log: Log, open_max: u16) -> WaitLimits {
         let limit = |max| (max, Semaphore::new(max));
-        let files = usize::try_from(listen::files_max() / 2).unwrap_or(usize::MAX);
         WaitLimits {
             store: limit(waiting_max(open_max)),
             watches: (watches_max(open_max), Arc::new(Semaphore::new(watches_max(open_max)))),
-            channels: Semaphore::new(files.min(CHANNELS_MAX.into())),
+            channels: Semaphore::new(listen::member_connections_max(CHANNELS_MAX)),
             conditions: ConditionLog::new(log, "store"),
         }
     }
