@@ -25,7 +25,7 @@ use smallvec::SmallVec;
 
 use super::check::Health;
 use super::node::NodeInfo;
-use super::record::{Entry, Record};
+use super::record::{Entry, Kind, LentKey, Record};
 use super::service::{Service, Text};
 use crate::swim::table::member::{Member, Status};
 use crate::trie::Trie;
@@ -279,6 +279,15 @@ impl Catalog {
     #[must_use]
     pub const fn index(&self) -> u64 {
         self.index
+    }
+
+    /// The status of a node's check, other than `serfHealth`. Runs in logarithmic time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check_status(&self, node: &Node, id: &str) -> Option<Health> {
+        let key = LentKey { owner: &node.claims.first()?.owner, node: &node.name, kind: Kind::Check, id };
+        let record = self.records.get_by(key.hash(self.view.hash_seed()), |it| it.lent().cmp(&key))?;
+        Some(record.check()?.status)
     }
 
     /// The index at which a node was last added, removed or changed.

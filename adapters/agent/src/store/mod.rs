@@ -184,7 +184,7 @@ impl StoreBackend {
     ///
     /// # Errors
     /// The store is unavailable or read-only.
-    pub(crate) async fn create_session(&self, session: Session) -> Result<(), StoreError> {
+    pub(crate) async fn create_session(&self, session: &Session) -> Result<(), StoreError> {
         let create = |store: &mut Store, now| match store.create_session(now, session.clone()) {
             Ok(commit) => (Ok(()), Some(commit)),
             Err(failure) => (Err(StoreError::Refused(failure)), None),
@@ -192,7 +192,7 @@ impl StoreBackend {
         match self {
             StoreBackend::Local(it) => it.write(create).await?,
             StoreBackend::Replicated(it) => it.write(create).await?,
-            StoreBackend::Etcd(it) => it.begin(session).await,
+            StoreBackend::Etcd(it) => it.begin(session.clone()).await,
         }
     }
 

@@ -2,12 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use tidings_core::registry::catalog::Catalog;
+use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::store::{Change, Session, SessionId, Store};
 
 use super::crash_grace::Liveness;
 use crate::catalog::SERF_HEALTH;
+
+/// A check's status; `None`: the node has no such check.
+pub(super) fn health(catalog: &Catalog, node: &Node, check: &str) -> Option<Health> {
+    if check == SERF_HEALTH { node.membership() } else { catalog.check_status(node, check) }
+}
 
 /// Follows a store, so that the cost of a changed check depends on the number of referenced checks, not of sessions.
 #[derive(Default)]
@@ -91,15 +96,9 @@ impl Nodes {
         let Some(node) = catalog.node(name) else {
             return on.all.iter().map(|id| (*id, format!("node {name} was deregistered"))).collect();
         };
-        // The catalog has no index by check ID: one pass finds all referenced checks, and stops early.
-        let membership = node.membership().map(|health| (SERF_HEALTH, health));
-        let checks = node.checks().filter_map(|it| Some((&**it.id(), it.record().check()?.status)));
-        let all = membership.into_iter().chain(checks.filter(|(id, _)| *id != SERF_HEALTH));
-        let named = all.filter(|(id, _)| on.by_check.contains_key(*id));
-        let health: HashMap<&str, Health> = named.take(on.by_check.len()).collect();
         let mut invalid = BTreeMap::new();
         for (check, sessions) in &on.by_check {
-            let state = match health.get(&**check) {
+            let state = match health(catalog, node, check) {
                 // This agent has just met the member, and its records are still on their way.
                 None if node.info().is_none() && node.membership() == Some(Health::Passing) => continue,
                 None => "deregistered",

@@ -19,7 +19,7 @@ use crate::catalog::node_named;
 use crate::catalog::registration::RegistrationError;
 use crate::store::ApiError;
 use crate::store::ReadTarget;
-use crate::store::session_invalidation::health;
+use crate::store::nodes::health;
 use crate::store::tenancy;
 use crate::store::transaction::NO_UUID;
 use crate::util::{duration, uuid};
@@ -126,7 +126,7 @@ async fn create(call: &Call<'_>, request: &Request) -> Result<Response, ApiError
     call.caller.require(Level::Write, Resource::Session, node_of(call, request, &session))?;
     if is_lease {
         let (id, store) = (session.id, call.backend);
-        store.create_session(session).await?;
+        store.create_session(&session).await?;
         store.record_agent(id, called_agent(call, request));
         return Ok(Response::json(json!({ "ID": id.to_string() })).warned(&call.agent.log, warnings));
     }
@@ -143,11 +143,12 @@ async fn create(call: &Call<'_>, request: &Request) -> Result<Response, ApiError
         }
         tokio::time::sleep(PROPAGATION_DELAY / 10).await;
     }
-    let (id, node) = (session.id.to_string(), session.node.clone());
-    call.backend.create_session(session).await?;
+    call.backend.create_session(&session).await?;
     // A check may have failed since it was validated.
-    call.agent.catalog.touch(&node);
-    Ok(Response::json(json!({ "ID": id })).warned(&call.agent.log, warnings))
+    if check(call, &mut session).is_err() {
+        call.agent.catalog.touch(&session.node);
+    }
+    Ok(Response::json(json!({ "ID": session.id.to_string() })).warned(&call.agent.log, warnings))
 }
 
 /// Validates a session's node and checks: all must exist, and none may be critical.
@@ -157,7 +158,7 @@ fn check(call: &Call<'_>, session: &mut Session) -> Result<(), Response> {
     let node = node.ok_or_else(|| Response::refused("Missing node registration"))?;
     session.node = node.name().to_string();
     for id in session.all_checks() {
-        match health(node, id) {
+        match health(&catalog, node, id) {
             None => return Err(Response::refused(format!("Missing check '{id}' registration"))),
             Some(Health::Critical) => {
                 return Err(Response::refused(format!("Check '{id}' is in critical state")));
