@@ -6,7 +6,7 @@ use core::ops::Bound::{Included, Unbounded};
 
 use bytes::Bytes;
 
-use super::{Entry, SessionId};
+use super::{Entry, SessionId, Store};
 
 /// Maximum number of tombstones, which make a prefix's index increase on a delete. Above the limit, the older half is
 /// dropped. Every prefix then reports at least the newest dropped index, so a blocking query with an older index wakes
@@ -18,6 +18,8 @@ const DELETED_KEY_BYTES_MAX: usize = 1 << 10;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
     entries: BTreeMap<Bytes, Entry>,
+    /// The sum of the entries' stored sizes.
+    pub(super) bytes: u64,
     /// Which keys a session holds.
     held: BTreeSet<(SessionId, Bytes)>,
     /// Tombstones: the index of the commit that deleted each key.
@@ -55,10 +57,13 @@ impl Keys {
     /// Sets or removes the entry of a key, and returns the previous one.
     pub(super) fn replace(&mut self, key: &Bytes, entry: Option<Entry>) -> Option<Entry> {
         let holder = entry.as_ref().and_then(|entry| entry.session);
+        let size = |entry: &Entry| Store::entry_size(&entry.key, &entry.value);
+        self.bytes += entry.as_ref().map_or(0, size);
         let before = match entry {
             Some(entry) => self.entries.insert(key.clone(), entry),
             None => self.entries.remove(key),
         };
+        self.bytes -= before.as_ref().map_or(0, size);
         let held = before.as_ref().and_then(|entry| entry.session);
         if held != holder {
             held.map(|session| self.held.remove(&(session, key.clone())));

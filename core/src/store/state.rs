@@ -1,5 +1,6 @@
 //! The store's state machine. It takes operations, sessions and the time, and returns results and commits.
 
+mod size;
 mod undo;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,8 @@ pub struct Store {
     index: u64,
     keys: Keys,
     sessions: BTreeMap<SessionId, Session>,
+    /// The sum of the sessions' stored sizes.
+    session_bytes: u64,
     /// Index of the last commit that created or ended a session.
     sessions_index: u64,
     /// When sessions expire.
@@ -332,7 +335,7 @@ impl Store {
 
     /// Ends a session, and releases or deletes the keys that it holds. Returns `None` if there is no such session.
     pub fn destroy_session(&mut self, now: Time, id: SessionId) -> Option<Commit> {
-        let session = self.sessions.remove(&id)?;
+        let session = self.replace_session(id, None)?;
         self.set_end(id, None);
         let index = self.index + 1;
         let time = session.lock_delay.min(LOCK_DELAY_MAX);
@@ -400,7 +403,7 @@ impl Store {
                 }
                 Change::End(id) => {
                     self.sessions_index = self.sessions_index.max(commit.index);
-                    self.sessions.remove(&id);
+                    self.replace_session(id, None);
                     self.set_end(id, None);
                 }
                 Change::Delay { key, time } => self.delay(now, key, time),
@@ -436,7 +439,7 @@ impl Store {
 
     fn insert_session(&mut self, now: Time, session: Session) {
         self.set_end(session.id, end(now, &session));
-        self.sessions.insert(session.id, session);
+        self.replace_session(session.id, Some(session));
     }
 
     fn set_end(&mut self, id: SessionId, end: Option<Time>) {

@@ -11,10 +11,7 @@ impl Store {
                     self.keys.roll_back(&kept.keys, key);
                 }
                 Change::Begin(Session { id, .. }) | Change::End(id) => {
-                    match kept.sessions.get(id) {
-                        Some(session) => self.sessions.insert(*id, session.clone()),
-                        None => self.sessions.remove(id),
-                    };
+                    self.replace_session(*id, kept.sessions.get(id).cloned());
                     self.set_end(*id, kept.ends.get(id).copied());
                 }
                 Change::Delay { key, .. } => {
@@ -83,6 +80,8 @@ mod tests {
         store.roll_back(&kept, &commits);
         assert_eq!(store.to_commit(now), kept.to_commit(now));
         assert_eq!((store.next_expiry(), store.index()), (kept.next_expiry(), kept.index()));
+        let entries = store.with_prefix(b"").map(|entry| Store::entry_size(&entry.key, &entry.value));
+        assert_eq!(store.size(), entries.chain(store.sessions().map(Store::session_size)).sum::<u64>());
         for session in (0..3).map(id) {
             assert!(store.held_by(session).eq(kept.held_by(session)));
         }
