@@ -4,7 +4,7 @@
 //! So each agent remembers the store that it has used, and publishes that memory. The memories of others protect agents
 //! that have none, above all a store host that has lost its disk. They also carry removals to agents that were down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,9 @@ pub(super) struct UsedStore {
     pub(super) host: String,
     /// Grows each time the store returns after a removal, so that the old removal no longer applies to it.
     term: u64,
+    /// They are removed with it. Otherwise, a member that was down during a recovery would bring one of them back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    predecessors: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,11 +107,44 @@ impl Memory {
                 if store.is_live() {
                     let after_removal = removed.get(&store.id).map_or(1, |last| last.saturating_add(1));
                     let term = self.last_term(cluster, &store.id).max(after_removal);
-                    self.used = Some(UsedStore { id: store.id.clone(), host: store.host.clone(), term });
+                    let Announcement { id, host, predecessors, .. } = store.clone();
+                    self.used = Some(UsedStore { id, host, term, predecessors });
                 }
                 Decision::Use(store)
             }
         }
+    }
+
+    /// Takes the stray stores of other agents out of `cluster`, and returns their hosts. A stray is a single store that only
+    /// its own host has used, next to a running store that others use and that it is unrelated to.
+    pub(super) fn take_strays(&self, cluster: &mut Cluster) -> Vec<String> {
+        let hosts = self.strays(cluster);
+        cluster.stores.retain(|it| !hosts.contains(&it.host));
+        cluster.peers.retain(|(name, _)| hosts.iter().all(|host| **host != **name));
+        hosts
+    }
+
+    fn strays(&self, cluster: &Cluster) -> Vec<String> {
+        if cluster.stores.len() < 2 {
+            return Vec::new();
+        }
+        let peers = cluster.peers.iter().map(|(name, memory)| (&**name, &**memory));
+        let users = peers
+            .chain([(&*cluster.me, self)])
+            .filter_map(|(name, memory)| Some((name, memory.used.as_ref()?)));
+        let is_established = |store: &Announcement| {
+            users.clone().any(|(name, used)| name != store.host && store.continues(&used.id))
+        };
+        let Some(main) = cluster.stores.iter().find(|it| it.is_live() && is_established(it)) else {
+            return Vec::new();
+        };
+        let is_related =
+            |it: &Announcement| it.predecessors.iter().chain([&it.id]).any(|id| main.continues(id));
+        let is_stray = |it: &&Announcement| {
+            it.replicas.is_empty() && it.stopped.is_none() && !is_related(it) && !is_established(it)
+        };
+        let strays = cluster.stores.iter().filter(is_stray).filter(|it| it.host != cluster.me);
+        strays.map(|it| it.host.clone()).collect()
     }
 
     /// Whether this agent hosts a store, but the cluster uses another one that is announced too.
@@ -126,12 +162,16 @@ impl Memory {
         let remembered = cluster.votes(&removed).map(|it| it.1).chain(&self.used);
         let lives_on = |store: &Announcement| store.is_live() || store.replicas.iter().any(|it| it != host);
         let is_served = |id: &str| cluster.stores.iter().any(|it| it.continues(id) && lives_on(it));
+        // A memory may still name a replica that was removed a moment ago.
+        let is_on_host = |used: &UsedStore| {
+            used.host == host || cluster.stores.iter().any(|it| it.id == used.id && it.replicas == [host])
+        };
         let mut ids: Vec<String> =
-            remembered.filter(|it| it.host == host && !is_served(&it.id)).map(|it| it.id.clone()).collect();
+            remembered.filter(|it| is_on_host(it) && !is_served(&it.id)).map(|it| it.id.clone()).collect();
         ids.sort();
         ids.dedup();
         for id in &ids {
-            self.forget(id.clone(), self.last_term(cluster, id));
+            self.remove(id, cluster);
         }
         !ids.is_empty()
     }
@@ -141,9 +181,22 @@ impl Memory {
         let remains =
             |id: &String| cluster.stores.iter().any(|it| it.continues(id) && !it.replicas.is_empty());
         if let Some(id) = self.used.as_ref().map(|used| used.id.clone()).filter(|id| !remains(id)) {
-            let term = self.last_term(cluster, &id);
-            self.forget(id, term);
+            self.remove(&id, cluster);
         }
+    }
+
+    /// Removes a store, and those of its predecessors that somebody remembers but nobody announces.
+    fn remove(&mut self, id: &str, cluster: &Cluster) {
+        let used =
+            cluster.peers.iter().flat_map(|it| &it.1.used).chain(&self.used).filter(|used| used.id == id);
+        let predecessors: BTreeSet<String> = used.flat_map(|used| used.predecessors.clone()).collect();
+        for old in predecessors.into_iter().filter(|old| cluster.stores.iter().all(|it| it.id != *old)) {
+            match self.last_term(cluster, &old) {
+                0 => {}
+                term => self.forget(old, term),
+            }
+        }
+        self.forget(id.to_owned(), self.last_term(cluster, id));
     }
 
     fn forget(&mut self, id: String, term: u64) {
@@ -221,7 +274,10 @@ mod tests {
     }
 
     fn using(id: &str, host: &str) -> Memory {
-        Memory { used: Some(UsedStore { id: id.into(), host: host.into(), term: 1 }), removed: Vec::new() }
+        Memory {
+            used: Some(UsedStore { id: id.into(), host: host.into(), term: 1, predecessors: Vec::new() }),
+            removed: Vec::new(),
+        }
     }
 
     fn cluster(stores: &[Announcement], peers: &[(&str, &Memory)]) -> Cluster {
@@ -325,6 +381,35 @@ mod tests {
         let (mut fresh, mut old) = (Memory::default(), using("1", "h"));
         assert!(fresh.remove_stores_on("h", &cluster(&[], &[("a", &old)])));
         assert_eq!(decide(&mut old, &[], &[("b", &fresh)]), "none");
+    }
+
+    #[test]
+    fn only_an_unrelated_store_without_other_users_is_a_stray() {
+        let (old, own) = (using("1", "h"), using("2", "n"));
+        let recovered = Announcement { predecessors: vec!["1".into()], ..live("2", "n") };
+        let failed = |store| Announcement { status: Status::Failed, ..store };
+        for (name, stores, other, is_stray) in [
+            ("stray", [live("1", "h"), live("2", "n")], &old, true),
+            ("stray that has exited", [live("1", "h"), failed(live("2", "n"))], &old, true),
+            ("both are established", [live("1", "h"), live("2", "n")], &own, false),
+            ("recovered", [live("1", "h"), recovered], &old, false),
+            ("copied", [live("1", "h"), live("1", "n")], &old, false),
+            ("restored after a loss", [failed(live("1", "h")), live("2", "n")], &old, false),
+        ] {
+            let strays = old.take_strays(&mut cluster(&stores, &[("n", &own), ("a", other)]));
+            assert_eq!(strays, Vec::from_iter(is_stray.then_some("n")), "{name}");
+        }
+    }
+
+    #[test]
+    fn removing_a_recovered_store_also_removes_what_failed_members_remember() {
+        let (mut memory, failed) = (using("1", "b"), using("1", "b"));
+        let (peers, recovered) =
+            ([("spare", &failed)], [Announcement { predecessors: vec!["1".into()], ..live("2", "a") }]);
+        assert!(!memory.remove_stores_on("b", &cluster(&recovered, &peers)));
+        assert_eq!(decide(&mut memory, &recovered, &peers), "use a");
+        assert!(memory.remove_stores_on("a", &cluster(&[], &peers)));
+        assert_eq!(decide(&mut memory, &[live("3", "n")], &peers), "use n");
     }
 
     #[test]

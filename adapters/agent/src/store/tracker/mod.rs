@@ -89,6 +89,8 @@ struct Tracking {
     /// The other agents with `-store=N`.
     peers: Vec<Peer>,
     claim: Option<Claim>,
+    /// The hosts of the stores that this agent ignores.
+    strays: Vec<String>,
 }
 
 /// The state of the store, and what forwarding a request needs besides.
@@ -212,6 +214,11 @@ impl StoreTracker {
         let known_store_host = known_store_host.or_else(|| announce::any_host(context.catalog.node()));
         let is_complete = state != StoreState::Starting && context.catalog.is_complete();
         tidings_replica::Cluster { peers, known_store_host, is_complete }
+    }
+
+    /// The other agents that were started with `-store` although the cluster has a store.
+    pub(crate) fn strays(&self) -> Vec<String> {
+        lock(&self.0.tracking).strays.clone()
     }
 
     /// The ID of the store that this agent has been using, even if no member announces it anymore.
@@ -357,7 +364,15 @@ impl Tracking {
     }
 
     fn locate(&mut self, context: &Context) -> Location {
-        let (cluster, view) = (context.cluster(), context.catalog.node().view());
+        let (mut cluster, view) = (context.cluster(), context.catalog.node().view());
+        let strays = self.saved.memory.take_strays(&mut cluster);
+        for host in strays.iter().filter(|host| !self.strays.contains(host)) {
+            context.log.warn(
+                "store",
+                format_args!("Ignoring the store on {host:?}, because the cluster already uses another one"),
+            );
+        }
+        self.strays = strays;
         let status = |host: &str| view.get(host).map(|member| member.status());
         let before = self.host().map(str::to_owned);
         let decision = self.saved.memory.decide(&cluster);

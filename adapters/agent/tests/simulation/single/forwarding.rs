@@ -95,9 +95,12 @@ fn a_write_to_a_frozen_host_is_applied_at_most_once_and_only_if_its_error_allows
 }
 
 #[test]
-fn of_two_stores_none_answers_until_one_is_removed() {
+fn of_two_established_stores_none_answers_until_one_is_removed() {
     let mut world = cluster();
-    let second = world.launch("second", json!({"store": true}));
+    let second = world.launch("second", json!({"store": true, "retry_join": []}));
+    let user = world.launch("user", json!({"retry_join": [world.address(second)]}));
+    world.set(user, "y", "1");
+    world.put(user, &format!("/v1/agent/join/{}", world.address(HOST)), "");
     let names_both = |reply: Reply| {
         reply.status == 500 && reply.text().contains("multiple agents host a store: \"host\" and \"second\"")
     };
@@ -111,6 +114,11 @@ fn of_two_stores_none_answers_until_one_is_removed() {
     assert!(names_both(world.get(OTHER, "/v1/kv/x")));
     world.hosts[second].config = json!({});
     world.come_back(second);
+    // Its user still remembers that store.
+    world.eventually("the store is removed", |world| {
+        world.put(user, "/v1/agent/force-leave/second", "");
+        world.value(user, "x") == "1"
+    });
     world.all().into_iter().for_each(|host| reads_the_key(&mut world, host));
 }
 
