@@ -112,16 +112,16 @@ const REPLICA: Rules = Rules {
     layers: &[
         "fuzz recover",
         // The life cycle of a replica, whose parts share its state.
-        "replica member leader membership server",
+        "replica member leader membership server compaction repair",
         "files network spare",
-        "log_store machine",
+        "doubt log_store machine",
         "journal message",
         "snapshot",
         "codec",
         "types",
         "runtime",
         "host",
-        "status",
+        "links space status",
     ],
     exceptions: &[],
 };

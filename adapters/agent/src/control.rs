@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use tidings_core::{Command, CommandError, KeyCommand, KeyReport, QueryParams, RemovalReport};
+use tidings_replica::{Departed, LeaveError};
 use tidings_tokio::{Error, Handle, Joined, QueryStream};
 
 use crate::access::Gate;
@@ -19,6 +22,22 @@ use crate::store::tracker::StoreTracker;
 use crate::util::files;
 use crate::util::mutex::lock;
 use crate::util::task;
+
+/// A forced leave waits this long for a spare.
+const FORCED_HANDOVER_TIME: Duration = Duration::from_secs(30);
+const UNREPLACED: &str = "no spare has taken this voter's place, so the store tolerates one failure less. Start a spare, \
+    and keep this agent's data until `tidings store status` exits with status 0";
+
+/// What a leave has meant for a replicated store.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Left {
+    /// A spare votes in this agent's place.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) replaced: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
+}
 
 /// A shared handle that sends commands to the agent's node, and logs them.
 #[derive(Clone)]
@@ -156,11 +175,45 @@ impl Control {
         result
     }
 
-    /// Leaves gracefully.
+    /// Leaves gracefully. A voter of a replicated store first hands its place to a spare.
     ///
     /// # Errors
-    /// A leave is already in progress.
+    /// A leave is already in progress, or the store cannot do without this voter.
     pub async fn leave(&self) -> Result<(), Error> {
+        self.hand_over_and_leave(false).await.map(drop)
+    }
+
+    /// As [`leave`](Self::leave). With `force`, the agent leaves even if the store needs it.
+    pub(crate) async fn hand_over_and_leave(&self, force: bool) -> Result<Left, Error> {
+        let mut left = Left::default();
+        if let Some(replica) = self.backend().as_deref().and_then(StoreBackend::replicated) {
+            let departed = task::select! {
+                departed = replica.prepare_leave() => departed,
+                () = tokio::time::sleep(FORCED_HANDOVER_TIME), if force => {
+                    Err(LeaveError::Failed("it took too long".to_owned()))
+                }
+            };
+            left.replaced = departed == Ok(Departed::Replaced);
+            left.warning = match departed {
+                Ok(Departed::NotAVoter | Departed::Replaced) => None,
+                Ok(Departed::Unreplaced) => Some(UNREPLACED.to_owned()),
+                Err(error) if force => Some(format!("this replica has left although {error}")),
+                Err(error) => {
+                    let text = format!(
+                        "this replica of the store keeps running, because {error}. To leave anyway, use -force \
+                         (over HTTP: ?force)"
+                    );
+                    self.0.log.warn("store", format_args!("Rejected a leave: {text}"));
+                    return Err(CommandError::Invalid(text).into());
+                }
+            };
+            left.warning.iter().for_each(|text| self.0.log.warn("store", format_args!("Leaving: {text}")));
+        }
+        self.leave_at_once().await.map(|()| left)
+    }
+
+    /// Leaves without asking the store's leader.
+    pub(crate) async fn leave_at_once(&self) -> Result<(), Error> {
         self.0.log.info("agent", format_args!("requesting graceful leave from Serf"));
         self.0.store.leave().await;
         self.0.node.leave().await

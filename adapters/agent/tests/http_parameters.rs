@@ -96,8 +96,11 @@ impl Entry<'_> {
             "blocks" => self.check_blocks(fixture, param).await,
             "harmless:" => self.check_harmless(fixture, param).await,
             "tested" => {
-                let sources =
-                    [include_str!("http_parameters/effects.rs"), include_str!("datacenters/cut.rs")];
+                let sources = [
+                    include_str!("http_parameters/effects.rs"),
+                    include_str!("datacenters/cut.rs"),
+                    include_str!("simulation/replicas/monitoring.rs"),
+                ];
                 let function = format!("fn {}(", text.trim_start_matches("by "));
                 if sources.concat().contains(&function) { Ok(()) } else { Err("no such test".into()) }
             }

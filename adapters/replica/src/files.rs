@@ -45,7 +45,9 @@ pub(crate) struct Loaded {
     pub(crate) snapshot: Snapshot,
     pub(crate) snapshot_len: usize,
     pub(crate) journal: Journal,
-    pub(crate) lost_last_batch: bool,
+    pub(crate) is_torn: bool,
+    /// Set if this many bytes of `replica.log` hold exactly `journal`.
+    pub(crate) reusable_len: Option<u64>,
 }
 
 /// Checks that a node may use a directory. The first 8 KiB of each file are enough.
@@ -102,14 +104,17 @@ pub(crate) fn examine(node: &str, store: Option<&[u8]>, log: Option<&[u8]>) -> R
     if snapshot.identity.replica != log.replica {
         return damaged("store.log and replica.log belong to different replicas");
     }
+    let purged = log.journal.purged;
     let Some(journal) = continue_from(snapshot.progress.meta.last_log_id, log.journal) else {
         return damaged("store.log is older than replica.log");
     };
+    let is_reusable = journal.purged == purged && log.damage != Some(Damage::LastBatch);
     Ok(Found::Replica(Box::new(Loaded {
         snapshot,
         snapshot_len: store.len(),
         journal,
-        lost_last_batch: log.damage.is_some(),
+        is_torn: log.damage == Some(Damage::Torn),
+        reusable_len: is_reusable.then_some(log.intact_len as u64),
     })))
 }
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use tidings_core::store::{Change, Store};
 use tokio::sync::oneshot;
 
+use crate::space::Space;
 use crate::status::{Advert, Cluster};
 
 /// The result of an operation of a [`Host`].
@@ -47,8 +48,23 @@ impl Settings {
         }
     }
 
+    pub(crate) fn size_max(&self, capacity: u64) -> u64 {
+        Space::size_max(capacity, 4 * self.compact_bytes as u64)
+    }
+
+    /// A disk with fewer free bytes counts as full.
+    pub(crate) const fn free_min(&self) -> u64 {
+        self.compact_bytes as u64 / 64
+    }
+
+    /// Also the leader's lease. It must exceed two round trips, because only one heartbeat is in flight at a time.
     pub(crate) fn election_timeout_max(&self) -> Duration {
-        self.heartbeat * 6
+        self.heartbeat * 8
+    }
+
+    /// A member is up to date if it has responded within this time, and has everything that is older.
+    pub(crate) fn current_within(&self) -> Duration {
+        self.heartbeat * 20
     }
 }
 
@@ -105,6 +121,10 @@ pub trait Host: Send + Sync + 'static {
     fn append(&self, bytes: Bytes) -> BoxFuture<'_, io::Result<()>>;
     /// Replaces a file atomically with the concatenation of `parts`, and syncs it and its directory.
     fn replace(&self, file: File, parts: Vec<Bytes>) -> BoxFuture<'_, io::Result<()>>;
+    /// Cuts [`File::Log`] to this length, writes its contents again in place, and syncs it. It needs no free space.
+    fn reuse_log(&self, len: u64) -> BoxFuture<'_, io::Result<()>>;
+    /// The free bytes on the disk plus those of both files, if the disk can be measured.
+    fn capacity(&self) -> BoxFuture<'_, Option<u64>>;
     /// Removes both files, [`File::Store`] first. With `keep`, it first saves them in a subdirectory.
     fn clear(&self, keep: bool) -> BoxFuture<'_, io::Result<()>>;
     /// Whether the data directory has files that [`clear`](Self::clear) has saved.
@@ -117,8 +137,8 @@ pub trait Host: Send + Sync + 'static {
 
     /// Reports that the whole store was loaded or replaced. It is called from [`offload`](Self::offload).
     fn on_loaded(&self, store: &Store);
-    /// Reports changes that are about to become visible.
-    fn on_changes(&self, changes: &[Change]);
+    /// Reports changes that are about to become visible. Unless `is_recent`, they may have been committed long ago.
+    fn on_changes(&self, changes: &[Change], is_recent: bool);
 
     /// Runs work that grows with the store on another thread, so that heartbeats continue.
     fn offload(&self, work: Box<dyn FnOnce() + Send>);

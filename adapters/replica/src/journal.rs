@@ -13,6 +13,9 @@
 //! | 1 | an entry |
 //! | 2 | the position from which entries are removed |
 //! | 3 | the log ID up to which entries are in the snapshot |
+//!
+//! The three highest positions of kind 2 remove nothing. They record what the replica has [`Lost`], in a way that version
+//! 0.3.0 can still read.
 
 use std::collections::VecDeque;
 
@@ -32,6 +35,24 @@ const REPLICA: &[u8] = b"replica";
 const BATCH: &[u8] = b"batch";
 /// Bytes of a record before its key.
 const KEY_OFFSET: usize = 15;
+/// Maximum bytes of a record that holds only a vote.
+const VOTE_RECORD_BYTES_MAX: usize = KEY_OFFSET + BATCH.len() + 16 + 21;
+
+/// What a replica may have acknowledged and then lost, because the last batch of its log was damaged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Lost {
+    #[default]
+    Nothing,
+    Entries,
+    /// Entries or a vote.
+    Vote,
+}
+
+impl Lost {
+    const fn position(self) -> u64 {
+        (1 << 62) - 1 - self as u64
+    }
+}
 
 /// A change to a [`Journal`].
 #[derive(Clone, Debug)]
@@ -40,6 +61,7 @@ pub(crate) enum Item {
     Entry(Entry),
     Truncate(u64),
     Purge(LogId),
+    Lost(Lost),
 }
 
 impl Item {
@@ -54,6 +76,7 @@ pub(crate) struct Journal {
     pub(crate) vote: Option<Vote>,
     pub(crate) purged: Option<LogId>,
     pub(crate) entries: VecDeque<Entry>,
+    pub(crate) lost: Lost,
 }
 
 /// What [`read`] has found.
@@ -62,11 +85,15 @@ pub(crate) struct Replayed {
     /// Everything before the first damage.
     pub(crate) journal: Journal,
     pub(crate) damage: Option<Damage>,
+    /// Bytes before the damage.
+    pub(crate) intact_len: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Damage {
-    /// Only the last batch is affected, as after an interrupted write.
+    /// The last batch is cut short, so it was never synced.
+    Torn,
+    /// The last batch has its full length. Its write was interrupted, or it was synced and has been damaged since.
     LastBatch,
     /// A batch that had been synced is affected.
     Synced,
@@ -84,6 +111,7 @@ impl Journal {
 
     pub(crate) fn apply(&mut self, item: Item) {
         match item {
+            Item::Lost(lost) => self.lost = lost,
             Item::Vote(vote) => self.vote = Some(vote),
             Item::Entry(entry) => self.entries.push_back(entry),
             Item::Truncate(position) => self.entries.truncate(self.count_before(position)),
@@ -104,6 +132,7 @@ impl Journal {
             .map(Item::Vote)
             .into_iter()
             .chain(self.purged.map(Item::Purge))
+            .chain((self.lost != Lost::Nothing).then_some(Item::Lost(self.lost)))
             .chain(entries)
             .peekable();
         while items.peek().is_some() {
@@ -130,6 +159,7 @@ pub(crate) fn encode_batch(replica: u64, offset: u64, items: &[Item]) -> Vec<u8>
                 Item::Vote(vote) => write_vote(w.uint(0), vote),
                 Item::Entry(entry) => write_entry(w.uint(1), entry),
                 Item::Truncate(position) => _ = w.uint(2).uint(*position),
+                Item::Lost(lost) => _ = w.uint(2).uint(lost.position()),
                 Item::Purge(id) => write_log_id(w.uint(3), Some(id)),
             }
         }
@@ -168,7 +198,7 @@ pub(crate) fn read(file: &[u8]) -> Result<Replayed, Malformed> {
             _ => false,
         };
         if !is_valid {
-            return Ok(Replayed { replica, journal, damage: Some(Damage::Synced) });
+            return Ok(Replayed { replica, journal, damage: Some(Damage::Synced), intact_len: offset });
         }
     }
     let starts_batch = |offset: usize| {
@@ -177,9 +207,17 @@ pub(crate) fn read(file: &[u8]) -> Result<Replayed, Malformed> {
     };
     let damage = replay.fault().map(|fault| {
         let is_synced = fault.defect == Defect::Form || (fault.at + 1..file.len()).any(starts_batch);
-        if is_synced { Damage::Synced } else { Damage::LastBatch }
+        match fault.defect {
+            _ if is_synced => Damage::Synced,
+            Defect::Torn => Damage::Torn,
+            _ => Damage::LastBatch,
+        }
     });
-    Ok(Replayed { replica, journal, damage })
+    if damage == Some(Damage::LastBatch) {
+        let lost = if file.len() - offset <= VOTE_RECORD_BYTES_MAX { Lost::Vote } else { Lost::Entries };
+        journal.lost = journal.lost.max(lost);
+    }
+    Ok(Replayed { replica, journal, damage, intact_len: offset })
 }
 
 fn apply_batch(journal: &mut Journal, batch: &[u8]) -> Result<(), Malformed> {
@@ -192,7 +230,13 @@ fn apply_batch(journal: &mut Journal, batch: &[u8]) -> Result<(), Malformed> {
                 require(entry.log_id.index == next_position(last.as_ref()) && Some(entry.log_id) > last)?;
                 Item::Entry(entry)
             }
-            2 => Item::Truncate(read_counter(r)?),
+            2 => {
+                let position = read_counter(r)?;
+                let lost = [Lost::Nothing, Lost::Entries, Lost::Vote]
+                    .into_iter()
+                    .find(|it| it.position() == position);
+                lost.map_or(Item::Truncate(position), Item::Lost)
+            }
             3 => {
                 require(journal.last().is_none())?;
                 Item::Purge(read_log_id(r)?.ok_or(Malformed::Type)?)

@@ -41,6 +41,8 @@ pub(crate) struct Leader {
     /// The applied copy, plus the commits that are queued or in flight.
     working: Arc<tokio::sync::Mutex<Store>>,
     queue: Mutex<Queue>,
+    /// While the disk is crowded, writes take turns.
+    pub(crate) turn: tokio::sync::Mutex<()>,
     has_batch: Notify,
     has_unconfirmed: Notify,
     /// A session may expire earlier than the timer expects.
@@ -55,6 +57,8 @@ struct Queue {
     /// The requests that wait until `commits` and everything before them is applied.
     waiting: Vec<oneshot::Sender<Outcome>>,
     is_batch_in_flight: bool,
+    /// The size of the entries that are written by `commits` and by the batch in flight.
+    bytes: u64,
     /// The requests that wait for the next round of confirmation.
     unconfirmed: Vec<oneshot::Sender<()>>,
     /// No further request is accepted.
@@ -101,11 +105,16 @@ impl Leader {
             machine,
             working,
             queue,
+            turn: tokio::sync::Mutex::default(),
             has_batch,
             has_unconfirmed,
             has_new_session,
             drained,
         })
+    }
+
+    pub(crate) fn queued_bytes(&self) -> u64 {
+        lock(&self.queue).bytes
     }
 
     /// Runs until a proposal or a confirmation fails.
@@ -209,6 +218,11 @@ impl Leader {
         }
         let (sender, receiver) = oneshot::channel();
         let wait = if commit.is_some() { Wait::Commit(receiver) } else { Wait::Observed(Some(receiver)) };
+        for change in commit.iter().flat_map(|commit| &commit.changes) {
+            if let Change::Put(entry) = change {
+                queue.bytes += Store::entry_size(&entry.key, &entry.value);
+            }
+        }
         queue.commits.extend(commit);
         queue.waiting.push(sender);
         self.has_batch.notify_one();
@@ -249,6 +263,7 @@ impl Leader {
                 () = self.has_unconfirmed.notified() => {}
                 () = sleep(settings.heartbeat) => {}
             }
+            member.update_current_at();
             let waiting = std::mem::take(&mut lock(&self.queue).unconfirmed);
             if waiting.is_empty() && member.quorum_silence() <= settings.election_timeout_max() {
                 continue;
@@ -268,10 +283,10 @@ impl Leader {
         let mut sequence = 0;
         loop {
             self.has_batch.notified().await;
-            let (commits, waiting) = {
+            let (commits, waiting, size) = {
                 let mut queue = lock(&self.queue);
                 queue.is_batch_in_flight = true;
-                (std::mem::take(&mut queue.commits), std::mem::take(&mut queue.waiting))
+                (std::mem::take(&mut queue.commits), std::mem::take(&mut queue.waiting), queue.bytes)
             };
             let (mut bytes, mut in_flight) = (self.encode(commits).await?, VecDeque::new());
             while !bytes.is_empty() || !in_flight.is_empty() {
@@ -286,7 +301,8 @@ impl Leader {
                 sequence += 1;
             }
             waiting.into_iter().for_each(|waiting| _ = waiting.send(Ok(())));
-            lock(&self.queue).is_batch_in_flight = false;
+            let mut queue = lock(&self.queue);
+            (queue.is_batch_in_flight, queue.bytes) = (false, queue.bytes.saturating_sub(size));
             self.drained.notify_waiters();
         }
     }

@@ -16,7 +16,9 @@
 //! | `spare` | the conditions for bootstrapping a store |
 //! | `member` | a replica that holds data |
 //! | `leader` | serving requests |
-//! | `membership` | growth and replacement |
+//! | `membership`, `links` | growth, replacement and `leave`, and the measurements behind them |
+//! | `compaction`, `space` | keeping the files within the disk |
+//! | `doubt`, `repair` | voting after the last record of the log was damaged |
 //! | `machine` | applying the log, and snapshots |
 //! | `log_store` | the log in memory, and its writer |
 //! | `files`, `recover` | opening, creating and recovering a data directory |
@@ -26,11 +28,14 @@
 #![forbid(unsafe_code)]
 
 mod codec;
+mod compaction;
+mod doubt;
 mod files;
 mod fuzz;
 mod host;
 mod journal;
 mod leader;
+mod links;
 mod log_store;
 mod machine;
 mod member;
@@ -38,10 +43,12 @@ mod membership;
 mod message;
 mod network;
 mod recover;
+mod repair;
 mod replica;
 mod runtime;
 mod server;
 mod snapshot;
+mod space;
 mod spare;
 mod status;
 #[cfg(test)]
@@ -54,11 +61,13 @@ pub use self::{
     fuzz::{fuzz_files, fuzz_message},
     host::{BoxFuture, File, Host, Lane, Level, Settings},
     machine::Contents,
+    membership::departure::{Departed, LeaveError},
     recover::{RecoverError, Recovered, Survivor},
     replica::{Error, Replica},
     server::Rejected,
     snapshot::is_replica_file,
-    status::{Advert, Cluster, MemberState, Peer, Quorum, Role, Status, StoreName},
+    space::{Room, Size, Space},
+    status::{Advert, Cluster, Contact, MemberState, Peer, Quorum, Role, Status, StoreName},
 };
 #[cfg(feature = "testing")]
 #[doc(hidden)]

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::host::{File, Host, bug, lock, offload};
-use crate::journal::{Item, Journal, encode_batch};
+use crate::journal::{Item, Journal, Lost, encode_batch};
+use crate::links::Samples;
 use crate::types::{BATCH_BYTES_MAX, Entry, LogId, Types, Vote, entry_size, next_position};
 
 /// A disk that takes longer for one batch counts as failed.
@@ -25,6 +26,9 @@ pub(crate) struct LogStore {
     /// The library and the leader's window bound this queue.
     jobs: mpsc::UnboundedSender<Job>,
     file_len: Arc<AtomicU64>,
+    syncs: Arc<Mutex<Samples>>,
+    /// Until then, the election in which this replica has last voted may still be running.
+    election_end: Arc<Mutex<Instant>>,
 }
 
 enum Job {
@@ -54,15 +58,27 @@ pub(crate) struct Writer {
     replica: u64,
     jobs: mpsc::UnboundedReceiver<Job>,
     file_len: Arc<AtomicU64>,
+    syncs: Arc<Mutex<Samples>>,
 }
 
 impl LogStore {
-    /// The writer starts by rewriting the file, because data that could be read is not necessarily on disk.
-    pub(crate) fn new(host: Arc<dyn Host>, replica: u64, journal: Journal) -> (LogStore, Writer) {
-        let ((sender, jobs), file_len) = (mpsc::unbounded_channel(), Arc::<AtomicU64>::default());
-        let writer = Writer { host, replica, jobs, file_len: Arc::clone(&file_len) };
-        let store = LogStore { journal: Arc::new(Mutex::new(journal.clone())), jobs: sender, file_len };
-        store.queue(Job::Rewrite(journal));
+    /// The writer starts by rewriting the file, because data that could be read is not necessarily on disk. With
+    /// `reused_len`, the caller has already done so.
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        replica: u64,
+        journal: Journal,
+        reused_len: Option<u64>,
+    ) -> (LogStore, Writer) {
+        let ((sender, jobs), syncs) = (mpsc::unbounded_channel(), Arc::default());
+        let file_len = Arc::new(AtomicU64::new(reused_len.unwrap_or(0)));
+        let writer =
+            Writer { host, replica, jobs, file_len: Arc::clone(&file_len), syncs: Arc::clone(&syncs) };
+        let (journal, election_end) = (Arc::new(Mutex::new(journal)), Arc::new(Mutex::new(Instant::now())));
+        let store = LogStore { journal, jobs: sender, file_len, syncs, election_end };
+        if reused_len.is_none() {
+            store.queue(Job::Rewrite(lock(&store.journal).clone()));
+        }
         (store, writer)
     }
 
@@ -89,6 +105,31 @@ impl LogStore {
 
     pub(crate) fn vote(&self) -> Option<Vote> {
         lock(&self.journal).vote
+    }
+
+    /// Whether the last election needs more time. On slow disks, saving the votes takes longer than the election timeout.
+    pub(crate) fn is_election_running(&self) -> bool {
+        Instant::now() < *lock(&self.election_end)
+    }
+
+    pub(crate) fn sync_time(&self) -> Duration {
+        lock(&self.syncs).median()
+    }
+
+    /// Records that the log again has all that this replica may have acknowledged.
+    pub(crate) async fn mark_repaired(&self) -> io::Result<()> {
+        self.write(Item::Lost(Lost::Nothing));
+        self.sync().await
+    }
+
+    /// An upper bound of the file's length after a purge up to this position.
+    pub(crate) fn bytes_after(&self, position: u64) -> u64 {
+        let journal = lock(&self.journal);
+        journal
+            .entries
+            .range(journal.count_before(position + 1)..)
+            .map(|entry| entry_size(entry) as u64)
+            .sum()
     }
 
     pub(crate) fn file_len(&self) -> u64 {
@@ -139,8 +180,10 @@ impl Writer {
     async fn rewrite(&self, journal: Journal) -> io::Result<()> {
         let replica = self.replica;
         let bytes = offload(&*self.host, move || journal.encode(replica)).await?;
-        self.file_len.store(bytes.len() as u64, Ordering::Relaxed);
-        self.host.replace(File::Log, vec![bytes.into()]).await
+        let len = bytes.len() as u64;
+        self.host.replace(File::Log, vec![bytes.into()]).await?;
+        self.file_len.store(len, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Returns the first job that did not fit into the batch.
@@ -163,6 +206,7 @@ impl Writer {
         if !items.is_empty() {
             let batch = encode_batch(self.replica, self.file_len.load(Ordering::Relaxed), &items);
             self.file_len.fetch_add(batch.len() as u64, Ordering::Relaxed);
+            let started = Instant::now();
             timeout(SYNC_TIMEOUT, self.host.append(batch.into())).await.map_err(|_| {
                 io::Error::other(format!(
                     "syncing {} took more than {} s",
@@ -170,6 +214,7 @@ impl Writer {
                     SYNC_TIMEOUT.as_secs()
                 ))
             })??;
+            lock(&self.syncs).record(started.elapsed());
         }
         done.into_iter().for_each(Done::notify);
         Ok(rest)
@@ -216,8 +261,18 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        // Only the term and the candidate must be durable. That the candidate has won can reach the disk later.
+        if self.vote().is_some_and(|it| it.leader_id == vote.leader_id) {
+            self.write(Item::Vote(*vote));
+            return Ok(());
+        }
+        let started = Instant::now();
+        // A vote gets a batch of its own, so that the length of a damaged batch tells whether it may have held one.
+        self.sync().await?;
         self.write(Item::Vote(*vote));
-        self.sync().await
+        self.sync().await?;
+        *lock(&self.election_end) = Instant::now() + 2 * started.elapsed();
+        Ok(())
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>

@@ -1,12 +1,15 @@
 //! Applies the log to the copy of the store that serves reads, and takes and installs snapshots.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use openraft::EntryPayload;
+use openraft::errors::Fatal;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
 use tidings_core::store::{self, Change, Commit, Store};
@@ -166,7 +169,16 @@ struct Inner {
     saved: Mutex<(SnapshotMeta, usize)>,
     saving: tokio::sync::Mutex<()>,
     /// Bytes of the entries that were applied since the last snapshot.
-    unsaved_bytes: AtomicUsize,
+    unsaved_bytes: AtomicU64,
+    /// The size of the store now, and at the last snapshot.
+    size: AtomicU64,
+    saved_size: AtomicU64,
+    /// `store.log` must be written again, even if no entry was applied since.
+    is_damaged: AtomicBool,
+    /// Why the last snapshot could not be installed.
+    install_error: Mutex<Option<String>>,
+    /// During this time, entries are applied right after they were committed.
+    recent: Mutex<Range<Instant>>,
     /// The store has index 0: it has never served a request.
     is_new: AtomicBool,
     /// Set when the replica stops, because tasks of the library can outlive it.
@@ -183,7 +195,12 @@ impl Machine {
             origin: Instant::now(),
             saved: Mutex::new((progress.meta.clone(), file_len)),
             saving: tokio::sync::Mutex::default(),
-            unsaved_bytes: AtomicUsize::new(0),
+            unsaved_bytes: AtomicU64::new(0),
+            size: AtomicU64::new(store.size()),
+            saved_size: AtomicU64::new(store.size()),
+            is_damaged: AtomicBool::new(false),
+            install_error: Mutex::default(),
+            recent: Mutex::new(Instant::now()..Instant::now()),
             is_new: AtomicBool::new(store.index() == 0),
             is_closed: AtomicBool::new(false),
             contents: Arc::new(RwLock::new(Contents::new(store, progress))),
@@ -214,9 +231,30 @@ impl Machine {
         lock(&self.0.saved).1
     }
 
-    /// Whether the log since the last snapshot is larger than both that snapshot and `bytes_min`.
-    pub(crate) fn needs_snapshot(&self, bytes_min: usize) -> bool {
-        self.0.unsaved_bytes.load(Ordering::Relaxed) > bytes_min.max(self.file_len())
+    pub(crate) fn size(&self) -> u64 {
+        self.0.size.load(Ordering::Relaxed)
+    }
+
+    /// Bytes that were logged or deleted since the last snapshot.
+    pub(crate) fn outdated_bytes(&self) -> u64 {
+        let deleted = self.0.saved_size.load(Ordering::Relaxed).saturating_sub(self.size());
+        self.0.unsaved_bytes.load(Ordering::Relaxed) + deleted
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.0.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// Takes the news that the applied copy was up to date `at` that time, which holds for `time`. After a gap, that news
+    /// may itself have been delayed, so it counts only after `delay`.
+    pub(crate) fn on_current(&self, at: Instant, time: Duration, delay: Duration) {
+        let mut recent = lock(&self.0.recent);
+        *recent = if recent.end < at { at + delay } else { recent.start.min(at + delay) }..at + time;
+    }
+
+    /// Why the library has stopped. Its own message for a failed installation is a dump of its state.
+    pub(crate) fn explain(&self, fatal: Fatal<Types>) -> io::Error {
+        lock(&self.0.install_error).clone().map_or_else(|| io::Error::other(fatal), io::Error::other)
     }
 
     /// After this returns, the machine starts no write and reports no change.
@@ -233,8 +271,41 @@ impl Machine {
         }
     }
 
+    /// Reads `store.log`, and verifies its checksums. A failure marks the file as damaged.
     pub(crate) async fn read_file(&self) -> io::Result<Bytes> {
-        self.0.host.read(File::Store).await?.ok_or_else(|| io::Error::other("store.log was removed"))
+        let _saving = self.0.saving.lock().await;
+        let read = async {
+            let (file, len) = (self.0.host.read(File::Store).await?.unwrap_or_default(), self.file_len());
+            let verify = move || match log::replay(&file).fault() {
+                Some(fault) => Err(io::Error::other(fault.to_string())),
+                None if file.len() != len => {
+                    Err(io::Error::other(format!("it has {} of its {len} bytes", file.len())))
+                }
+                None => Ok(file),
+            };
+            offload(&*self.0.host, verify).await?
+        };
+        read.await.inspect_err(|_| self.0.is_damaged.store(true, Ordering::Relaxed))
+    }
+
+    /// Writes the applied copy to `store.log`. Does nothing in the middle of a batch.
+    pub(crate) async fn take_snapshot(&self) -> io::Result<()> {
+        let (contents, now) = (Arc::clone(&self.0.contents).read_owned().await, self.now());
+        if !contents.incomplete.is_empty() {
+            return Ok(());
+        }
+        let (unsaved, size) = (self.0.unsaved_bytes.load(Ordering::Relaxed), contents.store.size());
+        let encode = move || {
+            let (progress, dump) = (contents.progress.clone(), contents.store.to_commit(now));
+            drop(contents);
+            (snapshot::encode_body(&progress, dump), progress.meta)
+        };
+        let (body, meta) = offload(&*self.0.host, encode).await?;
+        self.save(&meta, body.into()).await?;
+        let rest = self.0.unsaved_bytes.load(Ordering::Relaxed).saturating_sub(unsaved);
+        self.0.unsaved_bytes.store(rest, Ordering::Relaxed);
+        self.0.saved_size.store(size, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Decodes another replica's `store.log`.
@@ -250,11 +321,13 @@ impl Machine {
     async fn save(&self, meta: &SnapshotMeta, body: Bytes) -> io::Result<()> {
         let _saving = self.0.saving.lock().await;
         self.check_open()?;
-        if lock(&self.0.saved).0.last_log_id < meta.last_log_id {
+        let saved = self.saved_position();
+        if saved < meta.last_log_id || saved == meta.last_log_id && self.is_damaged() {
             let head = snapshot::encode_head(&self.0.identity);
             let len = head.len() + body.len();
             self.0.host.replace(File::Store, vec![head.into(), body]).await?;
             *lock(&self.0.saved) = (meta.clone(), len);
+            self.0.is_damaged.store(false, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -264,20 +337,22 @@ impl Machine {
         let (host, now) = (&self.0.host, self.now());
         let mut contents = Arc::clone(&self.0.contents).write_owned().await;
         self.check_open()?;
-        self.0.unsaved_bytes.fetch_add(entry_size(&entry), Ordering::Relaxed);
+        self.0.unsaved_bytes.fetch_add(entry_size(&entry) as u64, Ordering::Relaxed);
         let unchecked = Unchecked { epoch: bug!(host, NoEpochCheck), sequence: bug!(host, NoSequenceCheck) };
-        match contents.accept(entry, unchecked)? {
+        let pieces = match contents.accept(entry, unchecked)? {
             Effect::None => return Ok(true),
             Effect::Skipped => return Ok(false),
-            Effect::Batch(pieces) if pieces.len() == 1 => {
-                contents.apply_batch(&pieces, now, |it| host.on_changes(it))?
-            }
-            Effect::Batch(pieces) => {
-                let observer = Arc::clone(host);
-                offload(&**host, move || contents.apply_batch(&pieces, now, |it| observer.on_changes(it)))
-                    .await??;
-            }
-        }
+            Effect::Batch(pieces) => pieces,
+        };
+        let (is_small, observer) = (pieces.len() == 1, Arc::clone(host));
+        let is_recent = lock(&self.0.recent).contains(&Instant::now());
+        let mut apply = move || {
+            contents
+                .apply_batch(&pieces, now, |it| observer.on_changes(it, is_recent))
+                .map(|()| contents.store.size())
+        };
+        let size = if is_small { apply() } else { offload(&**host, apply).await? }?;
+        self.0.size.store(size, Ordering::Relaxed);
         self.0.is_new.store(false, Ordering::Relaxed);
         Ok(true)
     }
@@ -304,17 +379,11 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        let is_between_batches = self.0.contents.read().await.incomplete.is_empty();
-        if is_between_batches || force { Some(self.get_snapshot_builder().await) } else { None }
+        Some(Builder { machine: self.clone(), is_forced: force })
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        let (contents, now) = (Arc::clone(&self.0.contents).read_owned().await, self.now());
-        self.0.unsaved_bytes.store(0, Ordering::Relaxed);
-        let dump = move || {
-            contents.incomplete.is_empty().then(|| (contents.progress.clone(), contents.store.to_commit(now)))
-        };
-        Builder { machine: self.clone(), dump: offload(&*self.0.host, dump).await.ok().flatten() }
+        Builder { machine: self.clone(), is_forced: true }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<()> {
@@ -322,11 +391,15 @@ impl RaftStateMachine<Types> for Machine {
             SnapshotData::Decoded(snapshot, body) => (snapshot, body),
             SnapshotData::Saved(machine) => self.decode(machine.read_file().await?).await?,
         };
-        self.save(meta, body).await?;
+        self.save(meta, body)
+            .await
+            .inspect_err(|error| *lock(&self.0.install_error) = Some(error.to_string()))?;
         let (mut contents, host) =
             (Arc::clone(&self.0.contents).write_owned().await, Arc::clone(&self.0.host));
         self.check_open()?;
         self.0.unsaved_bytes.store(0, Ordering::Relaxed);
+        self.0.size.store(snapshot.store.size(), Ordering::Relaxed);
+        self.0.saved_size.store(snapshot.store.size(), Ordering::Relaxed);
         self.0.is_new.store(snapshot.store.index() == 0, Ordering::Relaxed);
         offload(&*self.0.host, move || {
             *contents = Contents::new(snapshot.store, snapshot.progress);
@@ -341,21 +414,21 @@ impl RaftStateMachine<Types> for Machine {
     }
 }
 
-/// Encodes and saves a snapshot while the log is being applied.
+/// Tells the library about the saved snapshot. An error here would stop the replica, so `compaction` saves it beforehand.
 pub(crate) struct Builder {
     machine: Machine,
-    dump: Option<(Progress, Commit)>,
+    /// The library itself needs a new snapshot.
+    is_forced: bool,
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotData>> {
-        let (progress, dump) =
-            self.dump.take().ok_or_else(|| io::Error::other("cannot take a snapshot now"))?;
-        let meta = progress.meta.clone();
-        let body = offload(&*self.machine.0.host, move || snapshot::encode_body(&progress, dump)).await?;
-        self.machine.save(&meta, body.into()).await?;
+        if self.is_forced {
+            self.machine.take_snapshot().await?;
+        }
+        let meta = lock(&self.machine.0.saved).0.clone();
         Ok(openraft::Snapshot { meta, snapshot: SnapshotData::Saved(self.machine.clone()) })
     }
 }

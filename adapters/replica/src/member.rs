@@ -1,23 +1,25 @@
 //! A replica that belongs to a store, from loading its files until it stops or is removed.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use openraft::{Config, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy};
+use futures_util::future::join;
+use openraft::{Config, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy, StepDownPolicy};
 use openraft_rt::Instant as _;
 use openraft_rt::watch::WatchReceiver as _;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::compaction::Compaction;
 use crate::files::Loaded;
 use crate::host::{Lane, Level, Settings, lock};
 use crate::leader::Leader;
 use crate::log_store::LogStore;
 use crate::machine::Machine;
-use crate::membership;
+use crate::membership::{self, Roster};
 use crate::message::{ENTRIES_MAX, Request};
 use crate::network::Network;
+use crate::repair;
 use crate::replica::Shared;
 use crate::runtime;
 use crate::status::{Role, Status};
@@ -34,8 +36,11 @@ pub(crate) struct Member {
     pub(crate) machine: Machine,
     pub(crate) log: LogStore,
     pub(crate) network: Network,
-    /// Held while a snapshot is read for a follower, or received.
-    pub(crate) snapshots: tokio::sync::Mutex<()>,
+    /// Held while a snapshot is read for a follower, or received. It has the position and size of the last one received.
+    pub(crate) snapshots: tokio::sync::Mutex<Option<(LogId, u64)>>,
+    pub(crate) compaction: Compaction,
+    /// Empty unless this replica leads.
+    pub(crate) roster: Mutex<Roster>,
     state: Mutex<State>,
 }
 
@@ -54,7 +59,7 @@ struct State {
 
 /// Why a member has stopped.
 pub(crate) enum Ended {
-    Removed { has_data: bool },
+    Removed { keeps_files: bool },
     Failed(io::Error),
     Stopped,
 }
@@ -72,10 +77,12 @@ fn library_config(settings: &Settings) -> Config {
     let heartbeat = settings.heartbeat.as_millis() as u64;
     Config {
         heartbeat_interval: heartbeat,
-        election_timeout_min: 3 * heartbeat,
-        election_timeout_max: 6 * heartbeat,
+        election_timeout_min: 4 * heartbeat,
+        election_timeout_max: settings.election_timeout_max().as_millis() as u64,
         // Without it, a leader that has lost its quorum can keep the others from electing a successor.
         quorum_loss_probe_interval: Some(20 * heartbeat),
+        // A leader that has removed itself for a `leave` stops sooner, and finishes its writes first.
+        removed_leader_step_down: StepDownPolicy::After(20 * heartbeat),
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
         // A follower that has dropped a damaged record needs those entries again.
@@ -90,14 +97,25 @@ fn library_config(settings: &Settings) -> Config {
 
 /// Runs a replica from its files.
 pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
-    let Loaded { snapshot, snapshot_len, journal, .. } = loaded;
+    let Loaded { snapshot, snapshot_len, journal, reusable_len, .. } = loaded;
     let (host, identity) = (&shared.host, snapshot.identity.clone());
     let machine = Machine::new(Arc::clone(host), snapshot, snapshot_len);
-    let (log, writer) = LogStore::new(Arc::clone(host), identity.replica, journal);
+    let free = shared.capacity().saturating_sub(snapshot_len as u64 + reusable_len.unwrap_or(0));
+    if free < shared.settings.free_min() {
+        return Ended::Failed(io::Error::other("its disk is full. Free some space, or enlarge the disk"));
+    }
+    let (reused_len, lost) = (reusable_len.filter(|len| *len > free / 2), journal.lost);
+    if let Some(len) = reused_len
+        && let Err(error) = host.reuse_log(len).await
+    {
+        return Ended::Failed(error);
+    }
+    let (log, writer) = LogStore::new(Arc::clone(host), identity.replica, journal, reused_len);
     let mut writer = runtime::spawn(Box::pin(writer.run()));
     let stop_writer = writer.abort_handle();
     let _stop_writer = OnDrop(|| stop_writer.abort());
-    let network = Network { host: Arc::clone(host), identity };
+    let network = Network::new(Arc::clone(host), identity);
+    lock(&network.doubt).lost = lost;
     if log.sync().await.is_err() {
         return Ended::Failed(writer.await.unwrap_or_else(io::Error::other));
     }
@@ -110,17 +128,26 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     };
     let state =
         State { leader: None, invited: None, contact: Instant::now(), catching_up: None, current_at: None };
-    let (snapshots, state) = (tokio::sync::Mutex::default(), Mutex::new(state));
-    let member =
-        Arc::new(Member { shared: Arc::clone(shared), raft, machine, log, network, snapshots, state });
+    let ((snapshots, compaction, roster), state) = (Default::default(), Mutex::new(state));
+    let member = Arc::new(Member {
+        shared: Arc::clone(shared),
+        raft,
+        machine,
+        log,
+        network,
+        snapshots,
+        compaction,
+        roster,
+        state,
+    });
     shared.set_member(Some(Arc::clone(&member)));
     let unset = OnDrop(|| shared.set_member(None));
     let ended = tokio::select! {
         biased;
         error = &mut writer => Ended::Failed(error.unwrap_or_else(io::Error::other)),
         error = member.lead_when_elected() => Ended::Failed(error),
-        () = member.wait_until_removed() => Ended::Removed { has_data: member.log.last().is_some() },
-        never = member.compact() => match never {},
+        keeps_files = member.wait_until_removed() => Ended::Removed { keeps_files },
+        ((), never) = join(repair::run(&member), member.compact()) => match never {},
         () = member.hand_over_on_stop() => Ended::Stopped,
     };
     drop(unset);
@@ -148,7 +175,12 @@ impl Member {
 
     /// For a leader: the time since a quorum has last responded.
     pub(crate) fn quorum_silence(&self) -> Duration {
-        self.raft.metrics().borrow_watched().last_quorum_acked.map_or(Duration::MAX, |at| at.elapsed())
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        if metrics.membership_config.voter_ids().eq([metrics.id]) {
+            return Duration::ZERO;
+        }
+        metrics.last_quorum_acked.map_or(Duration::MAX, |at| at.elapsed())
     }
 
     /// Whether a replica is a member, or may be one after a change that is still pending.
@@ -178,13 +210,17 @@ impl Member {
     }
 
     /// Records the latest time at which the applied copy is known to have been up to date.
-    fn update_current_at(&self) {
+    pub(crate) fn update_current_at(&self) {
         let (applied, mut state) = (self.raft.metrics().borrow_watched().last_applied, lock(&self.state));
         if let Some((_, at)) = state.catching_up.take_if(|(committed, _)| Some(*committed) <= applied) {
             state.current_at = state.current_at.max(Some(at));
         }
         if state.leader.is_some() {
             state.current_at = state.current_at.max(Instant::now().checked_sub(self.quorum_silence()));
+        }
+        if let Some(at) = state.current_at {
+            let time = self.shared.settings.current_within();
+            self.machine.on_current(at, time, if state.leader.is_some() { Duration::ZERO } else { time });
         }
     }
 
@@ -205,6 +241,19 @@ impl Member {
         status.is_new =
             self.machine.is_new() && metrics.last_applied >= self.log.last() && status.last_entry.is_some();
         status.disk_bytes = self.log.file_len() + self.machine.file_len() as u64;
+        let settings = &self.shared.settings;
+        let problem = if lock(&self.network.doubt).is_resolved() {
+            (self.space().free() < settings.free_min()).then_some("has a full disk")
+        } else {
+            Some(repair::WAITING)
+        };
+        status.is_lagging =
+            problem.is_some() || self.staleness().is_none_or(|age| age > settings.current_within());
+        status.waiting =
+            problem.map(|problem| format!("{} {problem}", settings.node)).or(status.waiting.take());
+        status.sync_ms = self.log.sync_time().as_millis() as u64;
+        status.contacts = lock(&self.roster).contacts();
+        status.membership_position = membership.log_id().map_or(0, |id| id.index);
     }
 
     /// Returns when the library has stopped after a fatal error.
@@ -225,19 +274,21 @@ impl Member {
         }
         // Only a call reveals that the library has panicked.
         match self.raft.is_initialized().await {
-            Err(fatal) => io::Error::other(fatal),
+            Err(fatal) => self.machine.explain(fatal),
             Ok(_) => io::Error::other("the consensus library has stopped"),
         }
     }
 
-    /// Serves requests from one takeover until a proposal or a confirmation fails.
+    /// Serves requests from one takeover until a proposal or a confirmation fails, or another voter should lead.
     async fn lead(&self) {
         let Some(leader) = Leader::take_over(self).await.map(Arc::new) else { return };
+        self.shared.count_takeover();
         let _cleanup = OnDrop(|| {
             leader.close();
             self.stop_serving();
             self.shared.advertise(|advert| advert.quorum = None);
             self.shared.set_waiting(None);
+            *lock(&self.roster) = Roster::default();
         });
         let open = async {
             // A spare joins only one store, so two bootstraps cannot both get this far with fewer than 2N agents.
@@ -252,11 +303,23 @@ impl Member {
             }
             if !self.shared.is_stopping() {
                 lock(&self.state).leader = Some(Arc::clone(&leader));
+                self.update_current_at();
                 self.shared.advertise(|advert| advert.leads = Some(leader.term));
                 self.shared
                     .log(Level::Info, format_args!("This agent leads the store in term {}", leader.term));
             }
-            std::future::pending().await
+            let successor = membership::await_roomier_voter(self).await;
+            self.shared.log(
+                Level::Warn,
+                format_args!(
+                    "This replica is short of disk space, so {} will lead the store",
+                    successor.node
+                ),
+            );
+            self.stop_serving();
+            leader.drain().await;
+            // If the transfer fails, the library starts an election.
+            let _ = self.raft.trigger().transfer_leader(successor.replica).await;
         };
         tokio::select! {
             biased;
@@ -306,21 +369,21 @@ impl Member {
         let _ = timeout(self.shared.settings.election_timeout_max() * 2, hand_over).await;
     }
 
-    /// Returns when the leader has confirmed that this replica is no longer a member.
-    async fn wait_until_removed(&self) {
-        let (interval, store) =
-            (self.shared.settings.heartbeat * FORGOTTEN_AFTER, &self.machine.identity().store.id);
+    /// Returns when the leader has confirmed that this replica is no longer a member. The result is whether it may have
+    /// been a voter, whose files are worth keeping.
+    async fn wait_until_removed(&self) -> bool {
+        let interval = self.shared.settings.heartbeat * FORGOTTEN_AFTER;
+        let (mut was_member, mut was_voter) = (self.log.last().is_none(), false);
         loop {
             sleep(interval / 3).await;
+            let RaftMetrics { id, membership_config, .. } = self.metrics();
+            was_member |= membership_config.get_node(&id).is_some();
+            was_voter |= membership_config.voter_ids().any(|it| it == id);
             let contact = lock(&self.state).contact;
             if contact.elapsed() < interval || self.raft.is_leader() {
                 continue;
             }
-            let peers = self.shared.host.cluster().peers.into_iter();
-            let leaders = peers.filter(|it| {
-                it.advert.quorum.is_some() && it.advert.store.as_ref().is_some_and(|it| it.id == *store)
-            });
-            let Some(leader) = leaders.max_by_key(|it| (it.is_alive, it.advert.leads)) else { continue };
+            let Some(leader) = self.shared.advertised_leader() else { continue };
             let response = self
                 .network
                 .client(leader.advert.replica, &leader.node, Lane::Control)
@@ -328,26 +391,7 @@ impl Member {
                 .await;
             // The response may be older than an invitation by the next leader.
             if response.is_ok_and(|is_member| !is_member) && lock(&self.state).contact == contact {
-                return;
-            }
-        }
-    }
-
-    /// Takes a snapshot when the log has outgrown the last one, and then purges the log.
-    async fn compact(&self) -> Infallible {
-        let (settings, mut purged_for) = (&self.shared.settings, None);
-        loop {
-            sleep(settings.heartbeat * 2).await;
-            // `lead_when_elected` reports a failure of the library.
-            if self.machine.needs_snapshot(settings.compact_bytes) {
-                let _ = self.raft.trigger().snapshot().await;
-            }
-            let snapshot = self.raft.metrics().borrow_watched().snapshot;
-            if std::mem::replace(&mut purged_for, snapshot) != snapshot
-                && let Some(position) =
-                    snapshot.and_then(|id| self.log.purge_point(&id, settings.compact_bytes / 4))
-            {
-                let _ = self.raft.trigger().purge_log(position).await;
+                return was_voter || !was_member;
             }
         }
     }

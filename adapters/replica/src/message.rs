@@ -49,6 +49,8 @@ pub(crate) enum Request {
     },
     /// Asks the leader whether the sender still belongs to the store.
     IsMember,
+    /// Asks the leader to let the sender leave. The sender repeats it until there is a decision.
+    Leave,
 }
 
 #[derive(Debug)]
@@ -59,6 +61,21 @@ pub(crate) enum Response {
     Installed(Vote),
     /// The response to a transfer, an invitation or [`Request::IsMember`].
     Decision(bool),
+    Leave(LeaveStep),
+}
+
+/// The leader's response to [`Request::Leave`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LeaveStep {
+    /// What the sender has to wait for.
+    Wait(String),
+    /// The sender is no longer a voter.
+    Replaced,
+    /// There is no spare, but the other voters have a quorum.
+    Unreplaced,
+    NoQuorum,
+    /// Why no spare could take the sender's place.
+    Failed(String),
 }
 
 #[derive(Debug)]
@@ -103,6 +120,7 @@ impl Request {
                     predecessors.iter().for_each(|id| _ = w.str(id));
                 }
                 Request::IsMember => _ = w.uint(7),
+                Request::Leave => _ = w.uint(8),
             }
         });
         bytes.into()
@@ -150,6 +168,7 @@ impl Request {
                 5 => Request::FetchSnapshot,
                 6 => Request::Invite { predecessors: read_list(r, PREDECESSORS_MAX, read_name)? },
                 7 => Request::IsMember,
+                8 => Request::Leave,
                 _ => return Err(Malformed::Type),
             };
             Ok((envelope, request))
@@ -181,6 +200,11 @@ impl Response {
             }
             Response::Installed(vote) => write_vote(w.uint(2), vote),
             Response::Decision(decision) => _ = w.uint(3).bool(*decision),
+            Response::Leave(LeaveStep::Wait(what)) => _ = w.uint(4).uint(0).str(what),
+            Response::Leave(LeaveStep::Replaced) => _ = w.uint(4).uint(1),
+            Response::Leave(LeaveStep::Unreplaced) => _ = w.uint(4).uint(2),
+            Response::Leave(LeaveStep::NoQuorum) => _ = w.uint(4).uint(3),
+            Response::Leave(LeaveStep::Failed(why)) => _ = w.uint(4).uint(4).str(why),
         });
         bytes.into()
     }
@@ -201,6 +225,14 @@ impl Response {
                 }),
                 2 => Response::Installed(read_vote(r)?),
                 3 => Response::Decision(r.bool()?),
+                4 => Response::Leave(match r.u64()? {
+                    0 => LeaveStep::Wait(r.str()?.to_owned()),
+                    1 => LeaveStep::Replaced,
+                    2 => LeaveStep::Unreplaced,
+                    3 => LeaveStep::NoQuorum,
+                    4 => LeaveStep::Failed(r.str()?.to_owned()),
+                    _ => return Err(Malformed::Type),
+                }),
                 _ => return Err(Malformed::Type),
             })
         })

@@ -1,7 +1,8 @@
 //! Sends the library's requests to other replicas.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -12,18 +13,26 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
+use tokio::time::Instant;
 
-use crate::host::{Host, Lane, Level};
+use crate::doubt::{Bound, Doubt};
+use crate::host::{Host, Lane, Level, lock};
+use crate::links::Link;
 use crate::machine::SnapshotData;
 use crate::message::{Appended, Envelope, Request, Response};
 use crate::snapshot::Identity;
 use crate::types::{Types, Vote};
+
+pub(crate) const IN_DOUBT: &str = "the last record of its log was damaged";
 
 /// The sending side of one replica.
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) identity: Identity,
+    pub(crate) doubt: Arc<Mutex<Doubt>>,
+    /// By replica ID.
+    pub(crate) links: Arc<Mutex<BTreeMap<u64, Link>>>,
 }
 
 /// Sends requests to one other replica.
@@ -35,6 +44,10 @@ pub(crate) struct Client {
 }
 
 impl Network {
+    pub(crate) fn new(host: Arc<dyn Host>, identity: Identity) -> Network {
+        Network { host, identity, doubt: Arc::default(), links: Arc::default() }
+    }
+
     pub(crate) fn client(&self, replica: u64, node: &str, lane: Lane) -> Client {
         let envelope =
             Envelope { store: self.identity.store.id.clone(), from: self.identity.replica, to: replica };
@@ -47,7 +60,7 @@ impl Client {
         self.network.host.call(&self.node, lane, request.encode(&self.envelope)).await
     }
 
-    async fn call(&self, lane: Lane, request: Request) -> io::Result<Response> {
+    pub(crate) async fn call(&self, lane: Lane, request: Request) -> io::Result<Response> {
         Response::decode(&self.exchange(lane, &request).await?).map_err(io::Error::other)
     }
 
@@ -57,6 +70,27 @@ impl Client {
             Response::Decision(decision) => Ok(decision),
             _ => Err(io::Error::other("unexpected response")),
         }
+    }
+
+    /// Sends a heartbeat, entries or the offer of a snapshot, and records how that went.
+    async fn replicate(&self, request: Request) -> io::Result<Response> {
+        let sent = Instant::now();
+        let result = self.call(self.lane, request).await;
+        let mut links = lock(&self.network.links);
+        let link = links.entry(self.envelope.to).or_default();
+        match (self.lane, &result) {
+            (Lane::Control, Ok(_)) => link.round_trips.record(sent.elapsed()),
+            (Lane::Log, Err(error)) => link.on_failure(error.to_string()),
+            _ => {}
+        }
+        result
+    }
+
+    /// The other replica's term and last entry. A pre-vote changes nothing, and its response has both.
+    pub(crate) async fn probe(&self) -> Option<Bound> {
+        let request = Request::PreVote(VoteRequest::new(Vote::new(0, self.envelope.from), None));
+        let response = self.call_for_vote(request).await.ok()?;
+        Some(Bound { term: response.vote.leader_id.term, last: response.last_log_id })
     }
 
     async fn call_for_vote(&self, request: Request) -> Result<VoteResponse<Types>, RPCError<Types>> {
@@ -94,7 +128,7 @@ impl RaftNetworkV2<Types> for Client {
         _: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let (previous, last) = (request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
-        match (self.call(self.lane, Request::Append(request)).await, previous) {
+        match (self.replicate(Request::Append(request)).await, previous) {
             (Ok(Response::Append(Appended::Success)), _) => Ok(Ok(last.or(previous))),
             (Ok(Response::Append(Appended::HigherVote(vote))), _) => Ok(Err(AppendError::HigherVote(vote))),
             (Ok(Response::Append(Appended::Conflict)), Some(log_id)) => {
@@ -114,6 +148,9 @@ impl RaftNetworkV2<Types> for Client {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        if !lock(&self.network.doubt).allows(&request.vote, request.last_log_id) {
+            return Err(Unreachable::from_string(IN_DOUBT).into());
+        }
         self.call_for_vote(Request::Vote(request)).await
     }
 
@@ -122,6 +159,9 @@ impl RaftNetworkV2<Types> for Client {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        if !lock(&self.network.doubt).allows_log(request.last_log_id) {
+            return Err(Unreachable::from_string(IN_DOUBT).into());
+        }
         self.call_for_vote(Request::PreVote(request)).await
     }
 
@@ -138,7 +178,7 @@ impl RaftNetworkV2<Types> for Client {
         tokio::select! {
             biased;
             closed = canceled => Err(closed.into()),
-            result = self.call(Lane::Log, offer) => match result {
+            result = self.replicate(offer) => match result {
                 Ok(Response::Installed(vote)) => Ok(SnapshotResponse::new(vote)),
                 other => Err(unreachable(other).into()),
             },

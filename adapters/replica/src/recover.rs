@@ -5,7 +5,7 @@ use tidings_core::Time;
 use tidings_core::store::{self, Change, Commit, SessionId};
 
 use crate::files::{Unusable, check_formats, continue_from};
-use crate::journal::{self, Damage};
+use crate::journal::{self, Damage, Lost};
 use crate::machine::{Contents, Effect, Unchecked};
 use crate::snapshot::{self, PREDECESSORS_MAX};
 use crate::types::{next_position, term_of};
@@ -60,7 +60,9 @@ impl Survivor {
         let snapshot = snapshot::read(store, Time::ZERO).map_err(|_| RecoverError::Damaged)?;
         let (identity, position) = (snapshot.identity, snapshot.progress.meta.last_log_id);
         let log = journal::read(log).ok().filter(|log| log.replica == identity.replica);
-        let is_damaged = log.as_ref().is_some_and(|log| log.damage == Some(Damage::Synced));
+        let is_damaged = log
+            .as_ref()
+            .is_some_and(|log| log.damage == Some(Damage::Synced) || log.journal.lost != Lost::Nothing);
         let journal = log.and_then(|log| continue_from(position, log.journal));
         let mut is_log_incomplete = is_damaged || journal.is_none();
 
@@ -96,6 +98,11 @@ impl Survivor {
             is_log_incomplete,
             contents,
         })
+    }
+
+    #[must_use]
+    pub const fn store(&self) -> &store::Store {
+        &self.contents.store
     }
 
     /// Ends all sessions, and raises the index to at least `first_index`, the Unix time in milliseconds.

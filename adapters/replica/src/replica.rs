@@ -1,7 +1,7 @@
 //! The handle of a replica, and its life cycle: a spare joins or creates a store, and a member that is removed or finds its
 //! files damaged becomes a spare again.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
@@ -18,17 +18,21 @@ use crate::host::{BoxFuture, File, Host, Level, Settings, bug, lock, offload};
 use crate::leader::Leader;
 use crate::machine::Contents;
 use crate::member::{self, Ended, Member};
+use crate::membership::departure::{self, Departed, LeaveError};
 use crate::message::{Request, Response};
 use crate::runtime;
 use crate::server::Rejected;
 use crate::snapshot::{Identity, PREDECESSORS_MAX, Progress};
+use crate::space::{Room, Space};
 use crate::spare::Bootstrap;
-use crate::status::{Advert, Role, Status, StoreName};
+use crate::status::{Advert, Peer, Role, Status, StoreName};
 
 /// Pause before a replica that has failed restarts from its files.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
 /// Interval at which a spare checks the conditions for a bootstrap.
 const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval at which the disk is measured.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why a request has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -51,12 +55,16 @@ pub(crate) struct Shared {
     state: Mutex<State>,
     is_stopping: AtomicBool,
     stop: Notify,
+    /// The last result of [`Host::capacity`].
+    capacity: AtomicU64,
 }
 
 #[derive(Default)]
 struct State {
     advert: Advert,
     waiting: Option<String>,
+    leaving: Option<String>,
+    takeovers: u64,
     member: Option<Arc<Member>>,
     /// A spare takes one invitation.
     invitations: Option<oneshot::Sender<Invitation>>,
@@ -77,6 +85,7 @@ impl Replica {
             state: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             stop: Notify::new(),
+            capacity: AtomicU64::new(Space::UNKNOWN),
         }))
     }
 
@@ -84,7 +93,20 @@ impl Replica {
     // An `async fn` is compiled in each crate that awaits it. Boxing keeps the consensus library's code in this one.
     #[inline(never)]
     pub fn run(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.run_until_stopped())
+        Box::pin(async {
+            self.0.measure_disk().await;
+            let measure = async {
+                loop {
+                    sleep(MEASURE_INTERVAL).await;
+                    self.0.measure_disk().await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = self.run_until_stopped() => {}
+                () = measure => {}
+            }
+        })
     }
 
     async fn run_until_stopped(&self) {
@@ -108,6 +130,26 @@ impl Replica {
     pub fn stop(&self) {
         self.0.is_stopping.store(true, Ordering::Relaxed);
         self.0.stop.notify_waiters();
+    }
+
+    /// Hands this voter's place to a spare, or makes sure that the store can do without it. After a success, the caller must
+    /// [`stop`](Self::stop) the replica at once.
+    #[inline(never)]
+    pub fn prepare_leave(&self) -> BoxFuture<'_, Result<Departed, LeaveError>> {
+        Box::pin(async {
+            let result = departure::request(&self.0).await;
+            self.0.set_leaving(None);
+            result
+        })
+    }
+
+    /// What this replica has room for. A leader also considers the disks of a majority.
+    #[must_use]
+    pub fn room(&self) -> Room {
+        let Some(member) = self.member() else { return Room::UNLIMITED };
+        let (space, queued) = (member.space(), member.leader().map_or(0, |leader| leader.queued_bytes()));
+        let capacity = space.capacity.min(lock(&member.roster).quorum_capacity.unwrap_or(u64::MAX));
+        Room { size_max: self.0.settings.size_max(capacity), free: space.free().saturating_sub(queued) }
     }
 
     /// Handles a message from another replica, and returns the response.
@@ -136,17 +178,11 @@ impl Replica {
 
     #[must_use]
     pub fn status(&self) -> Status {
-        let mut status = {
-            let state = lock(&self.0.state);
-            let role = if state.invitations.is_some() { Role::Spare } else { Role::Starting };
-            Status { advert: state.advert.clone(), role, waiting: state.waiting.clone(), ..Status::default() }
-        };
-        self.member().inspect(|member| member.describe(&mut status));
-        status
+        self.0.status()
     }
 
     fn member(&self) -> Option<Arc<Member>> {
-        lock(&self.0.state).member.clone()
+        self.0.member()
     }
 
     fn leader(&self) -> Result<Arc<Leader>, Error> {
@@ -161,7 +197,16 @@ impl Replica {
         &self,
         request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
     ) -> Result<T, Error> {
-        self.leader()?.write(request).await
+        let member = self.member().ok_or(Error::NotLeader)?;
+        let leader = member.leader().ok_or(Error::NotLeader)?;
+        let is_crowded = || member.space().is_crowded(leader.queued_bytes());
+        let mut turn = None;
+        if is_crowded() {
+            turn = Some(leader.turn.lock().await);
+            Box::pin(member.make_room()).await;
+        }
+        let _turn = turn.filter(|_| is_crowded());
+        leader.write(request).await
     }
 
     /// As [`write`](Self::write), for a request whose cost grows with the store.
@@ -221,6 +266,61 @@ impl Replica {
 }
 
 impl Shared {
+    pub(crate) fn status(&self) -> Status {
+        let mut status = {
+            let state = lock(&self.state);
+            Status {
+                advert: state.advert.clone(),
+                role: if state.invitations.is_some() { Role::Spare } else { Role::Starting },
+                waiting: state.waiting.clone(),
+                leaving: state.leaving.clone(),
+                takeovers: state.takeovers,
+                heartbeat_ms: self.settings.heartbeat.as_millis() as u64,
+                ..Status::default()
+            }
+        };
+        self.member().inspect(|member| member.describe(&mut status));
+        status
+    }
+
+    pub(crate) fn member(&self) -> Option<Arc<Member>> {
+        lock(&self.state).member.clone()
+    }
+
+    /// The other replica that leads this replica's store, according to gossip.
+    pub(crate) fn advertised_leader(&self) -> Option<Peer> {
+        let store = lock(&self.state).advert.store.clone()?;
+        let leads = |it: &Peer| {
+            it.advert.quorum.is_some() && it.advert.store.as_ref().is_some_and(|it| it.id == store.id)
+        };
+        self.host.cluster().peers.into_iter().filter(leads).max_by_key(|it| (it.is_alive, it.advert.leads))
+    }
+
+    pub(crate) fn capacity(&self) -> u64 {
+        self.capacity.load(Ordering::Relaxed)
+    }
+
+    async fn measure_disk(&self) {
+        let capacity = self.host.capacity().await.unwrap_or(Space::UNKNOWN);
+        self.capacity.store(capacity, Ordering::Relaxed);
+        // Small changes are not worth gossiping.
+        self.advertise(|advert| {
+            advert.capacity =
+                advert.capacity.map(|old| if old.abs_diff(capacity) > old / 16 { capacity } else { old })
+        });
+    }
+
+    pub(crate) fn count_takeover(&self) {
+        lock(&self.state).takeovers += 1;
+    }
+
+    pub(crate) fn set_leaving(&self, step: Option<String>) {
+        let before = std::mem::replace(&mut lock(&self.state).leaving, step.clone());
+        if let Some(step) = step.filter(|step| Some(step) != before.as_ref()) {
+            self.log(Level::Info, format_args!("{step}"));
+        }
+    }
+
     pub(crate) fn log(&self, level: Level, message: fmt::Arguments<'_>) {
         self.host.log(level, &message.to_string());
     }
@@ -262,7 +362,16 @@ impl Shared {
     fn new_advert(&self, replica: u64, store: Option<StoreName>) -> Advert {
         let Settings { voters, bootstrap, key_fingerprint, .. } = self.settings.clone();
         let bootstrap = bootstrap && store.is_none() && !self.host.has_set_aside();
-        Advert { replica, voters, bootstrap, key_fingerprint, store, leads: None, quorum: None }
+        Advert {
+            replica,
+            voters,
+            bootstrap,
+            key_fingerprint,
+            store,
+            leads: None,
+            quorum: None,
+            capacity: Some(self.capacity()),
+        }
     }
 
     /// A new ID each time, so that an empty disk never votes in the place of a lost one.
@@ -320,7 +429,7 @@ impl Shared {
                 Ok(())
             }
             Found::Replica(loaded) => {
-                if loaded.lost_last_batch {
+                if loaded.is_torn {
                     self.log(
                         Level::Warn,
                         format_args!("Dropped an incomplete last write from {}", File::Log.name()),
@@ -332,15 +441,15 @@ impl Shared {
                 match member::run(self, *loaded).await {
                     Ended::Stopped => Ok(()),
                     Ended::Failed(error) => Err(error),
-                    Ended::Removed { has_data } => self.leave_store(has_data).await,
+                    Ended::Removed { keeps_files } => self.leave_store(keeps_files).await,
                 }
             }
         }
     }
 
-    async fn leave_store(&self, has_data: bool) -> io::Result<()> {
-        // Files without data must not push older ones out of the set-aside directories.
-        self.host.clear(has_data).await?;
+    async fn leave_store(&self, keeps_files: bool) -> io::Result<()> {
+        // A spare is a learner during each restart of a voter, and those copies would fill its disk.
+        self.host.clear(keeps_files).await?;
         self.log(Level::Warn, format_args!("This replica was removed from the store, and is now a spare"));
         Ok(())
     }

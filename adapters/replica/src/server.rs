@@ -7,10 +7,12 @@ use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteRespons
 use thiserror::Error;
 use tidings_core::Malformed;
 
-use crate::host::{BoxFuture, Lane};
+use crate::host::{BoxFuture, Lane, lock};
 use crate::machine::SnapshotData;
 use crate::member::Member;
+use crate::membership::departure;
 use crate::message::{Appended, Envelope, Request, Response};
+use crate::network::IN_DOUBT;
 use crate::types::{LogId, Types, Vote, term_of};
 
 /// Why a message was not handled.
@@ -43,12 +45,21 @@ impl Member {
             if envelope.to != identity.replica {
                 return Err(Rejected::OtherReplica);
             }
+            let doubt = *lock(&self.network.doubt);
+            let is_allowed = match &request {
+                Request::Append(AppendEntriesRequest { vote, .. }) | Request::OfferSnapshot { vote, .. } => {
+                    doubt.allows_vote(vote)
+                }
+                Request::Vote(request) => doubt.allows(&request.vote, request.last_log_id),
+                _ => true,
+            };
+            if !is_allowed {
+                return Err(io::Error::other(IN_DOUBT).into());
+            }
             let response = match request {
                 Request::Append(request) => Response::Append(self.append(request).await?),
                 Request::Vote(request) => Response::Vote(self.vote(request).await?),
-                Request::PreVote(request) => {
-                    Response::Vote(self.raft.pre_vote(request).await.map_err(io::Error::other)?)
-                }
+                Request::PreVote(request) => Response::Vote(self.pre_vote(request).await?),
                 Request::TransferLeader(request) => Response::Decision(
                     self.raft.handle_transfer_leader(request).await.map_err(io::Error::other)?.is_ok(),
                 ),
@@ -58,13 +69,14 @@ impl Member {
                 Request::FetchSnapshot if self.knows(envelope.from) => {
                     // One read at a time bounds the memory.
                     let _only_one = self.snapshots.lock().await;
-                    return Ok(self.machine.read_file().await?);
+                    return Ok(self.read_snapshot().await?);
                 }
                 Request::FetchSnapshot => {
                     return Err(io::Error::other("the sender is not a member of the store").into());
                 }
                 // The leader did not receive the response to its first invitation.
                 Request::Invite { .. } => Response::Decision(true),
+                Request::Leave => Response::Leave(departure::decide(self, envelope.from)?),
                 Request::IsMember => {
                     self.confirm_leadership()
                         .await
@@ -77,6 +89,9 @@ impl Member {
     }
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<Appended> {
+        if !request.entries.is_empty() && self.space().is_crowded(0) {
+            self.make_room().await;
+        }
         // A leader knows what is committed only after it has committed an entry in the current term.
         let committed = request.leader_commit.filter(|id| term_of(id) == request.vote.leader_id.term);
         let response = match self.raft.append_entries(request).await.map_err(io::Error::other)? {
@@ -95,14 +110,25 @@ impl Member {
         self.raft.vote(request).await.map_err(io::Error::other)
     }
 
+    async fn pre_vote(&self, request: VoteRequest<Types>) -> io::Result<VoteResponse<Types>> {
+        let is_allowed = lock(&self.network.doubt).allows_log(request.last_log_id);
+        let mut response = self.raft.pre_vote(request).await.map_err(io::Error::other)?;
+        response.vote_granted &= is_allowed && !self.log.is_election_running();
+        Ok(response)
+    }
+
     /// Fetches a snapshot from the leader, and installs it.
     async fn install(&self, vote: Vote, position: LogId, node: &str) -> io::Result<Vote> {
         // One at a time bounds the memory.
-        let _only_one =
+        let mut fetched =
             self.snapshots.try_lock().map_err(|_| io::Error::other("it is busy with another snapshot"))?;
         let leader = self.network.client(vote.leader_id.voted_for, node, Lane::Snapshot);
-        let (snapshot, body) =
-            self.machine.decode(leader.exchange(Lane::Snapshot, &Request::FetchSnapshot).await?).await?;
+        // The leader repeats its offer, but a file that did not fit is not fetched again until it does.
+        self.check_room(fetched.filter(|it| it.0 == position).map_or(0, |it| it.1))?;
+        let file = leader.exchange(Lane::Snapshot, &Request::FetchSnapshot).await?;
+        *fetched = Some((position, file.len() as u64));
+        self.check_room(file.len() as u64)?;
+        let (snapshot, body) = self.machine.decode(file).await?;
         let meta = snapshot.progress.meta.clone();
         if meta.last_log_id != Some(position)
             || snapshot.identity.store.id != self.machine.identity().store.id
@@ -110,6 +136,6 @@ impl Member {
             return Err(io::Error::other("the leader's snapshot is not the one that it has offered"));
         }
         let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Decoded(snapshot, body) };
-        Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?.vote)
+        Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(|it| self.machine.explain(it))?.vote)
     }
 }

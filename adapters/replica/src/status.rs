@@ -28,6 +28,8 @@ pub struct Advert {
     pub leads: Option<u64>,
     /// Only a leader knows this.
     pub quorum: Option<Quorum>,
+    /// Roughly the bytes that its disk has for the store. `None` in version 0.3.0, which also cannot hand over a voter's place.
+    pub capacity: Option<u64>,
 }
 
 /// The members of a store, as its leader sees them.
@@ -101,4 +103,32 @@ pub struct Status {
     pub disk_bytes: u64,
     /// What the replica is waiting for, or why it has stopped.
     pub waiting: Option<String>,
+    /// It knows that it is behind, cannot vote, or has a full disk. The leader may not have noticed yet.
+    pub is_lagging: bool,
+    pub heartbeat_ms: u64,
+    /// The median time of the latest writes to its log.
+    pub sync_ms: u64,
+    /// How often it has taken over as the leader since the agent started, also within one term.
+    pub takeovers: u64,
+    /// The position of the last change of the members.
+    pub membership_position: u64,
+    /// Only a leader knows these.
+    pub contacts: Vec<Contact>,
+    /// Why it rejects growth, or would as the leader. The agent fills this in.
+    pub shortage: Option<String>,
+    /// What a `leave` on this agent is waiting for.
+    pub leaving: Option<String>,
+}
+
+/// What a leader has measured about one member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Contact {
+    pub replica: u64,
+    /// The median round-trip time of the latest heartbeats.
+    pub round_trip_ms: u64,
+    /// The time since its last response.
+    pub silence_ms: u64,
+    /// The time since it has last become up to date, or stopped being so.
+    pub stable_ms: u64,
 }

@@ -6,7 +6,7 @@ _tidings_flags() {
     case $1 in
     'agent') echo '-advertise= -bind= -broadcast-timeout= -check-config -cluster-name= -config-dir= -config-file= -data-dir= -datacenter= -dev -disable-compression -discover= -dns-addr= -domain= -enable-local-script-checks -enable-script-checks -encrypt= -event-handler= -http-addr= -http-cert-file= -http-client-ca-file= -http-key-file= -http-open -http-token= -https-addr= -iface= -join= -keyring-file= -log-json -log-level= -mdns-disable-ipv4 -mdns-disable-ipv6 -mdns-iface= -node= -node-meta= -profile= -protocol= -recursor= -rejoin -replay -rest-addr= -retry-interval= -retry-join= -retry-max= -role= -rpc-addr= -serve-before-join -service-ttl= -snapshot= -store -syslog -tag= -tags-file= -ui -wan-advertise= -wan-bind= -wan-encrypt= -wan-join= -help' ;;
     'apps') echo '-format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -token= -token-file= -help' ;;
-    'backup') echo '-format= -http-addr= -http-ca-file= -token= -token-file= -help' ;;
+    'backup') echo '-format= -http-addr= -http-ca-file= -stale -token= -token-file= -help' ;;
     'datacenters') echo '-format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -token= -token-file= -help' ;;
     'deregister') echo '-format= -http-addr= -http-ca-file= -meta= -port= -token= -token-file= -help' ;;
     'doctor') echo '-format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -token= -token-file= -help' ;;
@@ -28,7 +28,7 @@ _tidings_flags() {
     'kv import') echo '-format= -http-addr= -http-ca-file= -prefix= -token= -token-file= -help' ;;
     'kv list') echo '-datacenter= -format= -http-addr= -http-ca-file= -recurse -separator= -token= -token-file= -help' ;;
     'kv put') echo '-acquire -base64 -cas -datacenter= -flags= -format= -http-addr= -http-ca-file= -modify-index= -release -session= -token= -token-file= -help' ;;
-    'leave') echo '-http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -token= -token-file= -help' ;;
+    'leave') echo '-force -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -token= -token-file= -help' ;;
     'lock') echo '-child-exit-code -format= -http-addr= -http-ca-file= -n= -name= -pass-stdin -shell -timeout= -token= -token-file= -try= -verbose -help' ;;
     'maint') echo '-disable -enable -format= -http-addr= -http-ca-file= -reason= -service= -token= -token-file= -help' ;;
     'members') echo '-detailed -format= -http-addr= -http-ca-file= -name= -role= -rpc-addr= -rpc-auth= -status= -tag= -token= -token-file= -wan -watch -help' ;;

@@ -164,6 +164,7 @@ complete -c tidings -n '__tidings_is apps' -o help -d 'Show help for this comman
 complete -c tidings -n '__tidings_is backup' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is backup' -o http-addr -x -d 'Address of the agent\'s HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set $CONSUL_HTTP_SSL to true [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or the agent on 127.0.0.1]'
 complete -c tidings -n '__tidings_is backup' -o http-ca-file -r -F -d 'PEM file of CA certificates to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]'
+complete -c tidings -n '__tidings_is backup' -o stale -d 'If a replicated store has no leader, take the backup from any replica; it may lack the latest writes [default: false]'
 complete -c tidings -n '__tidings_is backup' -o token -x -d 'ACL token [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is backup' -o token-file -r -F -d 'File containing the ACL token; unlike -token, this flag does not expose the token in the process list [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is backup' -o help -d 'Show help for this command'
@@ -407,6 +408,7 @@ complete -c tidings -n '__tidings_is kv put' -o help -d 'Show help for this comm
 complete -c tidings -n '__tidings_is kv put' -a '(__tidings_names)'
 
 # leave
+complete -c tidings -n '__tidings_is leave' -o force -d 'Leave even if the replicated store needs this agent; the store can become unavailable or lose its data [default: false]'
 complete -c tidings -n '__tidings_is leave' -o http-addr -x -d 'Address of the agent\'s HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set $CONSUL_HTTP_SSL to true [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or the agent on 127.0.0.1]'
 complete -c tidings -n '__tidings_is leave' -o http-ca-file -r -F -d 'PEM file of CA certificates to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]'
 complete -c tidings -n '__tidings_is leave' -o rpc-addr -x -d 'Use RPC instead of HTTP, at this address: HOST:PORT, or a Unix socket such as unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR, or 127.0.0.1:7373 unless an HTTP address is set]'

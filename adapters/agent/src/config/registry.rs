@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::Config;
@@ -19,7 +20,7 @@ use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
 use crate::store::announce::RESERVED;
 use crate::store::{EtcdConfig, ReplicaConfig};
-use crate::util::go;
+use crate::util::{duration, go};
 use crate::web::Limits;
 
 /// The name is used as a DNS label.
@@ -59,6 +60,8 @@ pub struct RegistryConfig {
     pub data_dir: Option<PathBuf>,
     /// The key-value store; `None`: this agent has none.
     pub store: Option<StoreConfig>,
+    /// The size in bytes above which the store rejects growth.
+    pub store_quota: Option<u64>,
     /// The name of the datacenter, in lower case.
     pub datacenter: String,
     /// The DNS domain, in lower case and without a trailing dot.
@@ -114,6 +117,7 @@ impl RegistryConfig {
             dns: DnsConfig::new(settings)?,
             data_dir: Some(&settings.data_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
             store: store(settings)?,
+            store_quota: store_quota(settings)?,
             datacenter,
             domain,
             allowed: allowed(settings)?,
@@ -156,6 +160,7 @@ impl RegistryConfig {
         let (http, rest) = (self.http.is_some(), self.rest.is_some());
         let token = !settings.http_token.is_empty();
         let is_replica = matches!(self.store, Some(StoreConfig::Replicated(_)));
+        let has_own_store = !matches!(self.store, None | Some(StoreConfig::Etcd(_)));
         for (flag, given, on, needed) in [
             ("-ui", settings.ui, http, "-http-addr"),
             ("-http-token", token, http || rest, "-http-addr or -rest-addr"),
@@ -164,6 +169,8 @@ impl RegistryConfig {
             ("-http-client-ca-file", !settings.http_client_ca_file.is_empty(), http, "-http-addr"),
             ("-service-ttl", settings.service_ttl != 0, rest, "-rest-addr"),
             ("store_key", !settings.store_key.is_empty(), is_replica, "-store=3 or -store=5"),
+            ("store_heartbeat", !settings.store_heartbeat.is_zero(), is_replica, "-store=3 or -store=5"),
+            ("store_quota", self.store_quota.is_some(), has_own_store, "-store, -store=3 or -store=5"),
         ] {
             if given && !on {
                 notice(&format!("Warning: '{flag}' has no effect without {needed}"));
@@ -253,6 +260,13 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
     }
 }
 
+fn store_quota(settings: &Settings) -> Result<Option<u64>, ConfigError> {
+    let quota = u64::try_from(settings.store_quota).map_err(|_| {
+        format!("'store_quota' is {}, but must be a number of bytes, or 0 for no quota", settings.store_quota)
+    });
+    Ok(Some(quota.map_err(ConfigError::setting("store_quota"))?).filter(|bytes| *bytes > 0))
+}
+
 fn replica(settings: &Settings, voters: u8) -> Result<StoreConfig, ConfigError> {
     if settings.dev || settings.data_dir.is_empty() {
         let advice = if settings.dev { "use -data-dir instead of -dev" } else { "set -data-dir" };
@@ -272,8 +286,17 @@ fn replica(settings: &Settings, voters: u8) -> Result<StoreConfig, ConfigError> 
     if key.is_some() && key == decode_key(&settings.encrypt_key).ok() {
         return Err(invalid("it must differ from 'encrypt_key', which every member has"));
     }
-    let (bootstrap, is_wan) = (settings.store_bootstrap.unwrap_or(true), settings.profile == "wan");
-    Ok(StoreConfig::Replicated(ReplicaConfig::new(voters, key.as_deref(), bootstrap, is_wan)))
+    let heartbeat = match settings.store_heartbeat {
+        Duration::ZERO => Duration::from_millis(if settings.profile == "wan" { 375 } else { 100 }),
+        given if (Duration::from_millis(50)..=Duration::from_secs(1)).contains(&given) => given,
+        given => {
+            let reason =
+                format!("'store_heartbeat' is {}, but must be from 50ms to 1s", duration::format(given));
+            return Err(ConfigError::Setting { key: "store_heartbeat", reason });
+        }
+    };
+    let bootstrap = settings.store_bootstrap.unwrap_or(true);
+    Ok(StoreConfig::Replicated(ReplicaConfig::new(voters, key.as_deref(), bootstrap, heartbeat)))
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@ mod gateway_server;
 mod history;
 mod parameters;
 mod query;
+mod raft;
 mod remote_dc;
 mod routes;
 mod server;

@@ -11,7 +11,7 @@ use super::api::ConsulApi;
 use super::catalog::{self, coordinates, overview, registration};
 use super::parameters::{ACL, SEGMENT, Unsupported};
 use super::query::{self, execution};
-use super::{acl, acl_blocking, events, status, store, unsupported};
+use super::{acl, acl_blocking, events, raft, status, store, unsupported};
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Agent, Event, Node, Operator, Service};
 use crate::catalog::Watch;
@@ -142,6 +142,10 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/status/leader", Nothing, status::leader).crossing(Crossing::Passed),
     route!(GET "/v1/status/peers", Nothing, status::peers).crossing(Crossing::Passed),
     route!(ANY "/v1/status/ready", Nothing, status::ready),
+    route!(ANY "/v1/status/replica", Nothing, status::replica),
+    route!(ANY "/v1/status/redundancy", Nothing, status::redundancy),
+    route!(GET "/v1/operator/raft/configuration", Read(Operator), raft::configuration),
+    route!(GET "/v1/operator/autopilot/health", Read(Operator), raft::health),
     route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes).crossing(SELDOM).rejecting(SEGMENT),
     route!(GET "/v1/coordinate/node/*", ReadNamed(Node), coordinates::node)
         .crossing(SELDOM)

@@ -8,6 +8,7 @@ use tidings_core::Status;
 
 use super::api::ConsulApi;
 use crate::catalog::join_state::Readiness;
+use crate::store::health::ReplicaHealth;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::Response;
@@ -31,16 +32,57 @@ pub(super) async fn peers(api: &ConsulApi, _: &Request) -> Response {
     Response::json(alive(api).iter().map(|addr| Value::from(addr.to_string())).collect())
 }
 
-/// The readiness probe. Load balancers send no token, so the response names no member or address.
 pub(super) async fn ready(api: &ConsulApi, request: &Request) -> Response {
+    probe(request, readiness(api)).await
+}
+
+/// Whether this agent's replica is up to date.
+pub(super) async fn replica(api: &ConsulApi, request: &Request) -> Response {
+    let check = async {
+        readiness(api).await?;
+        match api.store.replica_health() {
+            ReplicaHealth::Current => Ok("current"),
+            ReplicaHealth::Spare => Ok("spare"),
+            ReplicaHealth::Behind => Err("behind"),
+            ReplicaHealth::NotAReplica => Err("not-a-replica"),
+        }
+    };
+    probe(request, check).await
+}
+
+/// Whether the store can lose a voter.
+pub(super) async fn redundancy(api: &ConsulApi, request: &Request) -> Response {
+    let check = async {
+        match api.store.replica_report().await {
+            Ok(None) => Err("not-replicated"),
+            Ok(Some(report)) if report.failure_tolerance > 0 => Ok("redundant"),
+            Ok(Some(report)) if report.leader.is_some() => Err("degraded"),
+            _ => Err("unavailable"),
+        }
+    };
+    probe(request, check).await
+}
+
+/// The name of a state in which a probe passes, or of one in which it fails.
+type State = Result<&'static str, &'static str>;
+
+async fn readiness(api: &ConsulApi) -> State {
+    match api.control.join_state().readiness(api.control.node()).await {
+        Readiness::Ready => Ok("ready"),
+        Readiness::Joining => Err("joining"),
+        Readiness::Syncing => Err("syncing"),
+        Readiness::Leaving => Err("leaving"),
+    }
+}
+
+/// Load balancers send no token, so the response names no member or address.
+async fn probe(request: &Request, check: impl Future<Output = State>) -> Response {
     if !matches!(request.method, Method::GET | Method::HEAD) {
         return not_allowed(request, "OPTIONS,GET,HEAD");
     }
-    let (status, state) = match api.control.join_state().readiness(api.control.node()).await {
-        Readiness::Ready => (StatusCode::OK, "ready"),
-        Readiness::Joining => (StatusCode::SERVICE_UNAVAILABLE, "joining"),
-        Readiness::Syncing => (StatusCode::SERVICE_UNAVAILABLE, "syncing"),
-        Readiness::Leaving => (StatusCode::SERVICE_UNAVAILABLE, "leaving"),
+    let (status, state) = match check.await {
+        Ok(state) => (StatusCode::OK, state),
+        Err(state) => (StatusCode::SERVICE_UNAVAILABLE, state),
     };
     Response { status, ..Response::json(json!({"State": state})) }
 }

@@ -87,6 +87,12 @@ const SECTIONS: &[(&str, &[Row])] = &[
              by replicas"),
         ("store.data.bytes", Gauge, "bytes",
             "Total size of the keys and values in the store. Reported only by the store host and by replicas"),
+        ("store.size.bytes", Gauge, "bytes",
+            "Size of the store as its limit counts it, with sessions and the overhead of each key. Reported only by the \
+             store host and by replicas"),
+        ("store.size.limit.bytes", Gauge, "bytes",
+            "Size above which the store rejects growth, because of its disk or `store_quota`. Reported only by the store \
+             host and by replicas"),
         ("store.log.bytes", Gauge, "bytes",
             "Size of the store's log on disk. Reported only by the store host and by replicas"),
         ("store.disk_write.seconds", Histogram, "seconds",
@@ -101,6 +107,12 @@ const SECTIONS: &[(&str, &[Row])] = &[
     ("The replicated store", &[
         ("store.leader.term", Gauge, "none",
             "The leader's term, which grows with each election, or 0 if there is no leader. Reported only if the store is \
+             replicated"),
+        ("store.takeovers", Counter, "takeovers",
+            "Times that this replica has taken over as the leader, including again within one term. Reported only by \
+             replicas and spares"),
+        ("store.acl_versions", Gauge, "versions",
+            "Different sets of ACLs among the live replicas and spares, which should be 1. Reported only if the store is \
              replicated"),
         ("store.voters.wanted", Gauge, "replicas",
             "Voters that the store should have. Reported only if the store is replicated"),

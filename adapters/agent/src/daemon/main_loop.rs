@@ -144,7 +144,7 @@ impl MainLoop<'_> {
             if agent.control().store().hosts_needed_store() {
                 return self.stop_store(agent).await;
             }
-            if let Err(error) = agent.control().leave().await {
+            if let Err(error) = agent.control().leave_at_once().await {
                 self.outputs.out.error(&format!("Error: {error}"));
                 // Another leave may be in progress: wait for it, or for the time-out.
                 agent.process.left().await;

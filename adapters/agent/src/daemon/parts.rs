@@ -214,7 +214,7 @@ struct OpenStore {
 impl OpenStore {
     fn build(config: &AgentConfig, data: Option<&DataDir>, log: &Log) -> Result<OpenStore, StartError> {
         let mut single = None;
-        let backend = match (&config.registry.store, data) {
+        let mut backend = match (&config.registry.store, data) {
             (None, _) => return Ok(OpenStore::default()),
             (Some(StoreConfig::Etcd(etcd)), _) => {
                 StoreBackend::Etcd(Etcd::start(etcd.clone(), config.core.name.clone(), log.clone()))
@@ -233,6 +233,7 @@ impl OpenStore {
             }
             (Some(_), _) => StoreBackend::Local(Local::in_memory()),
         };
+        backend.set_quota(config.registry.store_quota);
         Ok(OpenStore { backend: Some(Arc::new(backend)), single })
     }
 }

@@ -39,7 +39,7 @@ pub(crate) struct DoctorReport {
 pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorReport, OperationError> {
     let control = &operator.control;
     let lan = control.node().command(Command::Examine);
-    let (lan, store, border) = tokio::join!(lan, store::finding(control), datacenters::findings(&operator));
+    let (lan, store, border) = tokio::join!(lan, store::findings(control), datacenters::findings(&operator));
     match lan {
         Ok(Reply::Examined(evidence)) => {
             let mut answer = DoctorReport::from(diagnose(&evidence));

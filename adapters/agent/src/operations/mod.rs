@@ -27,8 +27,8 @@ pub(crate) mod versions;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 pub(crate) use self::keys::Report as KeyReport;
@@ -104,7 +104,7 @@ const OPERATIONS: &[Operation] = &[
         name: "leave",
         need: Write(Agent),
         reads: false,
-        run: Run::Once(|operator, _| Box::pin(leave(operator))),
+        run: Run::Once(|operator, body| Box::pin(leave(operator, body))),
     },
     operation!(POST "list-keys", Read(Keyring), keys::list),
     operation!(GET "list-microapps", Sees(&[Service]), apps::list),
@@ -190,9 +190,16 @@ where
     run(operator, request(&body)?).await
 }
 
-async fn leave(operator: Operator) -> Result<Done, OperationError> {
-    let last = operator.process.leave(&operator.control).await?;
-    Ok(Done { body: b"{}".to_vec(), last: Some(last) })
+async fn leave(operator: Operator, body: Bytes) -> Result<Done, OperationError> {
+    // Other fields are ignored, because released versions accept any.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Leave {
+        force: bool,
+    }
+    let Leave { force } = request::<Option<Leave>>(&body)?.unwrap_or_default();
+    let (left, last) = operator.process.leave(&operator.control, force).await?;
+    Ok(Done { body: serde_json::to_vec(&left).expect("it has only a flag and a string"), last: Some(last) })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use tidings_tokio::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::control::Control;
+use crate::control::{Control, Left};
 use crate::util::task;
 
 /// A client's request to reload the configuration: the channel for the result.
@@ -34,18 +34,22 @@ impl Process {
         result.await.unwrap_or_else(|_| Err("this agent has no configuration to reload".to_owned()))
     }
 
-    /// Leaves the cluster, even if the client disconnects. Drop the result after answering the client: the process then exits.
+    /// Leaves the cluster, even if the client disconnects. Drop the sender after answering the client: the process then exits.
     ///
     /// # Errors
-    /// A leave is already in progress.
-    pub(crate) async fn leave(&self, control: &Control) -> Result<oneshot::Sender<()>, Error> {
+    /// See [`Control::leave`].
+    pub(crate) async fn leave(
+        &self,
+        control: &Control,
+        force: bool,
+    ) -> Result<(Left, oneshot::Sender<()>), Error> {
         let (reply, result) = oneshot::channel();
         let (answering, answered) = oneshot::channel();
         let (control, left) = (control.clone(), self.left.clone());
         task::spawn(async move {
-            let outcome = control.leave().await;
+            let outcome = control.hand_over_and_leave(force).await;
             let has_left = outcome.is_ok();
-            let _ = reply.send(outcome.map(|()| answering));
+            let _ = reply.send(outcome.map(|left| (left, answering)));
             if has_left {
                 let _ = answered.await;
                 left.send_replace(true);

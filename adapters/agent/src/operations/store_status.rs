@@ -3,12 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::examine::finding::Finding;
-use super::examine::store::{Examined, examine};
+use super::examine::store::{Examined, OUT_OF_SPACE, examine, warnings};
 use super::operator::{OperationError, Operator};
 use super::serf::Nothing;
 use crate::store::StoreBackend;
 use crate::store::replicated::status::ReplicaReport;
 use crate::store::tracker::{Location, StoreState};
+
+pub(crate) const DIFFERING_ACLS: &str = "store-acls";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -25,7 +27,7 @@ pub(crate) enum StoreKind {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Availability {
     Available,
-    /// It serves requests, but not all N voters are up to date.
+    /// It serves requests, but not all N voters are up to date, their ACLs differ, or it is out of space.
     Degraded,
     #[default]
     Unavailable,
@@ -43,11 +45,19 @@ pub(crate) struct StoreStatus {
     pub(crate) replication: Option<ReplicaReport>,
     /// What `doctor` reports about the store.
     pub(crate) problem: Option<Finding>,
+    /// Further findings, which do not change `state`.
+    pub(crate) warnings: Vec<Finding>,
+    /// What a `leave` on this agent is waiting for.
+    pub(crate) leaving: Option<String>,
 }
 
 pub(super) async fn run(operator: Operator, _: Nothing) -> Result<StoreStatus, OperationError> {
     let control = &operator.control;
-    let Examined { location: Location { state, id, .. }, report, finding } = examine(control).await;
+    let Examined { location: Location { state, id, replication }, report, finding } = examine(control).await;
+    let mut problems =
+        finding.into_iter().chain(replication.and_then(|it| differing_acls(&it.acl_groups(control.node()))));
+    let (finding, warnings) = (problems.next(), problems.chain(warnings(control, report.as_ref())).collect());
+    let leaving = control.backend().and_then(|it| it.replicated()?.status().leaving);
     let kind = match (&state, control.backend().as_deref()) {
         _ if report.is_some() => StoreKind::Replicated,
         (StoreState::Private, Some(StoreBackend::Etcd(_))) => StoreKind::Etcd,
@@ -62,8 +72,25 @@ pub(super) async fn run(operator: Operator, _: Nothing) -> Result<StoreStatus, O
     let state = match &report {
         _ if kind != StoreKind::None && finding.is_none() => Availability::Available,
         Some(report) if report.leader.is_some() => Availability::Degraded,
+        _ if finding.as_ref().is_some_and(|it| it.trouble == OUT_OF_SPACE) => Availability::Degraded,
         _ => Availability::Unavailable,
     };
     let host = host.filter(|_| kind == StoreKind::Single);
-    Ok(StoreStatus { kind, state, id, host, replication: report, problem: finding })
+    Ok(StoreStatus { kind, state, id, host, replication: report, problem: finding, warnings, leaving })
+}
+
+/// `doctor` has its own finding for this, which covers all agents.
+fn differing_acls(groups: &[Vec<String>]) -> Option<Finding> {
+    let (most, others) = groups.split_first().filter(|(_, others)| !others.is_empty())?;
+    let seen = format!(
+        "The ACLs on {} differ from those on {}, so a revoked token can work again after an election.",
+        others.concat().join(", "),
+        most.join(", ")
+    );
+    Some(Finding::new(
+        DIFFERING_ACLS,
+        others.concat(),
+        seen,
+        "Deploy the same ACLs to all replicas and spares, and reload them.",
+    ))
 }

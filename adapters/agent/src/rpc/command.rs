@@ -95,8 +95,8 @@ impl Connection<'_> {
                 control.log().info("agent.ipc", format_args!("Graceful leave triggered"));
                 let process = self.shared.process.clone();
                 self.later(seq, async move {
-                    match process.leave(&control).await {
-                        Ok(last) => Done { left: Some(last), ..Done::default() },
+                    match process.leave(&control, false).await {
+                        Ok((_, last)) => Done { left: Some(last), ..Done::default() },
                         Err(error) => done(Err(error)),
                     }
                 });

@@ -11,6 +11,7 @@ use thiserror::Error;
 use tidings_core::Time;
 use tidings_core::log::{Defect, Fault};
 use tidings_core::store::{Commit, Store, log};
+use tidings_replica::Space;
 
 use crate::log::{Level, Log};
 use crate::util::append_file::{AppendError, AppendFile, back_up_damaged};
@@ -19,10 +20,8 @@ use crate::util::{env, files};
 
 /// The log in a data directory.
 pub(crate) const LOG: &str = "store.log";
-/// A smaller log is not compacted.
-const GROWTH_MIN: u64 = 4 << 20;
-/// The overhead of an entry besides its key and value.
-const ENTRY_BYTES: usize = 50;
+/// A log that has grown by less is compacted only on a small disk.
+pub(super) const GROWTH_MIN: u64 = 4 << 20;
 
 /// Why a log cannot be opened.
 #[derive(Debug, Error)]
@@ -108,7 +107,7 @@ impl Disk {
             Ok((file, len))
         };
         let (file, len) = open().map_err(|error| FileError::new("write", &path, error))?;
-        let compacted_len = length_of(&store);
+        let compacted_len = store.size();
         Ok(OpenedLog {
             disk: Disk {
                 path,
@@ -154,24 +153,31 @@ impl Disk {
         Ok(())
     }
 
-    /// Whether most of it is probably outdated.
-    pub(super) const fn has_grown(&self) -> bool {
-        self.len > GROWTH_MIN && self.len / 2 > self.compacted_len
+    /// See [`Space::capacity`]. Blocks.
+    pub(super) fn capacity(&self) -> Option<u64> {
+        env::disk_capacity(self.path.parent()?, &[self.path.clone(), self.compaction_path()])
+    }
+
+    pub(super) fn space(&self, capacity: u64, data: u64) -> Space {
+        let snapshot = self.compacted_len.min(self.len);
+        Space { capacity, snapshot, log: self.len - snapshot, data }
+    }
+
+    fn compaction_path(&self) -> PathBuf {
+        self.path.with_extension("log.new")
     }
 
     /// Whether compaction would halve the log, and so free space on a full disk.
     pub(super) fn is_outdated(&mut self, store: &Store) -> bool {
-        self.compacted_len = length_of(store);
+        self.compacted_len = store.size();
         self.len / 2 > self.compacted_len
     }
 
     /// Begins a compaction. Fill it from a store that has applied this entire log.
     pub(super) fn begin_compaction(&mut self) -> Compaction {
-        // If it fails, the log must double again before the next attempt.
+        // If it fails, the log must grow again before the next attempt.
         self.compacted_len = self.len;
-        let mut path = self.path.as_os_str().to_owned();
-        path.push(".new");
-        Compaction { old: self.path.clone(), path: path.into(), file: None, seen: self.len }
+        Compaction { old: self.path.clone(), path: self.compaction_path(), file: None, seen: self.len }
     }
 
     /// Bytes that the compaction has yet to copy.
@@ -207,11 +213,6 @@ pub(crate) fn repair(dir: &Path, lock: Arc<Flock<File>>, log: &Log) -> Result<()
         log.write(level, "store", format_args!("{message}"));
     }
     Ok(())
-}
-
-/// Estimates the length of the compacted log.
-fn length_of(store: &Store) -> u64 {
-    store.with_prefix(b"").map(|it| (it.key.len() + it.value.len() + ENTRY_BYTES) as u64).sum()
 }
 
 fn unreadable(fault: &Fault) -> String {
@@ -324,6 +325,11 @@ mod tests {
         opened.store.with_prefix(b"").map(|entry| String::from_utf8_lossy(&entry.key).into_owned()).collect()
     }
 
+    fn has_grown(disk: &Disk) -> bool {
+        let space = disk.space(Space::UNKNOWN, disk.compacted_len);
+        space.is_compaction_due(space.log, GROWTH_MIN)
+    }
+
     #[test]
     fn a_write_that_was_cut_short_is_dropped_and_what_follows_is_kept() {
         let dir = tempfile::tempdir().unwrap();
@@ -375,13 +381,13 @@ mod tests {
         let mut opened = open(dir.path()).unwrap();
         let large = vec![b'x'; 500_000];
         let mut count = 0_u8;
-        while !opened.disk.has_grown() {
+        while !has_grown(&opened.disk) {
             put(&mut opened, "a", &[large.as_slice(), &[count]].concat());
             count += 1;
         }
         put(&mut opened, "b", b"before");
         let compaction = opened.disk.begin_compaction();
-        assert!(!opened.disk.has_grown(), "one at a time");
+        assert!(!has_grown(&opened.disk), "one at a time");
         let contents = opened.store.to_commit(Time::ZERO);
         put(&mut opened, "c", b"meanwhile");
         let compaction = compaction.fill(contents).unwrap();
@@ -409,7 +415,7 @@ mod tests {
         let mut bytes = Vec::new();
         log::append(&mut bytes, &commit);
         disk.append(&bytes).unwrap();
-        assert!(disk.is_outdated(store) && !disk.has_grown());
+        assert!(disk.is_outdated(store) && !has_grown(disk));
     }
 
     #[test]

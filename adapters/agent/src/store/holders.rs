@@ -21,7 +21,7 @@ pub(crate) struct Holder {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Since {
     At(DateTime<Utc>),
-    /// The lock was already held when the store host started, at this time.
+    /// The lock was already held at this time, when the store host started or the replica caught up.
     Before(DateTime<Utc>),
     /// It was acquired in etcd through an agent that does not record the time.
     #[default]

@@ -38,6 +38,8 @@ impl StoreService {
             Family { name: "store.host.info", series },
         ];
         all.extend(replication.iter().flat_map(|it| replication_metrics(it, caller)));
+        let acl_versions = replication.map(|it| it.acl_groups(self.agent.catalog.node()).len() as u64);
+        all.extend(acl_versions.map(|count| Family::gauge(("store.acl_versions", count))));
         all.extend(self.backend.iter().flat_map(|store| store.metrics()));
         all
     }

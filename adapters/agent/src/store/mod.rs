@@ -15,7 +15,9 @@
 //! | `replicated` | the backend that is replicated across three or five agents |
 //! | `indexes` | what those two backends derive from the store: watchers, lock holders and the sessions of each node |
 //! | `etcd` | the etcd backend |
+//! | `quota` | rejects growth beyond the disk or the quota |
 //! | `or_empty` | the `get-or-empty` verb of transactions |
+//! | `health` | the state of the replicas, for HTTP checks and monitoring |
 //! | `holders` | which host holds each lock, and since when |
 //! | `backup` | backups of any backend, and their file |
 //! | `session_invalidation`, `nodes` | invalidates sessions whose checks or nodes fail |
@@ -29,12 +31,14 @@ mod crash_grace;
 pub(crate) mod disk;
 pub(crate) mod etcd;
 pub(crate) mod forward;
+pub(crate) mod health;
 pub(crate) mod holders;
 mod indexes;
 pub(crate) mod local;
 mod metrics;
 mod nodes;
 mod or_empty;
+mod quota;
 pub(crate) mod replicated;
 pub(crate) mod request;
 pub(crate) mod serve;
@@ -48,7 +52,7 @@ mod types;
 use std::sync::Arc;
 
 use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
-use tidings_replica::{Advert, BoxFuture};
+use tidings_replica::{Advert, BoxFuture, Space};
 
 pub use self::disk::LogError;
 use self::etcd::Etcd;
@@ -56,6 +60,7 @@ pub use self::etcd::{EtcdConfig, EtcdSettings};
 use self::holders::Holders;
 use self::indexes::Indexes;
 use self::local::Local;
+use self::quota::Quota;
 pub use self::replicated::ReplicaConfig;
 use self::replicated::Replicated;
 use self::tracker::OwnBackend;
@@ -154,10 +159,14 @@ impl StoreBackend {
         operations: Vec<Operation>,
         or_empty: &[usize],
     ) -> Result<Outcome, StoreError> {
-        let transact = |store: &mut Store, now| or_empty::transact(store, now, &operations, or_empty);
+        let transact = |store: &mut Store, now, quota: &Quota, room| {
+            quota
+                .admit(store, &operations, room)
+                .map(|()| or_empty::transact(store, now, &operations, or_empty))
+        };
         match self {
-            StoreBackend::Local(it) => it.write(transact).await,
-            StoreBackend::Replicated(it) => it.write(transact).await,
+            StoreBackend::Local(it) => it.grow(transact).await,
+            StoreBackend::Replicated(it) => it.grow(transact).await,
             StoreBackend::Etcd(it) => it.transact(operations, or_empty).await,
         }
     }
@@ -185,13 +194,13 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn create_session(&self, session: &Session) -> Result<(), StoreError> {
-        let create = |store: &mut Store, now| match store.create_session(now, session.clone()) {
-            Ok(commit) => (Ok(()), Some(commit)),
-            Err(failure) => (Err(StoreError::Refused(failure)), None),
+        let create = |store: &mut Store, now, quota: &Quota, room| {
+            quota.admit_session(store, session, room)?;
+            Ok(((), Some(store.create_session(now, session.clone()).map_err(StoreError::Refused)?)))
         };
         match self {
-            StoreBackend::Local(it) => it.write(create).await?,
-            StoreBackend::Replicated(it) => it.write(create).await?,
+            StoreBackend::Local(it) => it.grow(create).await,
+            StoreBackend::Replicated(it) => it.grow(create).await,
             StoreBackend::Etcd(it) => it.begin(session.clone()).await,
         }
     }
@@ -223,10 +232,30 @@ impl StoreBackend {
 
     /// The size of a store on this host. etcd reports its own metrics.
     pub(crate) fn metrics(&self) -> Vec<Family> {
+        let (mut all, size_max) = match self {
+            StoreBackend::Local(it) => (it.metrics(), it.quota.size_max(it.room())),
+            StoreBackend::Replicated(it) => (it.metrics(), it.quota.size_max(it.room())),
+            StoreBackend::Etcd(_) => return Vec::new(),
+        };
+        all.extend((size_max < Space::UNKNOWN).then(|| Family::gauge(("store.size.limit.bytes", size_max))));
+        all
+    }
+
+    /// Applies the setting `store_quota`. etcd has its own.
+    pub(crate) fn set_quota(&mut self, bytes: Option<u64>) {
         match self {
-            StoreBackend::Local(it) => it.metrics(),
-            StoreBackend::Replicated(it) => it.metrics(),
-            StoreBackend::Etcd(_) => Vec::new(),
+            StoreBackend::Local(it) => it.quota = Arc::new(Quota::new(bytes)),
+            StoreBackend::Replicated(it) => it.quota = Arc::new(Quota::new(bytes)),
+            StoreBackend::Etcd(_) => {}
+        }
+    }
+
+    /// Why this agent's store rejects growth, if it does.
+    pub(crate) fn shortage(&self) -> Option<StoreError> {
+        match self {
+            StoreBackend::Local(it) => it.shortage(),
+            StoreBackend::Replicated(it) => it.shortage(),
+            StoreBackend::Etcd(_) => None,
         }
     }
 

@@ -87,8 +87,7 @@ impl<'a> StoreRequest<'a> {
             None if http.path.starts_with("/v1/session/renew/") => Kind::Renewal,
             None => Kind::Write,
         };
-        let is_stale =
-            is_read && !matches!(subject, Subject::Snapshot) && http.params.consistency() == Ok("stale");
+        let is_stale = is_read && http.params.consistency() == Ok("stale");
         StoreRequest { http, subject, kind, wait, is_stale, is_from_member, cache_key: OnceLock::new() }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use tidings_core::config::Requests;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::api::call::{Call, Context, Snapshots};
@@ -13,6 +14,7 @@ use super::api::{self};
 use super::forward::send::{Failure, PAUSE, Progress};
 use super::forward::{Forwarder, StoreHost};
 use super::replicated::Replicated;
+use super::replicated::status::ReplicaReport;
 use super::request::StoreRequest;
 use super::tracker::{Location, StoreState, StoreTracker};
 use super::transaction::Transaction;
@@ -30,6 +32,8 @@ pub(crate) struct StoreService {
     is_shared: bool,
     pub(super) tracker: StoreTracker,
     forwarder: Forwarder,
+    /// With the time at which the replicas were asked.
+    pub(super) last_report: Mutex<Option<(Instant, Arc<ReplicaReport>)>>,
 }
 
 /// Where a request was served, and with which result.
@@ -64,7 +68,14 @@ impl StoreService {
             agent.log.clone(),
             agent.gate.clone(),
         );
-        StoreService { agent, is_shared: is_shared && backend.is_some(), backend, tracker, forwarder }
+        StoreService {
+            agent,
+            is_shared: is_shared && backend.is_some(),
+            backend,
+            tracker,
+            forwarder,
+            last_report: Mutex::default(),
+        }
     }
 
     /// Serves a request for keys, sessions, a transaction or a backup.
@@ -148,7 +159,9 @@ impl StoreService {
         if request.is_from_member {
             return here(self.backend_for_member().await?).await.map(Served::Here);
         }
-        let has_fallback = request.is_stale && (self.backend.is_none() || self.replica().is_some());
+        let has_fallback = request.is_stale
+            && !request.is_snapshot()
+            && (self.backend.is_none() || self.replica().is_some());
         tokio::select! {
             biased;
             result = self.retry(request, here) => result,
@@ -190,11 +203,18 @@ impl StoreService {
                 }
                 Route::Unavailable(error) => (Failure::Retry(error), None),
             };
+            // Not next to this loop like other stale reads, because a backup can take longer than the deadline.
+            if request.is_stale
+                && request.is_snapshot()
+                && let Some(backup) = boxed(self.forwarder.stale_backup(request)).await
+            {
+                return Ok(Served::Forwarded(backup));
+            }
             if let Some(error) = self.give_up(request, failure, &mut progress) {
                 let recalled = self.forwarder.recall_after(request, &error);
                 return recalled.map(Served::Forwarded).ok_or_else(|| self.explain(error).into());
             }
-            self.pause(tried.as_deref()).await;
+            self.pause(tried.as_deref(), request.wait.map(|_| progress.deadline())).await;
         }
     }
 
@@ -219,17 +239,21 @@ impl StoreService {
         None
     }
 
-    /// Pauses after an attempt at the agent `tried`, or at none. A change of leader ends the pause.
-    async fn pause(&self, tried: Option<&str>) {
+    /// Pauses after an attempt at the agent `tried`, or at none. A change of leader ends the pause. During a known outage,
+    /// a blocking query pauses until its `deadline`, because thousands of them must not poll.
+    async fn pause(&self, tried: Option<&str>, deadline: Option<Instant>) {
         let (mut changes, location) = (self.tracker.changes(), self.tracker.location());
         if location.replication.is_some() && location.leader() == tried {
             self.forwarder.search_leader();
         }
+        let deadline =
+            deadline.filter(|_| matches!(location.state, StoreState::Away(_) | StoreState::Leaderless(_)));
+        let time = deadline.map_or(PAUSE, |end| PAUSE.max(end - PAUSE - Instant::now()));
         let has_moved = |it: &Location| match tried {
-            Some(_) => it.replication.is_some() && it.leader() != tried,
-            None => *it != location,
+            Some(_) if deadline.is_none() => it.replication.is_some() && it.leader() != tried,
+            _ => *it != location,
         };
-        let _ = timeout(PAUSE, changes.wait_for(|it| it.as_ref().is_some_and(has_moved))).await;
+        let _ = timeout(time, changes.wait_for(|it| it.as_ref().is_some_and(has_moved))).await;
     }
 
     /// Adds to a bare "No cluster leader" why the store has not responded.

@@ -118,7 +118,8 @@ async fn is_current(catalog: &LiveCatalog, name: &str, started: Instant) -> bool
         Some((Status::Failed, _)) => {
             sleep(SYNC_TIME).await;
             // A running agent refuses this request.
-            let response = node.ask_member(&*owner, Bytes::new(), SYNC_TIME).await;
+            let response =
+                async { node.ask_member(&*owner, Bytes::new(), SYNC_TIME).await?.whole().await }.await;
             return matches!(
                 response,
                 Err(Error::Command(CommandError::Request(RequestError::NotReached { .. })))

@@ -125,6 +125,9 @@ pub(crate) enum StoreError {
     /// The disk write failed. Nothing has changed.
     #[error("cannot write to the store, so nothing has changed: {0}")]
     Disk(String),
+    /// The write does not fit the disk or the quota. Nothing has changed.
+    #[error("the store is out of space: {0}")]
+    Full(String),
     /// The request exceeds the size limit (status 413). Nothing has changed.
     #[error("{0}")]
     TooLarge(String),

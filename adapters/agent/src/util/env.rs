@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::io;
+use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
 use tidings_core::Config;
@@ -45,6 +46,15 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 pub(crate) fn before_write(bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
     simulated!(process => process.before_write(bytes, appended_to));
     Ok(())
+}
+
+/// The free bytes on the disk of a directory plus those of these files in it, if the disk can be measured. Blocks.
+pub(crate) fn disk_capacity(dir: &Path, files: &[PathBuf]) -> Option<u64> {
+    simulated!(process => process.disk_capacity());
+    let used = || files.iter().filter_map(|file| file.metadata().ok()).map(|it| it.len()).sum::<u64>();
+    // A file may grow or be removed meanwhile.
+    let (before, disk) = (used(), crate::os::disk_usage(dir).filter(|disk| disk.total > 0)?);
+    Some(disk.available + before.max(used()))
 }
 
 pub(crate) fn spawn_node(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {

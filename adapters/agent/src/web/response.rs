@@ -20,6 +20,8 @@ use crate::log::{Line, Log};
 pub(crate) const REFUSED_BY: &str = "x-tidings-refused-by";
 /// The header that names the store host in a response to `?store-host`.
 pub(crate) const STORE_HOST: &str = "x-tidings-store-host";
+/// The header with a warning about a successful request.
+pub(crate) const WARNING: &str = "x-tidings-warning";
 /// The header with the index for the next blocking query.
 pub(crate) const INDEX: &str = "x-consul-index";
 /// The header that is `false` if a response may be outdated.
@@ -157,7 +159,7 @@ impl Response {
         }
         warnings.into_iter().fold(self, |response, warning| {
             log.warn("agent", format_args!("{warning}"));
-            response.with("x-tidings-warning", warning)
+            response.with(WARNING, warning)
         })
     }
 

@@ -67,6 +67,10 @@ const ROUTES: &str = r#"
 /v1/status/leader | GET /v1/status/leader | - | 200
 /v1/status/peers | GET /v1/status/peers | - | 200
 /v1/status/ready | GET /v1/status/ready | - | 200
+/v1/status/replica | GET /v1/status/replica | - | 503
+/v1/status/redundancy | GET /v1/status/redundancy | - | 503
+/v1/operator/raft/configuration | GET /v1/operator/raft/configuration | operator:read | 404
+/v1/operator/autopilot/health | GET /v1/operator/autopilot/health | operator:read | 404
 /v1/coordinate/nodes | GET /v1/coordinate/nodes | node:read | accessbox
 /v1/coordinate/node/* | GET /v1/coordinate/node/accessbox | node:read | 200
 /v1/coordinate/datacenters | GET /v1/coordinate/datacenters | - | 200

@@ -226,7 +226,6 @@ fn the_rights_that_suffice_are_those_of_consul() {
         "/v1/query: query:read query:write",
         "/v1/query/find-web/explain: query:read query:write",
         "/v1/operator/keyring: ",
-        "/v1/operator/raft/configuration: ",
     ];
     assert_eq!(differing, expected);
 }

@@ -38,9 +38,10 @@ fn a_duplicate_missing_or_replaced_store_is_listed_first() {
 
     let extra = second.start(dir.path(), "second", &[&join, "-store", "-data-dir=second"]);
     for host in [client, first] {
-        host.first_finding("first and second (store-duplicate): The cluster has more than one store.");
+        host.first_finding("second (store-stray): second hosts a second store");
     }
-    wait_for_problems(client, &["store-duplicate"]);
+    second.first_finding("first and second (store-duplicate): The cluster has more than one store.");
+    wait_for_problems(client, &["store-stray"]);
     assert_eq!(second.run(&["leave"]).0, 0);
     extra.end();
     wait_for_problems(client, &[]);

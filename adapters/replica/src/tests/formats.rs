@@ -11,7 +11,7 @@ use tidings_core::{Time, log};
 
 use crate::files::{Found, Unusable, examine};
 use crate::host::File;
-use crate::journal::{self, Damage, Item, Journal, encode_batch};
+use crate::journal::{self, Damage, Item, Journal, Lost, encode_batch};
 use crate::machine::Contents;
 use crate::message::{Envelope, Request};
 use crate::snapshot::{self, Identity, Progress, put};
@@ -49,9 +49,13 @@ fn files() -> (Vec<u8>, Vec<u8>) {
         SnapshotMeta { last_log_id: position, last_membership: StoredMembership::new(position, membership) };
     let body = snapshot::encode_body(&Progress { meta, ..Progress::default() }, store.to_commit(Time::ZERO));
     let takeover = Entry { log_id: log_id(2, 2), payload: EntryPayload::Normal(Proposal::Takeover) };
-    let mut log =
-        Journal { vote: Some(Vote::new_committed(2, 1)), purged: position, entries: [takeover].into() }
-            .encode(1);
+    let mut log = Journal {
+        vote: Some(Vote::new_committed(2, 1)),
+        purged: position,
+        entries: [takeover].into(),
+        ..Journal::default()
+    }
+    .encode(1);
     for entry in
         [piece(3, 0, true, commit(&mut store, "b")), piece(4, 1, false, commit(&mut store, "c").slice(..20))]
     {
@@ -79,6 +83,16 @@ fn the_formats_have_not_changed() {
 }
 
 #[test]
+fn a_damaged_vote_counts_as_lost_but_a_short_one_does_not() {
+    let (_, mut log) = files();
+    let largest = Item::Vote(Vote::new((1 << 62) - 1, u64::MAX));
+    log.extend(encode_batch(1, log.len() as u64, &[largest]));
+    assert_eq!(journal::read(&log[..log.len() - 1]).unwrap().journal.lost, Lost::Nothing);
+    *log.last_mut().unwrap() ^= 1;
+    assert_eq!(journal::read(&log).unwrap().journal.lost, Lost::Vote);
+}
+
+#[test]
 fn only_damage_to_the_last_batch_passes_for_an_interrupted_write() {
     let (_, log) = files();
     let last_batch = log.windows(5).rposition(|window| window == b"batch").unwrap() - 15;
@@ -87,7 +101,9 @@ fn only_damage_to_the_last_batch_passes_for_an_interrupted_write() {
         damaged[at] ^= 0x10;
         match journal::read(&damaged) {
             Ok(read) if at >= last_batch => {
-                assert_eq!((read.damage, read.journal.entries.len()), (Some(Damage::LastBatch), 2))
+                assert_eq!((read.damage, read.journal.entries.len()), (Some(Damage::LastBatch), 2));
+                let rewritten = journal::read(&read.journal.encode(1)).unwrap();
+                assert_eq!((rewritten.damage, rewritten.journal.lost), (None, Lost::Entries));
             }
             Ok(read) => assert_eq!(read.damage, Some(Damage::Synced), "byte {at}"),
             Err(_) => assert!(at < 32, "byte {at} is not in the header"),

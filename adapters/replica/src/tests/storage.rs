@@ -43,6 +43,14 @@ impl Host for Files {
         Box::pin(async { Ok(()) })
     }
 
+    fn reuse_log(&self, _: u64) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
+
+    fn capacity(&self) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(async { None })
+    }
+
     fn clear(&self, _: bool) -> BoxFuture<'_, io::Result<()>> {
         lock(&self.0).clear();
         Box::pin(async { Ok(()) })
@@ -60,7 +68,7 @@ impl Host for Files {
 
     fn on_loaded(&self, _: &Store) {}
 
-    fn on_changes(&self, _: &[Change]) {}
+    fn on_changes(&self, _: &[Change], _: bool) {}
 
     fn offload(&self, work: Box<dyn FnOnce() + Send>) {
         work();
@@ -82,7 +90,7 @@ struct Builder;
 impl StoreBuilder<Types, LogStore, Machine> for Builder {
     async fn build(&self) -> Result<((), LogStore, Machine), StorageError<Types>> {
         let host: Arc<dyn Host> = Arc::new(Files::default());
-        let (log, writer) = LogStore::new(Arc::clone(&host), 1, Journal::default());
+        let (log, writer) = LogStore::new(Arc::clone(&host), 1, Journal::default(), None);
         tokio::spawn(writer.run());
         let snapshot = Snapshot { identity: identity(), progress: Progress::default(), store: Store::new() };
         Ok(((), log, Machine::new(host, snapshot, 0)))

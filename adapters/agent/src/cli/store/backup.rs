@@ -33,6 +33,9 @@ const RUN_AGAIN: &str = "Run the restore again. If the store is on an agent's di
     override_usage = "tidings backup [options] FILE"
 )]
 pub(crate) struct BackupFlags {
+    /// If a replicated store has no leader, take the backup from any replica; it may lack the latest writes
+    #[arg(long, switch = false)]
+    stale: bool,
     #[command(flatten)]
     web: HttpFlags,
     #[arg(hide = true)]
@@ -110,7 +113,8 @@ pub(crate) async fn backup(flags: BackupFlags, terminal: &mut Terminal<'_>) -> R
         ));
     }
     let store = Store::new(flags.web.client_with_limit(terminal, FILE_BYTES_MAX)?);
-    let reply = store.wait(terminal, store.snapshot(Method::GET, "", Bytes::new())).await;
+    let query = if flags.stale { "?stale" } else { "" };
+    let reply = store.wait(terminal, store.snapshot(Method::GET, query, Bytes::new())).await;
     let file = reply.map_err(|error| failed("Error taking the backup", error))?.body;
     let summary = archive::read(&file).map(|(backup, origin)| Summary::of(&backup, &origin));
     let summary = summary.context("Error: the agent returned an invalid backup, so nothing was saved")?;

@@ -7,7 +7,8 @@ use crate::cli::connection::rpc::{self, RpcFlags};
 use crate::cli::format::Format;
 use crate::cli::table;
 use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::operations::store_status::{Availability, StoreKind, StoreStatus};
+use crate::operations::examine::store::OUT_OF_SPACE;
+use crate::operations::store_status::{Availability, DIFFERING_ACLS, StoreKind, StoreStatus};
 use crate::store::replicated::status::{ReplicaReport, ReplicaRow};
 use crate::util::quote::EscapedText;
 
@@ -48,12 +49,22 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 fn text(status: &StoreStatus) -> String {
+    // The summary already shows the other problems.
+    let problem = status.problem.iter().filter(|it| [OUT_OF_SPACE, DIFFERING_ACLS].contains(&&*it.trouble));
+    let notes = problem
+        .chain(&status.warnings)
+        .map(|it| format!("\nNote: {} {}", EscapedText(&it.seen), EscapedText(&it.advice)));
+    [summary(status)].into_iter().chain(notes).collect()
+}
+
+fn summary(status: &StoreStatus) -> String {
     let id = status.id.as_ref().map(|id| id.chars().take(SHORT_ID).collect::<String>());
     let store = id.map_or_else(|| "The store".to_owned(), |id| format!("Store {}", EscapedText(&id)));
     if let Some(report) = &status.replication {
         return replicated(&store, status, report);
     }
     match (&status.problem, status.kind) {
+        _ if status.state == Availability::Degraded => format!("{store} is available but degraded"),
         (Some(problem), _) => {
             format!(
                 "{store} is unavailable\n{}\n{}",

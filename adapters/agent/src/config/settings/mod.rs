@@ -308,6 +308,13 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "Allow this agent to take part in creating a new, empty replicated store. Set it to false once the store \
              exists",
             default("true");
+        "store_heartbeat" => Duration(store_heartbeat),
+            "Interval of the leader's heartbeats, from 50ms to 1s, which also sets the [election \
+             timeout](../docs/replicated-store.md#timing). The default is 100ms, or 375ms with the `wan` profile";
+        "store_quota" => Int(store_quota),
+            "Size above which this agent's store [rejects growth](../docs/replicated-store.md#disk-space). By default, only \
+             the disk limits it",
+            unit("bytes");
         "store.endpoints" => Texts(etcd.endpoints), "Addresses of the etcd servers";
         "store.user" => Text(etcd.user), "Username for etcd";
         "store.password" => Text(etcd.password), "Password for etcd";

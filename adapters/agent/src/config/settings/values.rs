@@ -141,6 +141,10 @@ pub struct Settings {
     pub store_key: String,
     /// Whether this agent may take part in creating a new replicated store; it may by default.
     pub store_bootstrap: Option<bool>,
+    /// The interval of heartbeats between replicas; 100 ms by default, or 375 ms with the `wan` profile.
+    pub store_heartbeat: Duration,
+    /// The size in bytes above which this agent's store rejects growth. Zero: only its disk limits it.
+    pub store_quota: i64,
     /// Settings for etcd that the URL in `store` does not contain.
     pub etcd: EtcdSettings,
     /// Name of the datacenter; `dc1` by default.

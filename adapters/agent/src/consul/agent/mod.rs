@@ -21,16 +21,18 @@ use super::authorize;
 use super::catalog::reading::ListFilter;
 use crate::access::{Need, Resource};
 use crate::catalog::json;
+use crate::control::Left;
 use crate::filter::selectors;
 use crate::log::{Format, Level};
 use crate::operations::stats;
+use crate::util::go;
 use crate::util::quote::redacted;
 use crate::util::version::{COMMIT, VERSION as OWN_VERSION};
 use crate::web::request::Request;
-use crate::web::response::{Body, Response};
+use crate::web::response::{Body, Response, WARNING};
 
 /// The version of Consul whose API this is. Clients compare it with the one that they need.
-const VERSION: &str = "1.8.7";
+pub(super) const VERSION: &str = "1.8.7";
 /// The `build` tag of members: version, colon, revision.
 const BUILD: &str = "1.8.7:";
 
@@ -52,6 +54,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
         (meta, own.map_or(0, |it| it.services().count()), own.map_or(0, |it| it.checks().count()))
     };
     let stats = node.stats().await.unwrap_or_default();
+    let leader = api.store.counts_as_leader().to_string();
     let datacenters = 1 + api.federation.routes().by_distance().len();
     Response::json(json!({
         "Config": {
@@ -89,7 +92,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
                 "own_records_max": config.registry.own_records_max.to_string(),
             },
             "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
-            "consul": { "server": "true", "leader": "true", "known_datacenters": datacenters.to_string() },
+            "consul": { "server": "true", "leader": leader, "known_datacenters": datacenters.to_string() },
             "serf_lan": stats::common(&stats),
         },
         "Meta": meta,
@@ -193,9 +196,20 @@ pub(super) async fn join(api: &ConsulApi, request: &Request) -> Response {
 }
 
 /// Leaves the cluster. The agent exits once the response is sent or the client has disconnected.
-pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Response {
-    match api.process.leave(&api.control).await {
-        Ok(last) => Response { last: Some(last), ..Response::done() },
+pub(super) async fn leave(api: &ConsulApi, request: &Request) -> Response {
+    let force = match request
+        .params
+        .get("force")
+        .map(|text| go::parse_bool(text).or(text.is_empty().then_some(true)))
+    {
+        Some(None) => return Response::bad("force must be true or false"),
+        force => force.flatten().unwrap_or(false),
+    };
+    match api.process.leave(&api.control, force).await {
+        Ok((Left { warning, .. }, last)) => {
+            let response = Response { last: Some(last), ..Response::done() };
+            warning.into_iter().fold(response, |response, text| response.with(WARNING, text))
+        }
         Err(error) => Response::refused(error.to_string()),
     }
 }

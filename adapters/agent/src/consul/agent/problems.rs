@@ -12,7 +12,7 @@ pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
     let (control, caller) = (&api.control, &request.caller);
     let store = match &api.operator {
         Some(operator) => operator.store_finding.get(control).await,
-        None => None,
+        None => Vec::new(),
     };
     let findings = store.into_iter().chain(join::finding(control));
     let may_run_doctor = !caller.is_enforced() || caller.may(Level::Read, Resource::Agent, api.name());

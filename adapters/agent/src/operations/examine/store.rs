@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::Method;
 use tidings_core::{CommandError, RequestError};
+use tidings_replica::Role;
 use tidings_tokio::Error;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -15,7 +16,7 @@ use crate::control::Control;
 use crate::store::StoreBackend;
 use crate::store::etcd::EtcdHealth;
 use crate::store::forward::{read_answer, write_request};
-use crate::store::replicated::status::ReplicaReport;
+use crate::store::replicated::status::{ReplicaReport, ReplicaRow};
 use crate::store::tracker::{Location, StoreState};
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -28,34 +29,38 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long [`RecentFinding`] reuses a result.
 const REUSE_TIME: Duration = Duration::from_secs(2);
+/// A replica whose writes usually take this long is reported.
+const SLOW_SYNC_MS: u64 = 200;
 
 const ALL_FAIL: &str = "All KV, session and lock requests are failing.";
 const UNREACHABLE: &str = "store-unreachable";
+pub(crate) const OUT_OF_SPACE: &str = "store-space";
 const WRITE_FAILED: &str = "store-error";
 
-/// The last result of [`finding`], so that clients that poll cannot multiply the probes of the store. Clones share it.
+/// The last result of [`findings`], so that clients that poll cannot multiply the probes of the store. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct RecentFinding(Arc<Mutex<Option<Checked>>>);
 
 struct Checked {
     at: Instant,
-    finding: Option<Finding>,
+    findings: Vec<Finding>,
 }
 
 impl RecentFinding {
-    pub(crate) async fn get(&self, control: &Control) -> Option<Finding> {
+    pub(crate) async fn get(&self, control: &Control) -> Vec<Finding> {
         let mut last = self.0.lock().await;
         if last.as_ref().is_none_or(|last| last.at.elapsed() >= REUSE_TIME) {
-            let finding = finding(control).await;
-            *last = Some(Checked { at: Instant::now(), finding });
+            let findings = findings(control).await;
+            *last = Some(Checked { at: Instant::now(), findings });
         }
-        last.as_ref()?.finding.clone()
+        last.iter().flat_map(|last| last.findings.clone()).collect()
     }
 }
 
-/// Probes the store that this agent uses. `None` if it works, or if the cluster has never had one.
-pub(super) async fn finding(control: &Control) -> Option<Finding> {
-    examine(control).await.finding
+/// Probes the store that this agent uses. Finds nothing if it works, or if the cluster has never had one.
+pub(super) async fn findings(control: &Control) -> Vec<Finding> {
+    let Examined { report, finding, .. } = examine(control).await;
+    finding.into_iter().chain(warnings(control, report.as_ref())).collect()
 }
 
 pub(crate) struct Examined {
@@ -109,7 +114,7 @@ fn of_replicas(report: &ReplicaReport, is_created: bool) -> Option<Finding> {
         ));
     };
     if report.is_healthy() {
-        return None;
+        return Some(out_of_space(leader, report.leader_status.shortage.as_ref()?));
     }
     let mut members: Vec<String> = report.failing_voters().map(|it| it.node.clone()).collect();
     let current = report.voters - members.len();
@@ -125,13 +130,64 @@ fn of_replicas(report: &ReplicaReport, is_created: bool) -> Option<Finding> {
             more => format!("It can lose {more} more."),
         }
     );
-    let advice = advice("Start the missing agents again. A spare replaces a voter that stays down for 60 s.");
+    let advice =
+        advice(if report.replicas.iter().any(|it| matches!(it.role, Some(Role::Spare | Role::Learner))) {
+            "Start the missing agents again. A spare replaces a voter that stays down for 60 s."
+        } else {
+            "Start the missing agents again, or start a spare: there is none to replace them."
+        });
     Some(Finding::new("store-degraded", members, seen, advice))
+}
+
+fn out_of_space(host: &str, error: &str) -> Finding {
+    let seen =
+        "The store rejects writes that would make it larger. Reads, deletes, sessions and locks still work.";
+    Finding::new(OUT_OF_SPACE, vec![host.to_owned()], seen, as_sentence(error))
+}
+
+/// Problems that leave the store working.
+pub(crate) fn warnings(control: &Control, report: Option<&ReplicaReport>) -> Vec<Finding> {
+    let stray = |host: String| {
+        let seen = format!(
+            "{host} hosts a second store, which the other agents ignore. Its own clients cannot use any store."
+        );
+        let advice =
+            format!("Restart {host} without -store. If it is gone, run `tidings force-leave {host}`.");
+        Finding::new("store-stray", vec![host], seen, advice)
+    };
+    let mut found: Vec<Finding> = control.store().strays().into_iter().map(stray).collect();
+    let Some(ReplicaReport { replicas, leader, leader_status, .. }) = report else { return found };
+    for ReplicaRow { node, sync_ms, contact, .. } in replicas {
+        if *sync_ms >= SLOW_SYNC_MS {
+            let seen = format!(
+                "The disk of the replica {node} takes {sync_ms} ms for a write, which delays writes and elections."
+            );
+            let advice = "Move the data directory to a faster disk, or move other work off this disk.";
+            found.push(Finding::new("store-slow-disk", vec![node.clone()], seen, advice));
+        }
+        let heartbeat = leader_status.heartbeat_ms;
+        if let Some((leader, time)) =
+            leader.as_ref().zip(contact.map(|it| it.round_trip_ms).filter(|time| *time >= heartbeat))
+        {
+            let seen = format!(
+                "The round trip between the replicas {leader} and {node} takes {time} ms, but store_heartbeat is {heartbeat} ms."
+            );
+            let advice = "Set store_heartbeat above the round-trip time on all replicas, or move them closer together.";
+            found.push(Finding::new("store-slow-link", vec![leader.clone(), node.clone()], seen, advice));
+        }
+    }
+    found
 }
 
 /// What this agent knows to be wrong with the cluster's store, without contacting any other.
 pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
     let state = control.store().state();
+    if state == (StoreState::Here { write_error: None }) {
+        return Some(out_of_space(
+            &control.node().config().name,
+            &control.backend()?.shortage()?.to_string(),
+        ));
+    }
     let details = as_sentence(&state.problem()?);
     let (trouble, members, seen) = match state {
         StoreState::Away(away) => {

@@ -10,6 +10,7 @@ use crate::log::Log;
 use crate::store::ApiError;
 use crate::store::backup::archive::{self, ArchiveError};
 use crate::store::backup::{RestoreReport, last, offload};
+use crate::store::forward::replica_reads::OWN_COPY;
 use crate::store::{StoreBackend, StoreError};
 use crate::util::{env, task};
 use crate::web::paths::not_allowed;
@@ -18,21 +19,26 @@ use crate::web::response::{Body, GZIP, Response};
 
 pub(super) async fn snapshot(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     match request.method {
-        Method::GET => save(call).await,
+        Method::GET => save(call, request).await,
         Method::PUT => restore(call, request).await,
         _ => Err(not_allowed(request, "OPTIONS,GET,PUT").into()),
     }
 }
 
-async fn save(call: &Call<'_>) -> Result<Response, ApiError> {
+async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     let store = call.backend;
     let working = Arc::clone(&call.agent.snapshots.working).lock_owned().await;
-    let backup = store.backup().await?;
+    // An agent asks for this replica's copy only after the leader has failed it.
+    let is_stale = request.params.has(OWN_COPY);
+    let backup = store.backup(is_stale).await?;
     let (index, datacenter) = (backup.index, call.agent.datacenter.clone());
     let (file, _working) =
         offload(move || (archive::write(&backup, &datacenter, env::now()), working)).await?;
     let file = file?;
-    last::record(call.agent.catalog.node(), &call.agent.log).await;
+    // A copy of unknown age must not silence the alert for missing backups.
+    if !is_stale {
+        last::record(call.agent.catalog.node(), &call.agent.log).await;
+    }
     Ok(Response::indexed(index, Body::Other(GZIP, file.into())))
 }
 

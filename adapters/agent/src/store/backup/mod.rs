@@ -19,12 +19,11 @@ use tidings_core::store::{Behavior, Change, Commit, Entry, RESERVED, SessionId, 
 
 pub(crate) use self::limits::{FILE_BYTES_MAX, STATE_BYTES_MAX};
 use super::StoreBackend;
+use super::quota::HOLDERS;
 use super::types::StoreError;
 use crate::log::Log;
 use crate::util::{env, uuid};
 
-/// The last part of the key in which a lock with several holders lists them.
-const HOLDERS: &[u8] = b".lock";
 /// The key that gets a new value whenever prepared queries change. Agents reload them only then.
 pub(crate) const QUERIES_VERSION: &[u8] = b"\0tidings/queries";
 const _: () = assert!(QUERIES_VERSION.len() > RESERVED.len());
@@ -162,14 +161,14 @@ pub(crate) async fn offload<T: Send + 'static>(
 }
 
 impl StoreBackend {
-    /// Reads all entries at one index.
+    /// Reads all entries at one index. With `stale`, a replica reads its own copy.
     ///
     /// # Errors
     /// The store is unavailable, or too large.
-    pub(crate) async fn backup(&self) -> Result<Backup, StoreError> {
+    pub(crate) async fn backup(&self, stale: bool) -> Result<Backup, StoreError> {
         match self {
             StoreBackend::Local(it) => Ok(it.backup()),
-            StoreBackend::Replicated(it) => it.backup().await,
+            StoreBackend::Replicated(it) => it.backup(stale).await,
             StoreBackend::Etcd(it) => it.backup().await,
         }
     }

@@ -9,14 +9,17 @@ use tokio::time::timeout;
 
 use super::message::{STORE_ID, read_answer, write_request_as};
 use crate::access::Credentials;
+use crate::store::request::SNAPSHOT;
 use crate::store::tracker::{Location, StoreState, StoreTracker};
 use crate::web::request::Request;
 use crate::web::response::{INDEX, LAST_CONTACT, Response};
 
 /// The parameter that asks a replica to read its own copy.
 pub(crate) const OWN_COPY: &str = "store-copy";
-/// Time for one replica to accept a read.
-const ACCEPT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time for one replica to accept a read, which takes two round trips.
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(750);
+/// For this agent's own replica, the timeout includes the work.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
 /// A blocking query stays with the leader's successor if there is one within this time.
 pub(super) const FAILOVER_TIME: Duration = Duration::from_secs(2);
 
@@ -45,7 +48,9 @@ pub(super) async fn ask(
     for replica in replication?.live_first(node) {
         let Some(credentials) = credentials_for(&replica) else { continue };
         let body = write_request_as(request, &params, credentials);
-        let bytes = async { node.ask_any_member(&replica, body, ACCEPT_TIMEOUT).await?.whole().await };
+        let is_own_backup = request.path == SNAPSHOT && replica == node.config().name;
+        let within = if is_own_backup { BACKUP_TIMEOUT } else { ACCEPT_TIMEOUT };
+        let bytes = async { node.ask_any_member(&replica, body, within).await?.whole().await };
         let Some(response) = bytes.await.ok().and_then(|bytes| read_answer(&bytes).ok()) else {
             continue;
         };

@@ -67,12 +67,16 @@ impl Forwarder {
             // The cache responds first.
             let is_cached = self.known_for(request).is_some();
             sleep_until(if is_cached { end.max(Instant::now()) } else { Instant::now() } + 2 * GRACE).await;
+            let mut pause = FAILOVER_TIME;
             loop {
                 match if self.is_lost() { self.ask_replicas(&request.http, index).await } else { None } {
                     Some((response, found)) if found > index || Instant::now() >= end => return response,
                     // Without a leader, nothing changes.
                     Some(_) => sleep_until(end).await,
-                    None => sleep(if Instant::now() < end { FAILOVER_TIME } else { PAUSE }).await,
+                    None => {
+                        sleep(pause.min(end - Instant::now()).max(PAUSE)).await;
+                        pause = pause.saturating_mul(4);
+                    }
                 }
             }
         };
@@ -81,6 +85,11 @@ impl Forwarder {
             Some(response) = from_cache => response,
             response = from_replica => response,
         }
+    }
+
+    /// A backup from any replica, unless the store is reachable.
+    pub(in crate::store) async fn stale_backup(&self, request: &StoreRequest<'_>) -> Option<Response> {
+        if self.is_lost() { Some(self.ask_replicas(&request.http, 0).await?.0) } else { None }
     }
 
     /// Whether a blocking query keeps waiting despite this error, because it can get a stale response at its end.

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
+use chrono::{DateTime, Utc};
 use tidings_core::store::{Change, Entry, SessionId, Store};
 
 use crate::store::holders::{Holder, Holders, Since};
@@ -30,14 +31,14 @@ impl HolderIndex {
         self.locks.keys()
     }
 
-    pub(super) fn follow(&mut self, changes: &[Change]) {
+    pub(super) fn follow(&mut self, changes: &[Change], since: fn(DateTime<Utc>) -> Since) {
         for change in changes {
             match change {
                 // A holder that rewrites its key has not acquired it again.
                 Change::Put(Entry { key, session: Some(id), .. })
                     if self.locks.get(key).is_none_or(|(holder, _)| holder != id) =>
                 {
-                    self.locks.insert(key.clone(), (*id, Since::At(env::now())));
+                    self.locks.insert(key.clone(), (*id, since(env::now())));
                 }
                 Change::Put(Entry { key, session: None, .. }) | Change::Delete { key, .. } => {
                     self.locks.remove(key);

@@ -5,6 +5,7 @@ mod watchers;
 
 use std::sync::Arc;
 
+use chrono::{DateTime, Utc};
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Change, SessionId, Store};
 use tokio::sync::Notify;
@@ -12,7 +13,7 @@ use tokio::sync::Notify;
 use self::holders::HolderIndex;
 use self::watchers::Watchers;
 use super::crash_grace::Liveness;
-use super::holders::Holders;
+use super::holders::{Holders, Since};
 use super::nodes::Nodes;
 use super::types::{PAGE_BYTES, ReadResult, ReadTarget, page_size};
 use crate::counters::family::{Family, Reading};
@@ -45,11 +46,11 @@ impl Indexes {
         (self.nodes, self.holders) = (new.nodes, new.holders);
     }
 
-    /// Takes changes that become visible, and wakes their watchers.
-    pub(super) fn follow(&mut self, changes: &[Change]) {
+    /// Takes changes that become visible, and wakes their watchers. `since` relates them to the current time.
+    pub(super) fn follow(&mut self, changes: &[Change], since: fn(DateTime<Utc>) -> Since) {
         self.watchers.wake(changes);
         self.nodes.follow(changes);
-        self.holders.follow(changes);
+        self.holders.follow(changes, since);
     }
 
     /// Registers a blocking query. The caller drops the result before it calls [`unwatch`](Self::unwatch).
@@ -127,6 +128,7 @@ impl Indexes {
             Family::gauge(("store.sessions", store.sessions().count() as u64)),
             Family::gauge(("store.blocking_queries", self.waiting as u64)),
             Family::gauge(("store.data.bytes", bytes as u64)),
+            Family::gauge(("store.size.bytes", store.size())),
             Family::gauge(("store.log.bytes", disk.log_bytes)),
             Family::single("store.disk_write.seconds", Reading::Histogram(disk.writes)),
         ]

@@ -19,13 +19,14 @@ impl Local {
         backup: Backup,
         version: Bytes,
     ) -> Result<RestoreReport, StoreError> {
-        let shared = Arc::clone(&self.shared);
+        let (shared, quota) = (Arc::clone(&self.shared), Arc::clone(&self.quota));
         let (report, wait) = offload(move || {
             let mut state = shared.lock();
+            quota.admit_restore(&state.working, &backup.entries, state.room())?;
             let (commit, report) = backup.restore_into(&mut state.working, shared.now(), version);
-            (report, shared.settle(&mut state, commit))
+            Ok::<_, StoreError>((report, shared.settle(&mut state, commit)))
         })
-        .await?;
+        .await??;
         wait.durable().await?;
         Ok(report)
     }

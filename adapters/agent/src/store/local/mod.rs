@@ -16,13 +16,16 @@ use std::time::Duration;
 use nix::fcntl::Flock;
 use tidings_core::Time;
 use tidings_core::store::{Commit, Session, SessionId, Store};
+use tidings_replica::{Room, Space};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::pending::{CommitWait, NextWrite};
 use super::disk::{Disk, LogError, OpenedLog};
+use super::holders::Since;
 use super::indexes::{DiskStats, Indexes, WatchGuard, index_of};
+use super::quota::{Admitted, Quota, split};
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index};
 use crate::counters::family::Family;
 use crate::log::Log;
@@ -33,6 +36,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct Local {
     shared: Arc<Shared>,
+    pub(super) quota: Arc<Quota>,
     timer: JoinHandle<()>,
     /// `None` without a disk, or once closed.
     writer: Mutex<Option<JoinHandle<()>>>,
@@ -57,6 +61,8 @@ struct State {
     pending: NextWrite,
     indexes: Indexes,
     disk: DiskStats,
+    /// See [`Space::capacity`]. `None` without a disk, or if it cannot be measured.
+    capacity: Option<u64>,
 }
 
 impl Local {
@@ -78,6 +84,7 @@ impl Local {
         store.apply(Time::ZERO, Commit { index: first, changes: Vec::new() });
         let mut local = Local::start(Instant::now(), store.clone(), Some(store));
         local.shared.lock().skipped = last + 1..=first;
+        local.shared.lock().capacity = disk.capacity();
         let writer = task::spawn(writer::run(Arc::clone(&local.shared), disk, log));
         local.writer = Mutex::new(Some(writer));
         Ok(local)
@@ -86,11 +93,11 @@ impl Local {
     fn start(origin: Instant, working: Store, durable: Option<Store>) -> Local {
         let (indexes, pending, disk) = (Indexes::of(&working), NextWrite::default(), DiskStats::default());
         // No blocking query uses index 0.
-        let state = State { working, durable, skipped: 0..=0, pending, indexes, disk };
+        let state = State { working, durable, skipped: 0..=0, pending, indexes, disk, capacity: None };
         let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
         let shared = Arc::new(shared);
         let timer = task::spawn(expire_sessions(Arc::clone(&shared)));
-        Local { shared, timer, writer: Mutex::new(None) }
+        Local { shared, quota: Arc::default(), timer, writer: Mutex::new(None) }
     }
 
     pub(super) async fn read(
@@ -138,6 +145,24 @@ impl Local {
             (result, self.shared.settle(&mut state, commit))
         };
         wait.durable().await.map(|()| result)
+    }
+
+    /// As [`write`](Self::write), for a request that may need space.
+    pub(super) async fn grow<T>(
+        &self,
+        request: impl FnOnce(&mut Store, Time, &Quota, Room) -> Admitted<T>,
+    ) -> Result<T, StoreError> {
+        let room = self.room();
+        self.write(|store, now| split(request(store, now, &self.quota, room))).await?
+    }
+
+    pub(super) fn room(&self) -> Room {
+        self.shared.lock().room()
+    }
+
+    pub(super) fn shortage(&self) -> Option<StoreError> {
+        let state = self.shared.lock();
+        self.quota.shortage(state.working.size(), state.room())
     }
 
     /// Records that a raise has skipped the indexes after `last`, if any.
@@ -207,7 +232,7 @@ impl Shared {
     /// Queues a commit for the disk. A request without changes also waits until the state that it read is durable.
     fn settle(&self, state: &mut State, commit: Option<Commit>) -> CommitWait {
         let Some(durable) = &state.durable else {
-            commit.iter().for_each(|commit| state.indexes.follow(&commit.changes));
+            commit.iter().for_each(|commit| state.indexes.follow(&commit.changes, Since::At));
             return CommitWait::default();
         };
         if commit.is_none() && durable.index() == state.working.index() {
@@ -246,6 +271,13 @@ async fn expire_sessions(shared: Arc<Shared>) {
 }
 
 impl State {
+    fn room(&self) -> Room {
+        self.capacity.map_or(Room::UNLIMITED, |capacity| Room {
+            size_max: Space::size_max(capacity, 0),
+            free: capacity.saturating_sub(self.disk.log_bytes + self.pending.bytes()),
+        })
+    }
+
     /// The copy that readers see.
     fn visible(&self) -> &Store {
         self.durable.as_ref().unwrap_or(&self.working)

@@ -49,6 +49,10 @@ impl NextWrite {
         CommitWait(Some(receiver))
     }
 
+    pub(super) const fn bytes(&self) -> u64 {
+        self.next.bytes.len() as u64
+    }
+
     pub(super) fn take(&mut self) -> Batch {
         std::mem::take(&mut self.next)
     }

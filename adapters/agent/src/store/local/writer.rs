@@ -3,20 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidings_replica::Space;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::Shared;
 use super::pending::Batch;
 use crate::log::Log;
-use crate::store::disk::{Compaction, Disk, LOG, WriteError};
+use crate::store::disk::{Compaction, Disk, GROWTH_MIN, LOG, WriteError};
+use crate::store::holders::Since;
 use crate::store::types::StoreError;
 use crate::util::errors::FileError;
 use crate::util::{env, task};
 
 /// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;
-/// Time between two checks whether the log of an idle store is still there.
+/// Time between two checks of the free space, and of whether the log is still there.
 const RECHECK: Duration = Duration::from_secs(3);
 
 type CompactionTask = JoinHandle<Result<Compaction, FileError>>;
@@ -26,11 +28,13 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
     let mut compacting: Option<CompactionTask> = None;
     // Set after a failed write: deletions free space only through compaction.
     let mut is_full = false;
+    let (mut recheck_at, mut compacted_size) = (Instant::now() + RECHECK, space(&shared, &disk).data);
     loop {
         shared.lock().disk.log_bytes = disk.len();
         let mut is_outdated = false;
+        let is_crowded = compacting.is_some() && space(&shared, &disk).is_crowded(0);
         task::select! {
-            () = shared.work.notified() => {
+            () = shared.work.notified(), if !is_crowded => {
                 let Some((returned, is_written)) = write(&shared, disk, &log).await else { return };
                 disk = returned;
                 is_full |= !is_written;
@@ -46,21 +50,26 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
                 }
                 compacting = next.unwrap_or_default();
             }
-            () = tokio::time::sleep(RECHECK) => {
+            () = tokio::time::sleep_until(recheck_at) => {
                 let log = log.clone();
                 let task = env::spawn_blocking(move || {
                     // The next write reports a failure.
                     let _ = restore(&mut disk, &log);
-                    disk
+                    (disk.capacity(), disk)
                 });
-                let Ok(returned) = task.await else { return };
-                disk = returned;
+                let Ok((capacity, returned)) = task.await else { return };
+                shared.lock().capacity = capacity;
+                (disk, recheck_at) = (returned, Instant::now() + RECHECK);
             }
         }
         if shared.lock().pending.is_over() {
             return;
         }
-        if compacting.is_none() && (is_outdated || disk.has_grown()) {
+        let space = space(&shared, &disk);
+        is_outdated |=
+            space.is_compaction_due(space.log + compacted_size.saturating_sub(space.data), GROWTH_MIN);
+        if compacting.is_none() && is_outdated {
+            compacted_size = space.data;
             let compaction = disk.begin_compaction();
             // Only this task changes the durable copy, so it matches the log.
             let durable = shared.lock().durable.clone();
@@ -71,10 +80,16 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
     }
 }
 
+fn space(shared: &Shared, disk: &Disk) -> Space {
+    let state = shared.lock();
+    disk.space(state.capacity.unwrap_or(Space::UNKNOWN), state.visible().size())
+}
+
 /// Writes the pending batch, and returns whether that succeeded. `None`: the runtime is shutting down.
 async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool)> {
     let mut batch = shared.lock().pending.take();
     let bytes = std::mem::take(&mut batch.bytes);
+    shared.lock().disk.log_bytes += bytes.len() as u64;
     let written = if bytes.is_empty() {
         Ok(())
     } else {
@@ -115,7 +130,7 @@ fn publish(shared: &Shared, mut batch: Batch, log: &Log) {
     }
     let state = &mut *state;
     for commit in commits {
-        state.indexes.follow(&commit.changes);
+        state.indexes.follow(&commit.changes, Since::At);
         if let Some(durable) = &mut state.durable {
             durable.apply(now, commit);
         }

@@ -16,8 +16,7 @@ pub struct ReplicaConfig {
 
 impl ReplicaConfig {
     /// `key` is the decoded `store_key`.
-    pub(crate) fn new(voters: u8, key: Option<&[u8]>, bootstrap: bool, is_wan: bool) -> ReplicaConfig {
-        let heartbeat = Duration::from_millis(if is_wan { 500 } else { 100 });
+    pub(crate) fn new(voters: u8, key: Option<&[u8]>, bootstrap: bool, heartbeat: Duration) -> ReplicaConfig {
         ReplicaConfig { voters, bootstrap, heartbeat, seal: Seal::new(key) }
     }
 

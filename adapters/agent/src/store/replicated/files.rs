@@ -61,7 +61,37 @@ impl ReplicaFiles {
     }
 
     pub(super) async fn read(&self, file: File) -> io::Result<Option<Bytes>> {
-        self.with(file, |path, _| Ok(read(path)?.map(Bytes::from))).await
+        self.with(file, |path, _| {
+            // The leftover of an interrupted replacement would take the space of the next one.
+            let _ = fs::remove_file(temporary(path));
+            Ok(read(path)?.map(Bytes::from))
+        })
+        .await
+    }
+
+    pub(super) async fn capacity(&self) -> Option<u64> {
+        let dir = self.dir.path.clone();
+        let [store, log] = [File::Store, File::Log].map(|file| dir.join(file.name()));
+        env::spawn_blocking(move || {
+            env::disk_capacity(&dir, &[temporary(&store), temporary(&log), store, log])
+        })
+        .await
+        .ok()?
+    }
+
+    pub(super) async fn reuse_log(&self, len: u64) -> io::Result<()> {
+        self.with(File::Log, move |path, open| {
+            *open = None;
+            let rewrite = || {
+                env::before_write(0, None)?;
+                let mut file = OpenOptions::new().write(true).open(path)?;
+                file.set_len(len)?;
+                file.write_all(&fs::read(path)?)?;
+                file.sync_all().and_then(|()| sync_directory(path))
+            };
+            rewrite().map_err(|error| FileError::new("write", path, error))
+        })
+        .await
     }
 
     pub(super) async fn append(&self, bytes: Bytes) -> io::Result<()> {

@@ -19,6 +19,7 @@ use crate::catalog::LiveCatalog;
 use crate::counters::histogram::Histogram;
 use crate::log::Log;
 use crate::store::announce::{self, HostedStore};
+use crate::store::holders::Since;
 use crate::store::indexes::Indexes;
 use crate::store::tracker::StoreTracker;
 use crate::store::types::first_index;
@@ -124,6 +125,14 @@ impl Host for AgentHost {
         Box::pin(self.files.replace(file, parts))
     }
 
+    fn reuse_log(&self, len: u64) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(self.files.reuse_log(len))
+    }
+
+    fn capacity(&self) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(self.files.capacity())
+    }
+
     fn clear(&self, keep: bool) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(self.files.clear(keep))
     }
@@ -146,8 +155,8 @@ impl Host for AgentHost {
         lock(&self.indexes).reset(indexes);
     }
 
-    fn on_changes(&self, changes: &[Change]) {
-        lock(&self.indexes).follow(changes);
+    fn on_changes(&self, changes: &[Change], is_recent: bool) {
+        lock(&self.indexes).follow(changes, if is_recent { Since::At } else { Since::Before });
     }
 
     fn offload(&self, work: Box<dyn FnOnce() + Send>) {

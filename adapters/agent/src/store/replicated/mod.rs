@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use tidings_core::Time;
 use tidings_core::store::{Commit, Session, SessionId, Store};
-use tidings_replica::{Advert, Error, Replica, Settings, Status};
+use tidings_replica::{Advert, Departed, Error, LeaveError, Replica, Room, Settings, Status};
 use tokio::sync::{OwnedRwLockReadGuard, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout, timeout_at};
@@ -33,6 +33,7 @@ pub use self::config::ReplicaConfig;
 use self::files::ReplicaFiles;
 use self::host::AgentHost;
 use super::indexes::{DiskStats, Indexes, WatchGuard, index_of};
+use super::quota::{Admitted, Quota, split};
 use super::tracker::StoreTracker;
 use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
 use crate::access::Gate;
@@ -52,6 +53,7 @@ type Contents = OwnedRwLockReadGuard<tidings_replica::Contents>;
 pub(crate) struct Replicated {
     replica: Replica,
     host: Arc<AgentHost>,
+    pub(super) quota: Arc<Quota>,
     /// `None` before the start and after the stop.
     running: Mutex<Option<JoinHandle<()>>>,
 }
@@ -82,7 +84,12 @@ impl Replicated {
             ..Settings::new(node, config.voters)
         };
         let host = Arc::new(AgentHost::new(files, config.seal.clone(), log));
-        Replicated { replica: new_replica(host.clone(), settings), host, running: Mutex::default() }
+        Replicated {
+            replica: new_replica(host.clone(), settings),
+            host,
+            quota: Arc::default(),
+            running: Mutex::default(),
+        }
     }
 
     /// Starts the replica. The returned future publishes its state, until it is dropped.
@@ -110,6 +117,11 @@ impl Replicated {
         }
     }
 
+    /// See [`Replica::prepare_leave`].
+    pub(crate) async fn prepare_leave(&self) -> Result<Departed, LeaveError> {
+        self.replica.prepare_leave().await
+    }
+
     pub(super) async fn close(&self) {
         self.stop().await;
         let _ = timeout(STOP_TIMEOUT, self.host.files.idle()).await;
@@ -121,7 +133,7 @@ impl Replicated {
     }
 
     pub(crate) fn status(&self) -> Status {
-        self.replica.status()
+        Status { shortage: self.shortage().map(|error| error.to_string()), ..self.replica.status() }
     }
 
     pub(super) fn is_leading(&self) -> bool {
@@ -197,6 +209,22 @@ impl Replicated {
         Ok(self.replica.write(request).await?)
     }
 
+    /// As [`write`](Self::write), for a request that may need space.
+    pub(super) async fn grow<T>(
+        &self,
+        request: impl FnOnce(&mut Store, Time, &Quota, Room) -> Admitted<T>,
+    ) -> Result<T, StoreError> {
+        self.write(|store, now| split(request(store, now, &self.quota, self.room()))).await?
+    }
+
+    pub(super) fn room(&self) -> Room {
+        self.replica.room()
+    }
+
+    pub(super) fn shortage(&self) -> Option<StoreError> {
+        self.quota.shortage(self.replica.try_contents()?.store().size(), self.room())
+    }
+
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         Ok(self.replica.renew(id).await?)
     }
@@ -213,13 +241,17 @@ impl Replicated {
     }
 
     pub(super) fn metrics(&self) -> Vec<Family> {
-        let disk = DiskStats { log_bytes: self.status().disk_bytes, writes: *lock(&self.host.disk_writes) };
+        let status = self.replica.status();
+        let disk = DiskStats { log_bytes: status.disk_bytes, writes: *lock(&self.host.disk_writes) };
         let sizes = self.replica.try_contents().map(|it| lock(&self.host.indexes).metrics(it.store(), &disk));
         let rejected = Reading::counter(self.host.transport.rejected());
         sizes
             .into_iter()
             .flatten()
-            .chain([Family::single("store.replica.rejected_messages", rejected)])
+            .chain([
+                Family::single("store.replica.rejected_messages", rejected),
+                Family::single("store.takeovers", Reading::counter(status.takeovers)),
+            ])
             .collect()
     }
 }

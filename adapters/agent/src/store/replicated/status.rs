@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde::{Deserialize, Serialize};
-use tidings_replica::{Role, Status};
+use tidings_replica::{Contact, Role, Status};
 use tidings_tokio::Handle;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -35,6 +35,9 @@ pub(crate) struct ReplicaReport {
     pub(crate) replicas: Vec<ReplicaRow>,
     /// What the store is waiting for.
     pub(crate) waiting: Vec<String>,
+    /// The leader's own response.
+    #[serde(skip)]
+    pub(crate) leader_status: Status,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +53,12 @@ pub(crate) struct ReplicaRow {
     /// Those of its last log entry.
     pub(crate) term: Option<u64>,
     pub(crate) position: Option<u64>,
+    /// The median time of the latest writes to its log.
+    #[serde(skip)]
+    pub(crate) sync_ms: u64,
+    /// What the leader has measured. `None` for a spare, without a leader, and if the leader runs 0.3.0.
+    #[serde(skip)]
+    pub(crate) contact: Option<Contact>,
 }
 
 /// Each node with its response.
@@ -96,11 +105,17 @@ impl ReplicaReport {
             // The leader notices a restart only after two seconds.
             let is_current = status.is_some_and(|status| {
                 status.has_caught_up
+                    && !status.is_lagging
                     && quorum.members.iter().any(|it| it.replica == status.advert.replica && it.is_current)
             });
             let (term, position) = status.and_then(|it| it.last_entry).unzip();
             let (role, is_voter) = (status.map(|it| it.role), voters.contains(node));
-            ReplicaRow { node: node.clone(), role, is_voter, is_current, term, position }
+            let member = quorum.members.iter().find(|it| it.node == *node);
+            let contact = member.and_then(|member| {
+                leader?.1.contacts.iter().find(|it| it.replica == member.replica).copied()
+            });
+            let sync_ms = status.map_or(0, |it| it.sync_ms);
+            ReplicaRow { node: node.clone(), role, is_voter, is_current, term, position, sync_ms, contact }
         };
         let mut rows: Vec<ReplicaRow> =
             responses.iter().map(|(node, status)| row(node, status.as_ref())).collect();
@@ -138,6 +153,7 @@ impl ReplicaReport {
             failure_tolerance: quorum.failure_tolerance.min(surplus),
             replicas: rows,
             waiting,
+            leader_status: leader.map(|(_, it)| it.clone()).unwrap_or_default(),
         }
     }
 
@@ -158,7 +174,8 @@ fn advice_without_leader(rows: &[ReplicaRow], voters: usize, has_served: bool) -
     let names = |is_named: fn(&ReplicaRow) -> bool| {
         rows.iter().filter(|it| is_named(it)).map(|it| &*it.node).collect::<Vec<_>>()
     };
-    let missing = names(|it| it.is_voter && it.position.is_none());
+    // A learner on the node of a voter is a new replica, and cannot vote in its place.
+    let missing = names(|it| it.is_voter && (it.position.is_none() || it.role == Some(Role::Learner)));
     if !has_served {
         let holders = names(|it| it.role != Some(Role::Spare)).join(", ");
         return Some(format!(
@@ -243,6 +260,8 @@ mod tests {
             lost.waiting[0].starts_with("a majority of the voters is needed: bring back a, c."),
             "{lost:?}"
         );
+        let rejoining = Status { role: Role::Learner, ..follower(7) };
+        assert_eq!(report([None, Some(follower(1)), Some(rejoining)]).waiting, lost.waiting);
         let new = report([None, Some(Status { is_new: true, ..follower(1) }), None]);
         assert!(new.waiting[0].starts_with("the new store has no data yet"), "{new:?}");
     }

@@ -3,6 +3,7 @@
 pub(crate) mod channel;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use thiserror::Error;
 use tidings_core::Malformed;
@@ -23,6 +24,9 @@ use crate::util::quote::Quoted;
 use crate::util::{listen, task};
 use crate::web::request::Request;
 use crate::web::response::Response;
+
+/// The age that is reported for a backup from a replica that has had no leader since it started.
+const UNKNOWN_AGE: Duration = Duration::from_millis(u32::MAX as u64);
 
 /// What the store needs from the HTTP API to serve forwarded requests.
 pub(crate) trait Extension: Send + Sync {
@@ -127,7 +131,10 @@ impl StoreServer {
 
     /// The request is authorized like those of this agent's own clients.
     async fn execute(&self, mut request: StoreRequest<'_>) -> Result<Response, Refusal> {
-        let staleness = self.replica().filter(|_| reads_own_copy(&request)).and_then(Replicated::staleness);
+        let staleness = self
+            .replica()
+            .filter(|_| reads_own_copy(&request))
+            .map(|it| it.staleness().unwrap_or(UNKNOWN_AGE));
         let result = async {
             self.extension.validate(request.http.to_mut())?;
             let backend = self.service.backend_for_member().await?;

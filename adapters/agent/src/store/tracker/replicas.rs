@@ -8,6 +8,8 @@ use tidings_replica::{Advert, Peer, Quorum};
 use tidings_tokio::Handle;
 use tokio::time::Instant;
 
+use crate::access::hosts_by_rules;
+
 /// Bytes of an advert; a larger one is ignored.
 const ADVERT_BYTES_MAX: usize = 8 << 10;
 /// How long a leader's own response counts. Gossip has caught up by then.
@@ -66,6 +68,16 @@ impl Replication {
         let is_alive = |name: &str| view.get(name).is_some_and(|it| it.status() == Status::Alive);
         replicas.sort_by_cached_key(|name| (name != view.local_name(), !is_alive(name)));
         replicas
+    }
+
+    /// The live replicas and spares, grouped by their ACLs, largest group first. Any of them can become the leader.
+    pub(crate) fn acl_groups(&self, node: &Handle) -> Vec<Vec<String>> {
+        let is_listed = |host: &String| self.replicas.contains(host) || self.spares.contains(host);
+        let groups =
+            hosts_by_rules(node).into_iter().map(|group| group.hosts.into_iter().filter(is_listed).collect());
+        let mut groups: Vec<Vec<String>> = groups.filter(|hosts: &Vec<String>| !hosts.is_empty()).collect();
+        groups.sort_by_key(|hosts| std::cmp::Reverse(hosts.len()));
+        groups
     }
 
     /// `agents` includes this one. `store`: the ID and the replicas of the store in use, if there is one.

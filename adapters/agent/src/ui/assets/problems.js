@@ -55,7 +55,8 @@ export async function followAgentProblems() {
 }
 
 function ofFinding(finding) {
-  const isWarning = ["access", "store-degraded", "restart-required", "recursor"].includes(finding.trouble);
+  const storeWarnings = ["store-degraded", "store-stray", "store-slow-disk", "store-slow-link"];
+  const isWarning = ["access", "restart-required", "recursor", ...storeWarnings].includes(finding.trouble);
   return { key: `finding ${finding.trouble}`, state: isWarning ? "warning" : "critical", finding };
 }
 

@@ -24,6 +24,10 @@ pub(crate) struct Disk {
     /// Added to the few milliseconds that each write takes.
     pub(crate) sync_time: Duration,
     pub(crate) is_full: bool,
+    /// The bytes that the store's files may take. A write of up to one block always fits, because it may be for another file.
+    pub(crate) capacity: Option<u64>,
+    /// The agent cannot find out the capacity.
+    pub(crate) is_unmeasurable: bool,
     pub(super) writes: u64,
     /// The appends that a crash can still tear, by their number.
     unsynced: BTreeMap<u64, (File, Range<u64>)>,
@@ -36,7 +40,8 @@ impl Disk {
     }
 
     pub(super) fn before_write(&mut self, bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
-        if self.is_full && bytes > 0 {
+        let overflows = bytes > 4096 && self.capacity.is_some_and(|max| self.used() + bytes as u64 > max);
+        if self.is_full && bytes > 0 || overflows {
             return Err(io::ErrorKind::StorageFull.into());
         }
         if let Some(file) = appended_to {
@@ -45,6 +50,19 @@ impl Disk {
         }
         self.writes += 1;
         Ok(())
+    }
+
+    pub(crate) fn used(&self) -> u64 {
+        let files = ["store.log", "store.log.new", "replica.log"].map(|name| self.dir.join(name).metadata());
+        files.into_iter().flatten().map(|file| file.len()).sum()
+    }
+
+    /// Flips a bit in the last record of a file, if there is one. The agent may be running.
+    pub(crate) fn damage_end(&self, file: tidings_replica::File) {
+        if let Some(mut bytes) = self.files().remove(&file) {
+            *bytes.last_mut().unwrap() ^= 1;
+            fs::write(self.dir.join(file.name()), bytes).unwrap();
+        }
     }
 
     pub(super) fn sync(&mut self, writes: &Range<u64>) {

@@ -122,6 +122,11 @@ impl Process {
         lock(&self.disk).before_write(bytes, appended_to)
     }
 
+    pub(crate) fn disk_capacity(&self) -> Option<u64> {
+        let disk = lock(&self.disk);
+        disk.capacity.filter(|_| !disk.is_unmeasurable)
+    }
+
     /// A moment at which a crash can be injected.
     fn survives_disk_step(&self) -> bool {
         let mut state = self.shared.lock();

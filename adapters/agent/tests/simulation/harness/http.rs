@@ -84,7 +84,10 @@ impl Shared {
     pub(crate) fn send(&self, host: usize, method: &str, target: &str, body: impl Into<Vec<u8>>) -> Pending {
         let ((path, query), (sender, pending)) =
             (target.split_once('?').unwrap_or((target, "")), oneshot::channel());
-        let request = Request::of_agent(method.parse().unwrap(), path.to_owned());
+        let request = Request {
+            as_metrics: query == "format=prometheus",
+            ..Request::of_agent(method.parse().unwrap(), path.to_owned())
+        };
         match self.process(host).as_ref().and_then(|process| process.clients.get()) {
             Some(server) => drop(
                 server.send((Request { params: Params::parse(query), body: body.into(), ..request }, sender)),

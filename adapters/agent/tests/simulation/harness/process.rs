@@ -43,6 +43,8 @@ pub(crate) struct State {
     pub(crate) crash_at_step: Option<usize>,
     /// Covers which task ran when.
     pub(crate) digest: DefaultHasher,
+    /// How often a task has run, which stands for CPU time.
+    pub(crate) polls: u64,
     /// The number of tasks that have panicked.
     pub(crate) panics: usize,
 }
@@ -213,6 +215,7 @@ impl<F: Future + Unpin> Future for Task<F> {
         {
             let state = &mut *process.shared.lock();
             (state.now.as_millis() as u64 ^ *id << 32).hash(&mut state.digest);
+            state.polls += 1;
         }
         process.enter(|| Pin::new(future.as_mut().unwrap()).poll(&mut Context::from_waker(&waker)))
     }

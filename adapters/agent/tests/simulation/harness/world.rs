@@ -56,9 +56,10 @@ impl World {
             .tcp_capacity(1024)
             .udp_capacity(256)
             .build();
-        let (now, processes, fates, disk_steps, crash_at_step, digest, panics) = Default::default();
+        let (now, processes, fates, disk_steps, crash_at_step, digest, polls, panics) = Default::default();
         let rng = SeededRng::of(seed, Purpose::Work, 0);
-        let state = State { now, rng, bug, processes, fates, disk_steps, crash_at_step, digest, panics };
+        let state =
+            State { now, rng, bug, processes, fates, disk_steps, crash_at_step, digest, polls, panics };
         let shared = Shared(Arc::new(Mutex::new(state)));
         let clients = Process::new(shared.clone(), Arc::default());
         let process = Arc::clone(&clients);

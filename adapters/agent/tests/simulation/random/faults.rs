@@ -1,11 +1,10 @@
 //! The faults and operations of a random run.
 //!
-//! Some triggers are left out because of known faults, most of which are in `replicas/known_faults.rs`. A disk is only
-//! lost while all voters are healthy. Round trips stay below 100 ms, and at most one disk is slow or full while progress is
-//! checked. Damage never hits a running replica, or the last record of a log.
+//! A disk is lost or damaged only while all voters are healthy, because no store survives the loss of a majority.
 
 use std::time::Duration;
 
+use serde_json::json;
 use tidings_replica::{File, ProposalFate};
 use tidings_sim::SeededRng;
 
@@ -26,12 +25,20 @@ pub(super) enum Fault {
     FastClock,
     SlowDisk,
     FullDisk,
+    /// Another program leaves so little of the disk that the store must not grow.
+    SmallDisk,
+    /// An agent with a store of its own joins, and is then lost.
+    Stray,
     FailProposal,
     Restart,
     /// The agent comes back later with its disk.
     Leave,
     Wipe,
     Damage,
+    /// The host stops while another voter is behind, and its last record is damaged.
+    DamageLastRecord,
+    /// The host needs the leader's snapshot, which is damaged.
+    DamageSnapshot,
     /// A new host with a new name takes the place of one that leaves or is lost.
     Replace,
     PowerCut,
@@ -57,13 +64,15 @@ impl Fault {
             FastClock,
             SlowDisk,
             FullDisk,
+            SmallDisk,
             FailProposal,
             Restart,
             Leave,
         ]
     };
     /// These also affect one host, and destroy its replica.
-    pub(super) const DESTRUCTIVE: &[Fault] = &[Fault::Wipe, Fault::Damage, Fault::Replace];
+    pub(super) const DESTRUCTIVE: &[Fault] =
+        &[Fault::Wipe, Fault::Damage, Fault::DamageSnapshot, Fault::Replace];
     pub(super) const OF_SEVERAL_HOSTS: &[Fault] =
         &[Fault::PowerCut, Fault::Split, Fault::CutLink, Fault::Flap];
 
@@ -82,10 +91,31 @@ impl Fault {
             Fault::Stall => world.stall(host),
             Fault::Deaf => others.iter().for_each(|other| world.cut(*other, host)),
             Fault::Mute => others.iter().for_each(|other| world.cut(host, *other)),
-            Fault::Delay => world.set_round_trip(host, rng.between(millis(20), millis(80))),
+            Fault::Delay => world.set_round_trip(host, rng.between(millis(20), millis(250))),
             Fault::FastClock => world.speed_up_clock(host, secs(10)),
             Fault::SlowDisk => world.disk(host, |disk| disk.sync_time = rng.between(Duration::ZERO, secs(1))),
             Fault::FullDisk => world.disk(host, |disk| disk.is_full = true),
+            Fault::SmallDisk => world.disk(host, |disk| disk.capacity = Some(3 * disk.used() + 4096)),
+            Fault::Stray => {
+                let stray = world.launch(&format!("stray{}", world.hosts.len()), json!({"store": true}));
+                world.run(secs(1));
+                world.retire(stray);
+            }
+            Fault::DamageLastRecord => {
+                world.crash(other);
+                world.run(rng.between(millis(100), secs(1)));
+                world.leader().into_iter().chain([host]).for_each(|host| world.crash(host));
+                world.disk(host, |disk| disk.damage_end(File::Log));
+                world.start(host);
+                world.start(other);
+                world.run(secs(4));
+            }
+            Fault::DamageSnapshot => {
+                if world.healthy_voters().is_some_and(|voters| voters.contains(&host)) {
+                    world.disk(world.leader().unwrap(), |disk| disk.damage_end(File::Store));
+                }
+                world.wipe(host);
+            }
             Fault::FailProposal => {
                 let late = ProposalFate::Late(rng.between(Duration::ZERO, secs(1)));
                 world.shared.lock().fates.push_back(if rng.chance(0.5) {
@@ -162,7 +192,8 @@ pub(super) fn repair(world: &mut World) {
     world.heal();
     world.shared.lock().fates.clear();
     for host in world.all() {
-        world.disk(host, |disk| (disk.sync_time, disk.is_full) = (Duration::ZERO, false));
+        world
+            .disk(host, |disk| (disk.sync_time, disk.is_full, disk.capacity) = (Duration::ZERO, false, None));
         world.set_paused(host, false);
     }
     world.start_all();

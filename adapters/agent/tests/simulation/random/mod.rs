@@ -3,6 +3,7 @@
 mod clients;
 mod faults;
 pub(super) mod progress;
+mod scenarios;
 
 use std::hash::{Hash as _, Hasher as _};
 use std::sync::{Arc, Mutex};
@@ -64,7 +65,12 @@ impl Run {
             self.world.run(self.rng.between(millis(100), secs(2)));
             self.overlap_faults();
         }
-        for _ in 0..ROUNDS {
+        let scenario_round = self.rng.index(ROUNDS);
+        for round in 0..ROUNDS {
+            if round == scenario_round {
+                self.recover()?;
+                scenarios::ALL[self.rng.index(scenarios::ALL.len())](self)?;
+            }
             self.recover()?;
             if self.rng.chance(0.5) { self.overlap_faults() } else { self.fail_one_host()? }
         }
@@ -163,7 +169,13 @@ impl Run {
         let mut record = lock(&self.record);
         let (successes, holds) = record.check(&dump)?;
         converted(&dump)?;
-        let expected = [(Fault::FullDisk, "no storage space"), (Fault::Damage, "files were set aside")];
+        let expected = [
+            (Fault::FullDisk, "no storage space"),
+            (Fault::Damage, "files were set aside"),
+            (Fault::DamageSnapshot, "store.log is damaged"),
+            (Fault::SmallDisk, "no storage space"),
+            (Fault::SmallDisk, "its disk is full"),
+        ];
         let is_expected = |error: &str| {
             expected.iter().any(|(fault, text)| self.injected.contains(fault) && error.contains(text))
         };

@@ -12,19 +12,31 @@ use crate::simulation::harness::{World, millis, secs};
 pub(super) const RECOVERY_MAX: Duration = secs(20);
 /// From the failure of a check to the release of its session's lock.
 pub(super) const CHECK_RELEASE_MAX: Duration = secs(5);
+/// The same, if the leader fails at that moment. Its successor first checks the holder's node.
+pub(super) const REVIEW_MAX: Duration = secs(10);
 /// From the loss of a host to the release of its lock. In the `lan` profile, a suspicion that no other member confirms
 /// lasts for 24 s.
 pub(super) const HOST_RELEASE_MAX: Duration = secs(30);
 
 /// Waits until writes and reads have succeeded through all these agents three times in a row.
 pub(super) fn await_service(world: &mut World, agents: &[usize], within: Duration) -> Result<(), String> {
+    await_slow_service(world, agents, within, secs(2))
+}
+
+/// As [`await_service`], with this much time for each request.
+pub(super) fn await_slow_service(
+    world: &mut World,
+    agents: &[usize],
+    within: Duration,
+    patience: Duration,
+) -> Result<(), String> {
     let (end, mut successes) = (world.shared.now() + within, 0);
     while successes < 3 {
         let mut pending = Vec::new();
         for (host, method) in agents.iter().flat_map(|host| [(*host, "PUT"), (*host, "GET")]) {
             pending.push((host, world.shared.send(host, method, "/v1/kv/progress", "")));
         }
-        let failed = pending.into_iter().find_map(|(host, pending)| match world.wait(secs(2), pending) {
+        let failed = pending.into_iter().find_map(|(host, pending)| match world.wait(patience, pending) {
             Some(Reply { status: 200 | 404, .. }) => None,
             reply => {
                 Some(format!("progress: after {within:?}, {} responds {reply:?}", world.hosts[host].name))

@@ -3,14 +3,10 @@
 use serde_json::{Value, json};
 use tidings_replica::File;
 
-use super::{next_leader, with_client};
+use super::{next_leader, status, with_client};
 use crate::daemon::signals::AgentSignal;
 use crate::simulation::harness::{World, millis, secs};
 use crate::simulation::random::progress::Holder;
-
-fn status(world: &mut World, host: usize) -> Value {
-    world.get(host, "/v1/control/store-status").json()
-}
 
 #[track_caller]
 fn await_tolerance(world: &mut World, host: usize, tolerance: u8, voters: u8) {

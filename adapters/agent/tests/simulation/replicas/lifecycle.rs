@@ -138,7 +138,7 @@ fn a_spare_replaces_a_dead_voter_which_returns_as_a_spare() {
     world.start(3);
     world.crash(2);
     world.run(secs(58));
-    assert_eq!(role(&world, 3), Role::Spare);
+    assert_eq!(role(&world, 3), Role::Learner, "it has caught up, but does not vote yet");
     converted(&world.converge(secs(5)).unwrap()).unwrap();
     assert_eq!(world.healthy_voters().unwrap(), [0, 1, 3]);
     world.start(2);

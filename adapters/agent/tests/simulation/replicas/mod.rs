@@ -3,13 +3,18 @@
 mod bugs;
 mod clients;
 mod crashes;
-mod known_faults;
+mod damage;
+mod leaving;
 mod lifecycle;
+mod margins;
+mod monitoring;
+mod sessions;
+mod space;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde_json::json;
+use serde_json::{Value, json};
 use tidings_core::Time;
 use tidings_core::store::{Condition, Operation, Session, SessionId, Store, log};
 use tidings_replica::{Error, File, Replica};
@@ -71,6 +76,30 @@ fn with_client(seed: u64) -> (World, usize) {
     let client = world.launch("client", json!({}));
     world.set(client, "x", "kept");
     (world, client)
+}
+
+fn status(world: &mut World, host: usize) -> Value {
+    world.get(host, "/v1/control/store-status").json()
+}
+
+/// The kinds of problems that `doctor` and the web UI report, each with its members.
+fn problems(world: &mut World, host: usize) -> Vec<String> {
+    let found = world.get(host, "/v1/agent/problems").json();
+    let describe = |it: &Value| format!("{} {}", it["trouble"], it["members"]).replace('"', "");
+    found.as_array().unwrap().iter().map(describe).collect()
+}
+
+#[track_caller]
+fn metric(world: &mut World, host: usize, name: &str) -> u64 {
+    let all = world.get(host, "/v1/agent/metrics?format=prometheus");
+    all.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok()).expect(name)
+}
+
+/// Starts a spare, and waits until it has joined.
+fn add_spare(world: &mut World, name: &str) -> usize {
+    let host = world.launch(name, json!({"store": 3}));
+    world.eventually("it is ready", |world| world.get(host, "/v1/status/ready").status == 200);
+    host
 }
 
 fn session_id(number: u32) -> SessionId {

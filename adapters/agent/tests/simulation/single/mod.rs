@@ -12,11 +12,11 @@ const HOST: usize = 0;
 const OTHER: usize = 1;
 
 /// A store host with the key `x`, and another agent that has written the key.
-fn cluster() -> World {
+pub(super) fn cluster() -> World {
     cluster_with(json!({}), json!({}))
 }
 
-fn cluster_with(mut host: Value, other: Value) -> World {
+pub(super) fn cluster_with(mut host: Value, other: Value) -> World {
     let mut world = World::new(1, None);
     host["store"] = true.into();
     world.launch("host", host);

@@ -1,4 +1,4 @@
-//! The store of an earlier release grows from one agent to three.
+//! The store of an earlier release grows from one agent to three, and voters leave.
 
 use std::fs;
 use std::path::Path;
@@ -62,6 +62,31 @@ async fn a_released_directory_grows_to_three_voters_while_a_lock_is_held() {
     }
     assert_eq!(cluster.get("x").await, "");
     holder.assert_uninterrupted();
+}
+
+#[test]
+fn leave_reports_its_handover_and_needs_force_to_take_the_quorum() {
+    let mut cluster = Cluster::of_three();
+    let rpc = format!("-rpc-addr={}", crate::support::own_addr());
+    cluster.restart("b", &["-store=3", &rpc]);
+    cluster.healthy();
+    cluster.start("d", &["-store=3"]);
+    cluster.status_is(0, "spare");
+    for (name, flags, status, texts) in [
+        ("a", "", 0, ["A spare now votes in this agent's place", "Graceful leave complete"]),
+        ("b", "", 0, ["Waiting for the leader to find a spare", "Warning: no spare has taken"]),
+        ("c", "", 1, ["would have no quorum", "use -force"]),
+        ("c", " -force", 0, ["Warning: this replica has left although", "Graceful leave complete"]),
+    ] {
+        let agent =
+            if name == "b" { rpc.clone() } else { format!("-http-addr={}", cluster.agent(name).http) };
+        let (found, output) = cluster.run(&format!("leave {agent}{flags}"));
+        assert!(
+            found == status && texts.iter().all(|text| output.contains(text)),
+            "{name}: {found} {output}"
+        );
+    }
+    assert_eq!(cluster.run("backup -stale last.tgz").0, 0);
 }
 
 #[tokio::test]

@@ -1,0 +1,70 @@
+//! What automation and monitoring ask about the replicas (`adapters/agent/docs/replicated-store.md#health-checks`).
+
+use std::sync::Arc;
+
+use tidings_replica::Role;
+use tokio::time::Instant;
+
+pub(crate) use super::replicated::status::{ReplicaReport, ReplicaRow};
+use super::service::StoreService;
+use super::tracker::{Location, StoreState};
+use super::types::StoreError;
+
+/// The state of this agent's own replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplicaHealth {
+    Current,
+    /// It is not a voter, and the store does not count on this node for one.
+    Spare,
+    Behind,
+    NotAReplica,
+}
+
+impl StoreService {
+    pub(crate) fn replica_health(&self) -> ReplicaHealth {
+        let Some(status) = self.replica().map(|it| it.status()) else { return ReplicaHealth::NotAReplica };
+        let Location { id, replication: Some(replication), .. } = self.tracker.location() else {
+            return ReplicaHealth::Behind;
+        };
+        let quorum = replication.leader.as_ref().and_then(|it| it.quorum.as_ref());
+        let is_extra =
+            quorum.is_some_and(|it| !it.members.iter().any(|it| it.is_voter && it.node == self.agent.name()));
+        match status.role {
+            Role::Leader | Role::Follower if !status.is_lagging => ReplicaHealth::Current,
+            Role::Spare | Role::Learner if id.is_none() || is_extra => ReplicaHealth::Spare,
+            _ => ReplicaHealth::Behind,
+        }
+    }
+
+    /// Consul's `leader` statistic. It is true on every agent unless the store is replicated.
+    pub(crate) fn counts_as_leader(&self) -> bool {
+        match (self.replica(), self.tracker.location()) {
+            (Some(replica), _) => replica.is_leading(),
+            (None, location) => location.replication.is_none(),
+        }
+    }
+
+    /// Asks the replicas about their state. `Ok(None)`: the store is not replicated.
+    ///
+    /// Clients need no token for this, so concurrent calls share a round. That round starts after the call, because an
+    /// earlier one could show a replica that the client has just stopped.
+    ///
+    /// # Errors
+    /// It is unclear which store the cluster uses.
+    pub(crate) async fn replica_report(&self) -> Result<Option<Arc<ReplicaReport>>, StoreError> {
+        self.tracker.started().await;
+        let (called, mut last) = (Instant::now(), self.last_report.lock().await);
+        let Location { state, id, replication } = self.tracker.location();
+        let Some(replication) = replication else {
+            return state.error().filter(|_| !matches!(state, StoreState::Away(_))).map_or(Ok(None), Err);
+        };
+        if last.as_ref().is_none_or(|(started, _)| *started <= called) {
+            let started = Instant::now();
+            *last = Some((
+                started,
+                Arc::new(ReplicaReport::gather(self.agent.catalog.node(), id.as_deref(), &replication).await),
+            ));
+        }
+        Ok(last.as_ref().map(|(_, report)| Arc::clone(report)))
+    }
+}

@@ -1,0 +1,255 @@
+//! The leader's side of growth and replacement. One change runs at a time.
+
+pub(crate) mod departure;
+mod plan;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::convert::Infallible;
+use std::io;
+use std::time::Duration;
+
+use openraft::ChangeMembers;
+use openraft_rt::Instant as _;
+use tokio::time::{Instant, sleep};
+
+use self::departure::Departure;
+use self::plan::{Observed, Setback, Situation, Step};
+use crate::host::{Lane, Level, lock};
+use crate::member::Member;
+use crate::message::Request;
+use crate::status::{Contact, MemberState, Peer, Quorum};
+use crate::types::{LogId, Membership};
+
+/// A spare whose invitation has failed is not invited again for this long.
+const INVITATION_PAUSE: Duration = Duration::from_secs(5);
+/// A learner that has made no progress is not invited again for this long.
+const LEARNER_PAUSE: Duration = Duration::from_secs(30);
+
+/// What a leader knows about the members.
+#[derive(Default)]
+pub(crate) struct Roster {
+    members: Vec<Observed>,
+    departure: Option<Departure>,
+    /// The disk capacity that a majority of the voters has, counting only those that are up to date.
+    pub(crate) quorum_capacity: Option<u64>,
+}
+
+impl Roster {
+    pub(crate) fn contacts(&self) -> Vec<Contact> {
+        let contact = |it: &Observed| {
+            let [round_trip_ms, silence_ms, stable_ms] =
+                [it.round_trip, it.silence, it.stable_since.elapsed()].map(|time| time.as_millis() as u64);
+            Contact { replica: it.state.replica, round_trip_ms, silence_ms, stable_ms }
+        };
+        self.members.iter().map(contact).collect()
+    }
+}
+
+/// What the leader remembers about a member from one observation to the next.
+struct History {
+    heard: Instant,
+    matched: Option<LogId>,
+    is_current: bool,
+    stable_since: Instant,
+}
+
+/// `None` for this replica, and for version 0.3.0.
+fn capacity_of(voter: &MemberState, peers: &[Peer]) -> Option<u64> {
+    peers.iter().find(|it| it.advert.replica == voter.replica)?.advert.capacity
+}
+
+fn quorum_capacity(members: &[Observed], peers: &[Peer]) -> Option<u64> {
+    let voters = members.iter().map(|it| &it.state).filter(|it| it.is_voter);
+    let mut capacities: Vec<u64> = voters
+        .clone()
+        .filter(|it| it.is_current)
+        .map(|it| capacity_of(it, peers).unwrap_or(u64::MAX))
+        .collect();
+    capacities.sort_unstable();
+    capacities.into_iter().nth_back(voters.count() / 2)
+}
+
+/// The voter that should lead instead, if this leader's disk is about to limit the store although a majority has more room.
+fn roomier_voter(member: &Member) -> Option<MemberState> {
+    let (settings, space) = (&member.shared.settings, member.space());
+    let size_max = settings.size_max(space.capacity);
+    if space.data < size_max - size_max / 8 {
+        return None;
+    }
+    let (peers, roster) = (member.shared.host.cluster().peers, lock(&member.roster));
+    let voters = roster.members.iter().filter(|it| it.state.is_voter);
+    // The margin keeps the leadership from moving back and forth between similar disks.
+    let wanted = space.data.max(size_max) * 5 / 4;
+    let roomy = voters
+        .clone()
+        .filter(|it| it.is_working(settings))
+        .filter_map(|it| Some((capacity_of(&it.state, &peers)?, &it.state)));
+    let roomy: Vec<_> = roomy.filter(|(capacity, _)| settings.size_max(*capacity) > wanted).collect();
+    let (_, best) = roomy.iter().max_by_key(|(capacity, _)| *capacity)?;
+    (roomy.len() > voters.count() / 2).then(|| (*best).clone())
+}
+
+/// Returns when another voter should lead, because it has more disk space.
+pub(crate) async fn await_roomier_voter(member: &Member) -> MemberState {
+    loop {
+        sleep(member.shared.settings.election_timeout_max()).await;
+        if let Some(voter) = roomier_voter(member) {
+            return voter;
+        }
+    }
+}
+
+/// How many more of the current voters can fail. During a joint change, both sets of voters need a majority.
+fn failure_tolerance(membership: &Membership, members: &[Observed]) -> u8 {
+    let surplus = |voters: &BTreeSet<u64>| {
+        let current =
+            members.iter().filter(|it| it.state.is_current && voters.contains(&it.state.replica)).count();
+        current.saturating_sub(voters.len() / 2 + 1) as u8
+    };
+    membership.get_joint_config().iter().map(surplus).min().unwrap_or(0)
+}
+
+/// Watches the members and changes the membership, for as long as this replica leads.
+pub(crate) async fn manage(member: &Member) -> Infallible {
+    lock(&member.network.links).clear();
+    tokio::select! {
+        biased;
+        never = observe(member) => never,
+        never = change(member) => never,
+    }
+}
+
+async fn observe(member: &Member) -> Infallible {
+    let (settings, me) = (&member.shared.settings, member.machine.identity().replica);
+    let (mut histories, mut applied) = (BTreeMap::<u64, History>::new(), VecDeque::new());
+    loop {
+        let metrics = member.metrics();
+        let (membership, now) = (metrics.membership_config.membership(), Instant::now());
+        applied.push_back((now, metrics.last_applied));
+        applied.retain(|(at, _)| now - *at < settings.current_within());
+        histories.retain(|id, _| membership.get_node(id).is_some());
+        lock(&member.network.links).retain(|id, _| membership.get_node(id).is_some());
+        let observe = |(id, node): (&u64, &String)| {
+            let acknowledged = metrics.heartbeat.as_ref().and_then(|all| all.get(id)?.as_ref());
+            let age = if *id == me { Some(Duration::ZERO) } else { acknowledged.map(|at| at.elapsed()) };
+            let matched = metrics.replication.as_ref().and_then(|all| *all.get(id)?);
+            let is_responding = age.is_some_and(|age| age < settings.current_within());
+            let is_current = *id == me || is_responding && matched >= applied[0].1;
+
+            let history = histories.entry(*id).or_insert(History {
+                heard: now,
+                matched,
+                is_current,
+                stable_since: now,
+            });
+            history.heard =
+                age.and_then(|age| now.checked_sub(age)).map_or(history.heard, |at| at.max(history.heard));
+            if std::mem::replace(&mut history.is_current, is_current) != is_current {
+                history.stable_since = now;
+            }
+            let mut links = lock(&member.network.links);
+            let link = links.entry(*id).or_default();
+            if std::mem::replace(&mut history.matched, matched) < matched || matched >= metrics.last_applied {
+                link.failure = None;
+            }
+            let is_voter = membership.voter_ids().any(|voter| voter == *id);
+            Observed {
+                state: MemberState { node: node.clone(), replica: *id, is_voter, is_current },
+                silence: now - history.heard,
+                round_trip: link.round_trips.median(),
+                stable_since: history.stable_since,
+                failure: link.failure.clone(),
+            }
+        };
+        let mut members: Vec<Observed> = membership.nodes().map(observe).collect();
+        members.sort_by(|a, b| a.state.node.cmp(&b.state.node));
+        let failure_tolerance = failure_tolerance(membership, &members);
+        let quorum =
+            Quorum { members: members.iter().map(|it| it.state.clone()).collect(), failure_tolerance };
+        member.shared.advertise(|advert| advert.quorum = Some(quorum));
+        lock(&member.roster).members = members;
+        sleep(settings.heartbeat).await;
+    }
+}
+
+/// `None` if the last change has not been observed yet.
+fn next_step(
+    member: &Member,
+    membership: &Membership,
+    setbacks: &mut BTreeMap<String, Setback>,
+) -> Option<Step> {
+    let (settings, peers) = (&member.shared.settings, &member.shared.host.cluster().peers);
+    let roster = &mut *lock(&member.roster);
+    let members = &roster.members;
+    roster.quorum_capacity = quorum_capacity(members, peers);
+    roster.departure.take_if(|it| it.has_expired(settings));
+    setbacks.retain(|node, _| peers.iter().any(|it| it.node == *node));
+    let is_observed = |id| members.iter().any(|it| it.state.replica == id && it.state.is_voter);
+    let step = if let [_, new] = &membership.get_joint_config()[..] {
+        Some(Step::SetVoters(new.clone()))
+    } else if members.len() == membership.nodes().count() && membership.voter_ids().all(is_observed) {
+        let (store_id, store_size) = (&member.machine.identity().store.id, member.machine.size());
+        let leaving = roster.departure.as_ref().map(|it| it.replica);
+        Some(Situation { settings, store_id, store_size, members, peers, setbacks, leaving }.plan())
+    } else {
+        None
+    };
+    roster.departure.iter_mut().for_each(|it| it.step.clone_from(&step));
+    step
+}
+
+async fn change(member: &Member) -> Infallible {
+    let (shared, mut setbacks) = (&member.shared, BTreeMap::new());
+    loop {
+        // Longer than the interval of `observe`, which therefore has seen the last change.
+        sleep(shared.settings.heartbeat * 2).await;
+        let membership = member.metrics().membership_config;
+        let Some(step) = next_step(member, membership.membership(), &mut setbacks) else { continue };
+        let name = |id: &u64| membership.get_node(id).map_or("", String::as_str);
+        shared.set_waiting(match &step {
+            Step::Await(node) => Some(format!("waiting for {node} to catch up")),
+            Step::NoSpare(Some(reason)) | Step::Blocked(reason) => Some(reason.clone()),
+            _ => None,
+        });
+        let mut set_back = |node: &str, reason: String, pause: Duration| {
+            shared.log(Level::Warn, format_args!("Failed to add the spare {node} to the store: {reason}"));
+            setbacks.insert(node.to_owned(), Setback { reason, retry_at: Instant::now() + pause });
+        };
+        let (change, description) = match step {
+            Step::Idle | Step::Await(_) | Step::NoSpare(_) | Step::Blocked(_) => continue,
+            Step::Invite { replica, node } => {
+                if let Err(error) = invite(member, replica, &node).await {
+                    set_back(&node, error.to_string(), INVITATION_PAUSE);
+                }
+                continue;
+            }
+            Step::SetVoters(ids) => {
+                let mut names: Vec<&str> = ids.iter().map(name).collect();
+                names.sort_unstable();
+                (
+                    ChangeMembers::ReplaceAllVoters(ids),
+                    format!("The store's voters are now {}", names.join(", ")),
+                )
+            }
+            Step::RemoveLearner(id, reason) => {
+                reason.into_iter().for_each(|reason| set_back(name(&id), reason, LEARNER_PAUSE));
+                (ChangeMembers::RemoveNodes([id].into()), format!("Removed the learner {}", name(&id)))
+            }
+        };
+        // A change fails if another is still in progress or leadership is lost. The next round starts from what happened.
+        if member.raft.change_membership(change, false).await.is_ok() {
+            shared.log(Level::Info, format_args!("{description}"));
+        }
+    }
+}
+
+async fn invite(member: &Member, replica: u64, node: &str) -> io::Result<()> {
+    let _invited = member.invite(replica);
+    let predecessors = member.machine.identity().store.predecessors.clone();
+    if !member.network.client(replica, node, Lane::Control).ask(Request::Invite { predecessors }).await? {
+        return Err(io::Error::other("it has declined"));
+    }
+    member.raft.add_learner(replica, node.to_owned(), false).await.map_err(io::Error::other)?;
+    member.shared.log(Level::Info, format_args!("Added {node} to the store as a learner"));
+    Ok(())
+}

@@ -1,0 +1,205 @@
+//! Decides the next change of the members.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::host::Settings;
+use crate::links::Failure;
+use crate::space::Size;
+use crate::status::{MemberState, Peer};
+
+/// A voter that has been silent or failing for this long is replaced. Until then, it may be restarting.
+const RESTART_GRACE: Duration = Duration::from_secs(60);
+/// A learner that has been down or failing for this long makes way for the next spare.
+const LEARNER_GRACE: Duration = Duration::from_secs(15);
+
+/// What the leader knows about a member.
+#[derive(Clone, Debug)]
+pub(super) struct Observed {
+    pub(super) state: MemberState,
+    /// The time since its last response.
+    pub(super) silence: Duration,
+    pub(super) round_trip: Duration,
+    /// When `state.is_current` has last changed.
+    pub(super) stable_since: Instant,
+    pub(super) failure: Option<Failure>,
+}
+
+impl Observed {
+    /// For how long it has been silent, or has rejected all data.
+    fn outage(&self) -> Duration {
+        self.silence.max(self.failure.as_ref().map_or(Duration::ZERO, |it| it.duration))
+    }
+
+    /// Whether a quorum can rely on it right now.
+    pub(super) fn is_working(&self, settings: &Settings) -> bool {
+        self.state.is_current && self.silence < settings.election_timeout_max()
+    }
+}
+
+/// Why a spare has not become a voter.
+pub(super) struct Setback {
+    pub(super) reason: String,
+    /// It is not invited again before then.
+    pub(super) retry_at: Instant,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Idle,
+    /// This node is catching up, or is about to become a spare.
+    Await(String),
+    /// No spare is running. The text says what to do, once that is due.
+    NoSpare(Option<String>),
+    /// Why the spares cannot be used.
+    Blocked(String),
+    Invite {
+        replica: u64,
+        node: String,
+    },
+    SetVoters(BTreeSet<u64>),
+    /// With the reason, unless the learner is merely no longer needed.
+    RemoveLearner(u64, Option<String>),
+}
+
+pub(super) struct Situation<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) store_id: &'a str,
+    pub(super) store_size: u64,
+    pub(super) members: &'a [Observed],
+    pub(super) peers: &'a [Peer],
+    /// By node, because a spare changes its ID each time.
+    pub(super) setbacks: &'a BTreeMap<String, Setback>,
+    /// The voter that has asked to leave.
+    pub(super) leaving: Option<u64>,
+}
+
+impl Situation<'_> {
+    pub(super) fn plan(&self) -> Step {
+        let settings = self.settings;
+        let (voters, mut learners): (Vec<_>, Vec<_>) = self.members.iter().partition(|it| it.state.is_voter);
+        let is_due = |it: &Observed| self.is_lost(it) || Some(it.state.replica) == self.leaving;
+        let mut due: Vec<&Observed> = voters.iter().copied().filter(|it| is_due(it)).collect();
+        due.sort_by_key(|it| !self.is_lost(it));
+        let wanted = voters.iter().map(|it| self.wanted_voters(it)).min().unwrap_or(0).min(5);
+        let growth = usize::from(wanted).saturating_sub(voters.len());
+        // A signal does not tell a restart from a removal, so a spare catches up for every voter that is away.
+        let needed = growth
+            + voters.iter().filter(|it| is_due(it) || it.outage() >= settings.current_within()).count();
+
+        if let Some(stuck) = learners.iter().find(|it| self.is_stuck(it)) {
+            let reason = stuck.failure.as_ref().map_or("it does not respond", |it| &it.reason);
+            return Step::RemoveLearner(
+                stuck.state.replica,
+                (!self.has_new_id(stuck)).then(|| reason.to_owned()),
+            );
+        }
+        learners.sort_by_key(|it| !it.state.is_current);
+        // A new leader does not know yet who is away or leaving.
+        let is_settled = |it: &&Observed| {
+            it.state.is_current && it.stable_since.elapsed() > settings.election_timeout_max()
+        };
+        if let Some(extra) = learners.get(needed).filter(|_| voters.iter().all(is_settled)) {
+            return Step::RemoveLearner(extra.state.replica, None);
+        }
+        let ready: Vec<&MemberState> =
+            learners.iter().filter(|it| it.is_working(settings)).map(|it| &it.state).collect();
+        let mut ids: BTreeSet<u64> = voters.iter().map(|it| it.state.replica).collect();
+        if let (Some(new), Some(first)) = (ready.first(), due.first()) {
+            // Two voters on one node would fail together.
+            ids.remove(&voters.iter().find(|it| it.state.node == new.node).unwrap_or(first).state.replica);
+            ids.insert(new.replica);
+            return Step::SetVoters(ids);
+        }
+        if growth > 0 && ready.len() >= growth {
+            ids.extend(ready.iter().take(growth).map(|it| it.replica));
+            return Step::SetVoters(ids);
+        }
+
+        let pending =
+            learners.iter().find(|it| !it.is_working(settings)).map(|it| Step::Await(it.state.node.clone()));
+        if learners.len() >= needed {
+            return pending.unwrap_or(Step::Idle);
+        }
+        let n = settings.voters;
+        match (self.find_spare(), pending, due.first()) {
+            (Some(invite @ Step::Invite { .. }), ..) => invite,
+            (_, Some(step), _) | (Some(step), ..) => step,
+            (.., Some(voter)) => Step::NoSpare(Some(format!(
+                "waiting for a spare to replace {}: start an agent with -store={n}",
+                voter.state.node
+            ))),
+            _ => Step::NoSpare((growth > 0).then(|| {
+                format!("waiting for spares: start {} more with -store={n}", needed - learners.len())
+            })),
+        }
+    }
+
+    fn has_new_id(&self, member: &Observed) -> bool {
+        self.peers.iter().any(|it| it.node == member.state.node && it.advert.replica != member.state.replica)
+    }
+
+    /// Gossip can be outdated, so a new ID counts only if the member does not respond.
+    fn is_lost(&self, member: &Observed) -> bool {
+        member.outage() >= RESTART_GRACE
+            || member.silence >= self.settings.current_within() && self.has_new_id(member)
+    }
+
+    /// Silence alone gets more time, because the learner may be installing a large snapshot.
+    fn is_stuck(&self, learner: &Observed) -> bool {
+        let is_alive = self.peers.iter().any(|it| it.is_alive && it.node == learner.state.node);
+        self.is_lost(learner)
+            || learner.failure.as_ref().is_some_and(|it| it.duration >= LEARNER_GRACE)
+            || !is_alive && learner.silence >= LEARNER_GRACE
+    }
+
+    /// The N of a voter's `-store=N`.
+    fn wanted_voters(&self, voter: &Observed) -> u8 {
+        match self.peers.iter().find(|peer| peer.advert.replica == voter.state.replica) {
+            Some(peer) => peer.advert.voters,
+            None if voter.state.node == self.settings.node => self.settings.voters,
+            None => 0,
+        }
+    }
+
+    fn find_spare(&self) -> Option<Step> {
+        let on_node =
+            |peer: &Peer| self.members.iter().filter(|it| it.state.node == peer.node).collect::<Vec<_>>();
+        let is_replaced_by =
+            |it: &Observed, peer: &Peer| it.state.replica != peer.advert.replica && self.is_lost(it);
+        // A member that was removed takes a few seconds to become a spare.
+        let is_free = |peer: &&Peer| {
+            peer.is_alive
+                && peer.advert.store.as_ref().is_none_or(|store| store.id == self.store_id)
+                && on_node(peer).iter().all(|it| is_replaced_by(it, peer))
+        };
+        // A node that is back with an empty disk comes first, and one that has failed before comes last.
+        let rank = |peer: &&Peer| {
+            let retry_at = self.setbacks.get(&peer.node).map(|it| it.retry_at);
+            (self.obstacle(peer).is_some(), peer.advert.store.is_some(), retry_at, on_node(peer).is_empty())
+        };
+        let spare = self.peers.iter().filter(is_free).min_by_key(rank)?;
+        let (replica, node) = (spare.advert.replica, spare.node.clone());
+        Some(match self.obstacle(spare) {
+            Some(reason) => Step::Blocked(format!("the spare {node} cannot join, because {reason}")),
+            None if spare.advert.store.is_some() => Step::Await(node),
+            None => Step::Invite { replica, node },
+        })
+    }
+
+    fn obstacle(&self, spare: &Peer) -> Option<String> {
+        if spare.advert.key_fingerprint != self.settings.key_fingerprint {
+            return Some("it has a different store_key".to_owned());
+        }
+        let needed = 2 * self.store_size + self.settings.free_min();
+        if let Some(capacity) = spare.advert.capacity.filter(|it| *it < needed) {
+            return Some(format!(
+                "its disk has only {} free, and needs twice the size of the store",
+                Size(capacity)
+            ));
+        }
+        self.setbacks.get(&spare.node).filter(|it| Instant::now() < it.retry_at).map(|it| it.reason.clone())
+    }
+}
