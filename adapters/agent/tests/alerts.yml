@@ -83,6 +83,51 @@ tests:
                 restart the voter or start another agent with the same -store flag.
       - { alertname: TidingsStoreDegraded, eval_time: 28m, exp_alerts: [] }
 
+  - name: the store's size, takeovers and ACLs are reported once they pass their thresholds
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_size_bytes{job="prod", instance="a"}', values: "400000000x20 440000000x20" }
+      - { series: 'tidings_store_size_limit_bytes{job="prod", instance="a"}', values: "600000000x40" }
+      - { series: 'tidings_store_takeovers{job="prod", instance="a"}', values: "0x10 3x9 4+1x20" }
+      - { series: 'tidings_store_acl_versions{job="prod", instance="a"}', values: "1x16 2x2 1x1 2x20" }
+    alert_rule_test:
+      - { alertname: TidingsStoreFillingUp, eval_time: 19m, exp_alerts: [] }
+      - alertname: TidingsStoreFillingUp
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { job: prod, instance: a, severity: warning }
+            exp_annotations:
+              summary: The store on a has used more than 70% of its size limit
+              description: >-
+                At the limit, the store rejects writes that would make it larger. Delete keys, add disk space, or raise store_quota.
+      - { alertname: TidingsStoreNearBackupLimit, eval_time: 19m, exp_alerts: [] }
+      - alertname: TidingsStoreNearBackupLimit
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { job: prod, severity: warning }
+            exp_annotations:
+              summary: The store of cluster prod will soon be too large to back up
+              description: >-
+                A backup can hold 512 MiB. Delete keys, or move large values elsewhere.
+      - { alertname: TidingsStoreLeaderUnstable, eval_time: 19m, exp_alerts: [] }
+      - alertname: TidingsStoreLeaderUnstable
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { job: prod, severity: warning }
+            exp_annotations:
+              summary: The replicated store in cluster prod keeps losing its leader
+              description: >-
+                Each takeover pauses requests. Run `tidings doctor` to find a slow link or disk.
+      - { alertname: TidingsStoreAclsDiffer, eval_time: 19m, exp_alerts: [] }
+      - alertname: TidingsStoreAclsDiffer
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { job: prod, severity: warning }
+            exp_annotations:
+              summary: The replicas in cluster prod have different ACLs
+              description: >-
+                A revoked token can work again after an election. Run `tidings store status` to see which replicas differ.
+
   - name: only a cluster with a store needs recent backups
     interval: 1m
     input_series:

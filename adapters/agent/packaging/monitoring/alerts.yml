@@ -67,6 +67,46 @@ groups:
             The store still serves requests, but no spare has replaced the voter. Run `tidings store status`, and then
             restart the voter or start another agent with the same -store flag.
 
+      - alert: TidingsStoreFillingUp
+        expr: tidings_store_size_bytes > 0.7 * tidings_store_size_limit_bytes
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The store on {{ $labels.instance }} has used more than 70% of its size limit"
+          description: >-
+            At the limit, the store rejects writes that would make it larger. Delete keys, add disk space, or raise store_quota.
+
+      - alert: TidingsStoreNearBackupLimit
+        expr: max by (job) (tidings_store_size_bytes) > 400 * 1024 * 1024
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The store of cluster {{ $labels.job }} will soon be too large to back up"
+          description: >-
+            A backup can hold 512 MiB. Delete keys, or move large values elsewhere.
+
+      - alert: TidingsStoreLeaderUnstable
+        expr: sum by (job) (rate(tidings_store_takeovers[15m])) * 900 > 6
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The replicated store in cluster {{ $labels.job }} keeps losing its leader"
+          description: >-
+            Each takeover pauses requests. Run `tidings doctor` to find a slow link or disk.
+
+      - alert: TidingsStoreAclsDiffer
+        expr: max by (job) (tidings_store_acl_versions) > 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The replicas in cluster {{ $labels.job }} have different ACLs"
+          description: >-
+            A revoked token can work again after an election. Run `tidings store status` to see which replicas differ.
+
       - alert: TidingsCertificateExpiring
         # Lower the threshold if your certificates are renewed later than 14 days before they expire.
         expr: tidings_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
