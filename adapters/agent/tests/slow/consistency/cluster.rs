@@ -1,7 +1,6 @@
 //! The servers and hosts that faults happen to.
 
-use std::fs::{self, File};
-use std::io::Write as _;
+use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -47,7 +46,7 @@ impl Cluster {
         let etcd = hosts.split_off(AGENTS.len());
         let etcd = if etcd.is_empty() { Vec::new() } else { Etcd::cluster(etcd, &[]) };
         if sandbox::is_inside() && !is_in_etcd {
-            sandbox::small_disk(&dir.join(AGENTS[0]));
+            sandbox::small_disk(&dir.join(AGENTS[0]), 4);
         }
         let seeds: Vec<String> =
             hosts.iter().map(|host| format!("-retry-join={}", host.addr(7946))).collect();
@@ -138,7 +137,7 @@ impl Cluster {
             }
             _ if !inside => return,
             Trouble::Fill => {
-                self.fill();
+                sandbox::fill_disk(&self.filler(), 0);
                 None
             }
             Trouble::Cut | Trouble::Deafen | Trouble::Mute | Trouble::Lose => {
@@ -172,14 +171,6 @@ impl Cluster {
 
     fn filler(&self) -> PathBuf {
         self.dir.join(AGENTS[0]).join("filler")
-    }
-
-    /// Leaves no byte on the disk of the store.
-    fn fill(&self) {
-        let mut filler = File::create(self.filler()).unwrap();
-        for len in [1 << 16, 1 << 12, 1] {
-            while filler.write_all(&vec![0; len]).is_ok() {}
-        }
     }
 
     /// Whether none is under way.

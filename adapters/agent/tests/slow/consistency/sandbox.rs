@@ -5,8 +5,8 @@
 //! are on the loopback, and there is nothing of that.
 
 use std::env;
-use std::fs;
-use std::io::Read as _;
+use std::fs::{self, File};
+use std::io::{Read as _, Write as _};
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -30,8 +30,7 @@ fn run(words: &str) {
 
 fn unshare() -> Command {
     let mut command = Command::new("unshare");
-    let flags = ["--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
-    command.args(flags);
+    command.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     command
 }
 
@@ -42,17 +41,25 @@ pub(crate) fn is_inside() -> bool {
 /// Whether this machine has all that is needed, and allows it.
 pub(crate) fn is_allowed() -> bool {
     let probe = "ip link add name probe type bridge && nft list ruleset && unshare --time true";
-    let output = unshare().args(["sh", "-c", probe]).output();
+    let output = unshare().args(["--map-root-user", "sh", "-c", probe]).output();
     output.is_ok_and(|output| output.status.success())
 }
 
 /// Runs a test of this program again, within namespaces and with one seed, and prints its output.
 pub(crate) fn passes_inside(test: &str, seed: u64) -> bool {
+    passes(unshare().arg("--map-root-user").env("TIDINGS_FAULT_SEEDS", seed.to_string()), test)
+}
+
+/// Like [`passes_inside`], but without a user namespace, so that the test can run programs as other users.
+pub(crate) fn passes_inside_as_root(test: &str) -> bool {
+    passes(&mut unshare(), test)
+}
+
+fn passes(command: &mut Command, test: &str) -> bool {
     // Removed here, whatever becomes of the sandbox.
     let dir = tempfile::tempdir().unwrap();
-    let mut command = unshare();
-    command.arg(env::current_exe().unwrap()).args(["--exact", test, "--nocapture"]);
-    command.env(INSIDE, "").env("TIDINGS_FAULT_SEEDS", seed.to_string()).env("TMPDIR", dir.path());
+    command.arg(env::current_exe().unwrap()).args(["--exact", test, "--include-ignored", "--nocapture"]);
+    command.env(INSIDE, "").env("TMPDIR", dir.path());
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // Closed with this process, however that ends.
@@ -124,7 +131,21 @@ pub(crate) fn heal(host: &Host) {
 }
 
 /// Has a directory on a small disk of its own.
-pub(crate) fn small_disk(dir: &Path) {
+pub(crate) fn small_disk(dir: &Path, mib: u32) {
     fs::create_dir_all(dir).unwrap();
-    run(&format!("mount -t tmpfs -o size=4m none {}", dir.display()));
+    run(&format!("mount -t tmpfs -o size={mib}m none {}", dir.display()));
+}
+
+/// Grows a file on a [small disk](small_disk) until only `free_bytes` are left.
+pub(crate) fn fill_disk(file: &Path, free_bytes: u64) {
+    let mut filler = File::options().create(true).append(true).open(file).unwrap();
+    if free_bytes > 0 {
+        let df = Command::new("df").args(["-B1", "--output=avail"]).arg(file).output().unwrap();
+        let available: u64 =
+            String::from_utf8_lossy(&df.stdout).lines().last().unwrap().trim().parse().unwrap();
+        return filler.write_all(&vec![0; (available - free_bytes) as usize]).unwrap();
+    }
+    for len in [1 << 16, 1 << 12, 1] {
+        while filler.write_all(&vec![0; len]).is_ok() {}
+    }
 }

@@ -142,7 +142,7 @@ impl Expectations {
     }
 }
 
-fn time_of_day() -> String {
+pub(super) fn time_of_day() -> String {
     chrono::Utc::now().format("%T%.3f").to_string()
 }
 
