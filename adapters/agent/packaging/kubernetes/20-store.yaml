@@ -6,7 +6,7 @@ metadata:
   namespace: tidings
 spec:
   clusterIP: None
-  # A pod becomes ready only after it has joined, so the pods must be able to find each other before that.
+  # No replica is ready without a leader, so replicas and new agents must be able to find pods that are not ready.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: tidings
@@ -34,9 +34,13 @@ metadata:
 spec:
   serviceName: tidings-store
   replicas: 3
+  # A replica needs a second one to become ready, so starting them in order would deadlock.
   podManagementPolicy: Parallel
-  # Gives a restarted replica time to catch up before a rolling update stops the next one.
-  minReadySeconds: 30
+  # A rolling update can stop a second replica while one is down. docs/kubernetes.md shows how to restart them safely.
+  updateStrategy:
+    type: OnDelete
+    # Clears the default in a StatefulSet that was created with rolling updates.
+    rollingUpdate: null
   selector:
     matchLabels:
       app.kubernetes.io/name: tidings
@@ -82,7 +86,7 @@ spec:
             - { name: dns, containerPort: 8600 }
             - { name: dns-udp, containerPort: 8600, protocol: UDP }
           readinessProbe:
-            httpGet: { path: /v1/status/ready, port: http }
+            httpGet: { path: /v1/status/replica, port: http }
             periodSeconds: 5
           # There is no CPU limit, because a throttled agent responds late and can be marked as failed.
           resources:

@@ -1,6 +1,8 @@
 """Follows docs/kubernetes.md against a real control plane. `.ci/long kubernetes` runs this in new namespaces.
 
-Usage: install.py PATH_TO_TIDINGS
+Usage: install.py PATH_TO_TIDINGS [RELEASED_TIDINGS RELEASED_MANIFESTS]
+
+With a release, the script installs that release first and tests the upgrade.
 """
 
 import json
@@ -14,10 +16,12 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from kubelet import GATEWAY, NODES, Kubelet, get, run
+from kubelet import GATEWAY, NODES, PODS, Kubelet, Pod, get, run
 
 AGENT = Path(__file__).resolve().parents[2]
-PROGRAM = Path(sys.argv[1]).resolve()
+MANIFESTS = AGENT / "packaging/kubernetes"
+PROGRAM, *RELEASE = (Path(path).resolve() for path in sys.argv[1:])
+REPLICAS = [f"tidings-store-{n}" for n in range(3)]
 
 
 def serve(command: str) -> subprocess.Popen[bytes]:
@@ -66,12 +70,30 @@ def start_control_plane() -> None:
     )
 
 
+def ready_replicas(kubelet: Kubelet) -> list[Pod]:
+    return [it for it in kubelet.pods.values() if it.name in REPLICAS and it.is_ready and not it.is_stopping]
+
+
+def delete_pods(kubelet: Kubelet, *names: str) -> None:
+    old = {uid for uid, pod in kubelet.pods.items() if pod.name in names}
+    run("kubectl", "-n", "tidings", "delete", "pod", "--wait=false", *names)
+    wait(f"{', '.join(names)} stopped", lambda: old.isdisjoint(kubelet.pods), kubelet.sync)
+
+
+def may_evict(name: str) -> bool:
+    """Whether the disruption budget would let `kubectl drain` stop this pod."""
+    eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
+    command = ["kubectl", "create", "--raw", f"{PODS}/{name}/eviction?dryRun=All", "-f", "-"]
+    done = subprocess.run(command, input=eviction, text=True, capture_output=True)
+    assert done.returncode == 0 or "disruption budget" in done.stderr, done
+    return done.returncode == 0
+
+
 def check_cluster(kubelet: Kubelet, service: str) -> Callable[..., str]:
     """Waits until the cluster works, registers a service and resolves it. Returns a function that runs the CLI."""
     def is_rolled_out() -> bool:
-        workloads = ["statefulset/tidings-store", "daemonset/tidings"]
-        statuses = [run("kubectl", "-n", "tidings", "rollout", "status", "--watch=false", it) for it in workloads]
-        return not any("Waiting" in status for status in statuses)
+        agents = run("kubectl", "-n", "tidings", "rollout", "status", "--watch=false", "daemonset/tidings")
+        return "Waiting" not in agents and len(ready_replicas(kubelet)) == len(REPLICAS)
 
     wait("all pods are ready", is_rolled_out, kubelet.sync)
     http = kubelet.route("tidings")
@@ -82,7 +104,7 @@ def check_cluster(kubelet: Kubelet, service: str) -> Callable[..., str]:
 
     wait("the store has three voters", lambda: "can lose 1 of its 3 voters" in tidings("store status"), kubelet.sync)
     members = {it["name"]: it["status"] for it in json.loads(tidings("members", "-format=json"))["members"]}
-    assert members == dict.fromkeys([*NODES, *(f"tidings-store-{n}" for n in range(3))], "alive"), members
+    assert members == dict.fromkeys([*NODES, *REPLICAS], "alive"), members
     tidings("register", f"-name={service}", "-address=10.244.0.200", "-port=80")
     for transport in ["+notcp", "+tcp"]:
         query = ["dig", f"@{GATEWAY}", "+short", transport, f"{service}.service.consul"]
@@ -92,19 +114,10 @@ def check_cluster(kubelet: Kubelet, service: str) -> Callable[..., str]:
     return tidings
 
 
-def main() -> None:
-    run("ip", "link", "set", "lo", "up")
-    run("mount", "-t", "tmpfs", "none", "/run")
-    start_control_plane()
-    kubelet = Kubelet(PROGRAM)
-
-    shutil.copytree(AGENT / "packaging/kubernetes", "manifests")
+def install(kubelet: Kubelet) -> None:
     run("bash", "-ec", "cd manifests\n" + documented("create secret"))
     # This fails on unknown fields, and on any violation of the Pod Security Standard.
     run("kubectl", "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f", "manifests")
-    version = run(PROGRAM, "version").split()[1].lstrip("v")
-    for workload in [get("daemonset", "tidings"), get("statefulset", "tidings-store")]:
-        assert workload["spec"]["template"]["spec"]["containers"][0]["image"] == f"tidings:{version}", version
 
     stub = run("bash", "-ec", "cd manifests\n" + documented("TIDINGS_DNS_IP"))
     Path("Corefile").write_text(stub + ".:53 {\n errors\n kubernetes cluster.local {\n kubeconfig kubeconfig test\n }\n}\n")
@@ -113,19 +126,85 @@ def main() -> None:
     tidings("kv put", "key", "value")
     print(tidings("doctor"))
 
-    def sync_and_read() -> None:
+
+class Rollout:
+    """Runs the page's commands for a restart in the background."""
+
+    def __init__(self, kubelet: Kubelet) -> None:
+        self.kubelet, self.old_pods, self.log = kubelet, set(kubelet.pods), Path("rollout.out")
+        with self.log.open("w") as log:
+            self.script = subprocess.Popen(["bash", "-ec", documented("rollout restart")], stdout=log, stderr=log)
+
+    def sync_and_read(self) -> None:
         """Reads through a running replica, which needs a quorum, to show that the store is available throughout."""
-        kubelet.sync()
-        pod = next(it for it in kubelet.pods.values() if "store" in it.name and it.is_ready and not it.is_stopping)
-        run(PROGRAM, "kv", "get", f"-http-addr={pod.ip}:8500", "-token-file=manifests/operator.token", "key")
+        self.kubelet.sync()
+        running = [it for it in self.kubelet.pods.values() if it.name in REPLICAS and not it.is_stopping]
+        assert len(running) >= 2, f"two replicas are down: {running}"
+        run(PROGRAM, "kv", "get", f"-http-addr={running[0].ip}:8500", "-token-file=manifests/operator.token", "key")
+
+    def finish(self) -> None:
+        wait("the rollout is complete", lambda: self.script.poll() is not None, self.sync_and_read)
+        assert self.script.returncode == 0 and self.old_pods.isdisjoint(self.kubelet.pods), self.log.read_text()
+        assert check_cluster(self.kubelet, "api")("kv get", "key") == "value\n"
+
+
+def roll_out_with_a_pending_replica(kubelet: Kubelet) -> None:
+    wait("a replica may be evicted", lambda: may_evict(REPLICAS[2]), kubelet.sync)
+    kubelet.unschedulable = {REPLICAS[0]}
+    delete_pods(kubelet, REPLICAS[0])
+    wait("no second replica may be evicted", lambda: not may_evict(REPLICAS[2]), kubelet.sync)
 
     config = Path("manifests/10-config.yaml")
     config.write_text(config.read_text() + "    store_bootstrap = false\n")
     run("kubectl", "apply", "-f", config)
-    old_pods = set(kubelet.pods)
-    run("bash", "-ec", documented("rollout restart"))
-    wait("all pods are replaced", lambda: old_pods.isdisjoint(kubelet.pods), sync_and_read)
-    assert check_cluster(kubelet, "api")("kv get", "key") == "value\n"
+    # A changed pod template must not make Kubernetes stop a replica either.
+    run("kubectl", "-n", "tidings", "rollout", "restart", "statefulset/tidings-store")
+    rollout = Rollout(kubelet)
+    wait("the rollout keeps waiting", lambda: rollout.log.read_text().count("ServiceUnavailable") >= 10, rollout.sync_and_read)
+    kubelet.unschedulable = set()
+    rollout.finish()
+
+
+def restart_all_replicas(kubelet: Kubelet) -> None:
+    """The last replica returns first. It has no quorum, so it is not ready, but it must still serve as a seed."""
+    kubelet.unschedulable = set(REPLICAS[:2])
+    delete_pods(kubelet, *(pod.name for pod in kubelet.pods.values()))
+
+    def agents_are_ready() -> bool:
+        return sum(bool(it.is_ready) for it in kubelet.pods.values() if it.name not in REPLICAS) == len(NODES)
+
+    wait("new agents join without a quorum", agents_are_ready, kubelet.sync)
+    assert not ready_replicas(kubelet)
+    kubelet.unschedulable = set()
+    assert check_cluster(kubelet, "db")("kv get", "key") == "value\n"
+
+
+def upgrade(kubelet: Kubelet, program: Path, manifests: Path) -> None:
+    # Between releases, both sets of manifests name the same version.
+    kubelet.images["tidings:released"] = program
+    for file in Path(shutil.copytree(manifests, "manifests")).glob("*.yaml"):
+        file.write_text(re.sub("image: .*", "image: tidings:released", file.read_text()))
+    # The agents of 0.3.0 do not tolerate taints.
+    run("kubectl", "taint", "node", NODES[-1], "dedicated-")
+    install(kubelet)
+    run("kubectl", "apply", "-f", MANIFESTS)
+    Rollout(kubelet).finish()
+    assert all(pod["spec"]["containers"][0]["image"] != "tidings:released" for pod in get("pods")["items"])
+
+
+def main() -> None:
+    run("ip", "link", "set", "lo", "up")
+    run("mount", "-t", "tmpfs", "none", "/run")
+    start_control_plane()
+    # No pod starts unless the manifests name this version.
+    version = run(PROGRAM, "version").split()[1].lstrip("v")
+    kubelet = Kubelet({f"tidings:{version}": PROGRAM})
+    if RELEASE:
+        return upgrade(kubelet, *RELEASE)
+    shutil.copytree(MANIFESTS, "manifests")
+    install(kubelet)
+    roll_out_with_a_pending_replica(kubelet)
+    restart_all_replicas(kubelet)
 
 
 if __name__ == "__main__":

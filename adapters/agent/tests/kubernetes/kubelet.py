@@ -41,8 +41,11 @@ class Pod:
 
 
 class Kubelet:
-    def __init__(self, program: Path) -> None:
-        self.program = program
+    def __init__(self, images: dict[str, Path]) -> None:
+        # The program in each image.
+        self.images = images
+        # The names of pods that stay pending, as if no node had room for them.
+        self.unschedulable: set[str] = set()
         # By UID, because a StatefulSet reuses names.
         self.pods: dict[str, Pod] = {}
         # Every pod gets a new address, as it would in a real cluster.
@@ -64,7 +67,8 @@ class Kubelet:
             if "deletionTimestamp" in metadata:
                 self.stop(metadata, pod)
             elif "nodeName" not in spec["spec"]:
-                self.schedule(spec)
+                if metadata["name"] not in self.unschedulable:
+                    self.schedule(spec)
             elif pod is None:
                 self.pods[metadata["uid"]] = self.start(spec)
             else:
@@ -109,13 +113,14 @@ class Kubelet:
         for directory in ["etc", "proc", *(mount["mountPath"][1:] for mount in container["volumeMounts"])]:
             (root / directory).mkdir(parents=True, exist_ok=True)
         (root / "tidings").touch()
-        libraries = subprocess.run(["ldd", self.program], text=True, capture_output=True).stdout
+        program = self.images[container["image"]]
+        libraries = subprocess.run(["ldd", program], text=True, capture_output=True).stdout
         for library in re.findall(r"/\S+", libraries):
             run("cp", "--parents", "--dereference", library, root)
         search = "tidings.svc.cluster.local svc.cluster.local cluster.local"
         (root / "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\nsearch {search}\noptions ndots:5\n")
         bind(root, root, container["securityContext"]["readOnlyRootFilesystem"])
-        bind(self.program, root / "tidings", True)
+        bind(program, root / "tidings", True)
         volumes = {volume["name"]: volume for volume in spec["spec"]["volumes"]}
         for mount in container["volumeMounts"]:
             volume = volumes[mount["name"]]
