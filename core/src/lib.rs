@@ -195,6 +195,7 @@ extern crate std;
 mod marks;
 
 pub mod actor;
+mod btree;
 mod command;
 pub mod config;
 mod context;

@@ -27,7 +27,7 @@ const CORE: Rules = Rules {
         "command event input output trace view evidence",
         // Released functions of `wire` take a `Config`, which is validated against the limits of `wire`.
         "wire config",
-        "error hash holdings lamport log metrics rng time trie",
+        "btree error hash holdings lamport log metrics rng time trie",
     ],
     exceptions: &[
         ("command.rs", "registry::command", DATA),

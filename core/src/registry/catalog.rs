@@ -14,12 +14,10 @@ mod addresses;
 mod index;
 mod update;
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::net::{IpAddr, SocketAddr};
-use core::ops::Bound;
 
 use smallvec::SmallVec;
 
@@ -27,6 +25,7 @@ use super::check::Health;
 use super::node::NodeInfo;
 use super::record::{Entry, Kind, LentKey, Record};
 use super::service::{Service, Text};
+use crate::btree::{Map, Set, Value};
 use crate::swim::table::member::{Member, Status};
 use crate::trie::Trie;
 use crate::view::View;
@@ -88,9 +87,11 @@ pub struct Node {
 struct Claim {
     owner: Text,
     info: Option<Record>,
-    services: BTreeSet<Sorted<CatalogEntry>>,
-    checks: BTreeSet<Sorted<CatalogEntry>>,
+    services: Set<Sorted<CatalogEntry>>,
+    checks: Set<Sorted<CatalogEntry>>,
 }
+
+static NO_ENTRIES: Set<Sorted<CatalogEntry>> = Set::new();
 
 impl Node {
     /// The node's name.
@@ -134,28 +135,28 @@ impl Node {
 
     /// The instances on the node, by ID.
     pub fn services(&self) -> impl Iterator<Item = &CatalogEntry> {
-        self.claims.first().into_iter().flat_map(|claim| &claim.services).map(|it| &it.0)
+        self.claims.first().into_iter().flat_map(|claim| claim.services.keys()).map(|it| &it.0)
     }
 
     /// The instance with this ID.
     #[must_use]
     pub fn service(&self, id: &str) -> Option<&CatalogEntry> {
-        let found = self.claims.first()?.services.get::<Sorted<dyn HasSortKey>>(&Sorted(["", id, ""]))?;
+        let (found, ()) =
+            self.claims.first()?.services.get_key_value::<Sorted<dyn HasSortKey>>(&Sorted(["", id, ""]))?;
         Some(&found.0)
     }
 
     /// The node's own checks without `serfHealth`, then those of its instances.
     pub fn checks(&self) -> impl Iterator<Item = &CatalogEntry> {
-        self.claims.first().into_iter().flat_map(|claim| &claim.checks).map(|it| &it.0)
+        self.claims.first().into_iter().flat_map(|claim| claim.checks.keys()).map(|it| &it.0)
     }
 
     /// The checks of one of its instances; of the node itself for an empty ID, without `serfHealth`.
     pub fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a CatalogEntry> {
-        let from = move |claim: &'a Claim| {
-            let start: &Sorted<dyn HasSortKey> = &Sorted(["", service_id, ""]);
-            claim.checks.range::<Sorted<dyn HasSortKey>, _>((Bound::Included(start), Bound::Unbounded))
-        };
-        let checks = self.claims.first().into_iter().flat_map(from).map(|it| &it.0);
+        let all = self.claims.first().map_or(&NO_ENTRIES, |claim| &claim.checks);
+        let checks = all
+            .iter_after(|it| !service_id.is_empty() && it.0.sort_key()[1] < service_id)
+            .map(|(it, ())| &it.0);
         checks.take_while(move |shown| shown.sort_key()[1] == service_id)
     }
 
@@ -170,7 +171,7 @@ impl Node {
 
 impl Claim {
     fn new(owner: Text) -> Self {
-        Claim { owner, info: None, services: BTreeSet::new(), checks: BTreeSet::new() }
+        Claim { owner, info: None, services: Set::new(), checks: Set::new() }
     }
 
     fn is_empty(&self) -> bool {
@@ -228,23 +229,26 @@ impl<'a> Instance<'a> {
 /// The instances of a service.
 #[derive(Clone, Debug, Default)]
 struct ServiceIndex {
-    instances: BTreeSet<Sorted<Arc<Entry>>>,
+    instances: Set<Sorted<Arc<Entry>>>,
     modified: u64,
 }
 
-/// An index of the nodes, instances and checks that an agent knows.
+impl Value for ServiceIndex {}
+
+/// An index of the nodes, instances and checks that an agent knows. A clone takes constant time, so it can serve as a
+/// snapshot.
 #[derive(Clone, Debug)]
 pub struct Catalog {
     view: View,
     records: Trie<Record>,
     index: u64,
-    nodes: BTreeMap<Text, Box<Node>>,
+    nodes: Map<Text, Arc<Node>>,
     /// Instances by lower-case service name.
-    services: BTreeMap<Text, ServiceIndex>,
+    services: Map<Text, ServiceIndex>,
     /// The external nodes of each agent.
-    external_nodes: BTreeMap<Text, BTreeSet<Text>>,
+    external_nodes: Map<Text, Set<Text>>,
     /// Every check shown, by its status.
-    by_health: [BTreeSet<Sorted<Arc<Entry>>>; 3],
+    by_health: [Set<Sorted<Arc<Entry>>>; 3],
     addresses: AddressIndex,
     /// The index at which a service last lost its last instance.
     removed: u64,
@@ -263,10 +267,10 @@ impl Catalog {
             view: View::default(),
             records: Trie::new(),
             index,
-            nodes: BTreeMap::new(),
-            services: BTreeMap::new(),
-            external_nodes: BTreeMap::new(),
-            by_health: [const { BTreeSet::new() }; 3],
+            nodes: Map::new(),
+            services: Map::new(),
+            external_nodes: Map::new(),
+            by_health: [const { Set::new() }; 3],
             addresses: AddressIndex::default(),
             removed: index,
             nodes_modified: index,
@@ -335,15 +339,29 @@ impl Catalog {
     /// The instances of a service, by node and ID. The name is case-insensitive.
     pub fn service(&self, name: &str) -> impl Iterator<Item = Instance<'_>> {
         let named = self.services.get(&*lower(name));
-        let instances = named.into_iter().flat_map(|named| &named.instances);
+        let instances = named.into_iter().flat_map(|named| named.instances.keys());
         instances.filter_map(|it| Instance::of(self, &it.0))
+    }
+
+    /// The number of instances of a service. Runs in logarithmic time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn instance_count(&self, name: &str) -> usize {
+        self.services.get(&*lower(name)).map_or(0, |named| named.instances.len())
+    }
+
+    /// The number of members and records. Runs in constant time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.view.all().len() + self.records.len()
     }
 
     /// The names of all services, each with the tags of its instances.
     #[must_use]
     pub fn services(&self) -> BTreeMap<&Text, BTreeSet<&Text>> {
         let mut all: BTreeMap<&Text, BTreeSet<&Text>> = BTreeMap::new();
-        for it in self.services.values().flat_map(|named| &named.instances) {
+        for it in self.services.values().flat_map(|named| named.instances.keys()) {
             let Some(instance) = Instance::of(self, &it.0) else { continue };
             all.entry(&instance.service.name).or_default().extend(&instance.service.tags);
         }
@@ -352,7 +370,7 @@ impl Catalog {
 
     /// All checks with this status but `serfHealth`, by node.
     pub fn checks_with_status(&self, health: Health) -> impl Iterator<Item = (&Node, &CatalogEntry)> {
-        self.by_health[health as usize].iter().filter_map(|Sorted(entry)| {
+        self.by_health[health as usize].keys().filter_map(|Sorted(entry)| {
             let node = self.node(&entry.key.node)?;
             Some((node, find(&node.claims.first()?.checks, entry)?))
         })

@@ -1,12 +1,14 @@
 //! The entries by key, their lock holders, and the indexes for blocking queries.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Bound::{Included, Unbounded};
+use core::borrow::Borrow;
+use core::cmp::Ordering;
 
 use bytes::Bytes;
 
 use super::{Entry, SessionId, Store};
+use crate::btree::{Map, Set};
 
 /// Maximum number of tombstones, which make a prefix's index increase on a delete. Above the limit, the older half is
 /// dropped. Every prefix then reports at least the newest dropped index, so a blocking query with an older index wakes
@@ -17,13 +19,15 @@ const DELETED_KEY_BYTES_MAX: usize = 1 << 10;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
-    entries: BTreeMap<Bytes, Entry>,
+    /// Each with its modify index.
+    entries: Map<ByKey, u64>,
     /// The sum of the entries' stored sizes.
     pub(super) bytes: u64,
+    pub(super) replaced_bytes: u64,
     /// Which keys a session holds.
-    held: BTreeSet<(SessionId, Bytes)>,
+    held: Set<(SessionId, Bytes)>,
     /// Tombstones: the index of the commit that deleted each key.
-    deletes: BTreeMap<Bytes, u64>,
+    deletes: Map<Bytes, u64>,
     /// Index of the last commit that changed a key.
     pub(super) index: u64,
     /// Index of the newest tombstone that was dropped.
@@ -32,42 +36,50 @@ pub(super) struct Keys {
 
 impl Keys {
     pub(super) fn get(&self, key: &[u8]) -> Option<&Entry> {
-        self.entries.get(key)
+        self.entries.get_key_value(key).map(|(entry, _)| &*entry.0)
     }
 
     /// All entries with this prefix, in byte order.
     pub(super) fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
-        let from = self.entries.range::<[u8], _>((Included(prefix), Unbounded));
-        from.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, entry)| entry)
+        self.entries_from(prefix).take_while(move |entry| entry.key.starts_with(prefix))
+    }
+
+    pub(super) fn entries_from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        self.entries.iter_after(|entry| *entry.0.key < *start).map(|(entry, _)| &*entry.0)
+    }
+
+    pub(super) fn locked(&self) -> impl Iterator<Item = &Entry> {
+        self.held.keys().filter_map(|(_, key)| self.get(key))
     }
 
     /// The index of the last change under a prefix. If there is none, the index of the last change to any key.
     pub(super) fn prefix_index(&self, prefix: &[u8]) -> u64 {
-        let from = self.deletes.range::<[u8], _>((Included(prefix), Unbounded));
-        let deletes = from.take_while(|(key, _)| key.starts_with(prefix)).map(|(_, index)| *index);
-        let entries = self.with_prefix(prefix).map(|entry| entry.modify_index);
-        deletes.chain(entries).max().map_or(self.index, |index| index.max(self.forgotten))
+        let last = self.deletes.max_rank(prefix).max(self.entries.max_rank(prefix));
+        last.map_or(self.index, |index| index.max(self.forgotten))
     }
 
     pub(super) fn held_by(&self, session: SessionId) -> impl Iterator<Item = &Bytes> {
-        let from = self.held.range((Included((session, Bytes::new())), Unbounded));
+        let from = self.held.keys_from((session, Bytes::new()));
         from.take_while(move |(holder, _)| *holder == session).map(|(_, key)| key)
     }
 
     /// Sets or removes the entry of a key, and returns the previous one.
-    pub(super) fn replace(&mut self, key: &Bytes, entry: Option<Entry>) -> Option<Entry> {
+    pub(super) fn replace(&mut self, key: &Bytes, entry: Option<Entry>) -> Option<Arc<Entry>> {
         let holder = entry.as_ref().and_then(|entry| entry.session);
         let size = |entry: &Entry| Store::entry_size(&entry.key, &entry.value);
         self.bytes += entry.as_ref().map_or(0, size);
-        let before = match entry {
-            Some(entry) => self.entries.insert(key.clone(), entry),
-            None => self.entries.remove(key),
+        let before = match entry.map(|entry| (entry.modify_index, entry)) {
+            Some((index, entry)) => self.entries.insert(ByKey(Arc::new(entry)), index),
+            None => self.entries.remove(&key[..]),
         };
-        self.bytes -= before.as_ref().map_or(0, size);
+        let before = before.map(|(entry, _)| entry.0);
+        let freed = before.as_deref().map_or(0, size);
+        self.bytes -= freed;
+        self.replaced_bytes += freed;
         let held = before.as_ref().and_then(|entry| entry.session);
         if held != holder {
             held.map(|session| self.held.remove(&(session, key.clone())));
-            holder.map(|session| self.held.insert((session, key.clone())));
+            holder.map(|session| self.held.insert((session, key.clone()), ()));
         }
         before
     }
@@ -92,21 +104,18 @@ impl Keys {
             let (_, middle, _) = indexes.select_nth_unstable(DELETES_MAX / 2);
             let middle = *middle;
             self.forgotten = self.forgotten.max(middle);
-            self.deletes.retain(|_, index| *index > middle);
+            self.deletes.retain(|index| *index > middle);
         }
     }
 
     /// Restores a key to its state in `kept`.
     pub(super) fn roll_back(&mut self, kept: &Keys, key: &Bytes) {
-        self.replace(key, kept.entries.get(key).cloned());
-        match kept.deletes.get(key) {
-            Some(index) => self.deletes.insert(key.clone(), *index),
-            None => self.deletes.remove(key),
-        };
+        self.replace(key, kept.get(key).cloned());
+        self.deletes.set(key.clone(), kept.deletes.get(key).copied());
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Entry> {
-        self.entries.values()
+        self.entries.keys().map(|entry| &*entry.0)
     }
 
     pub(super) fn deletes(&self) -> impl Iterator<Item = (&Bytes, u64)> {
@@ -115,5 +124,35 @@ impl Keys {
 
     pub(super) fn len(&self) -> usize {
         self.entries.len()
+    }
+}
+
+/// Orders entries by key. Snapshots share the entry, so copying a node of the map copies only pointers.
+#[derive(Clone, Debug)]
+struct ByKey(Arc<Entry>);
+
+impl Borrow<[u8]> for ByKey {
+    fn borrow(&self) -> &[u8] {
+        &self.0.key
+    }
+}
+
+impl PartialEq for ByKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.key == other.0.key
+    }
+}
+
+impl Eq for ByKey {}
+
+impl PartialOrd for ByKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for ByKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.key.cmp(&other.0.key)
     }
 }

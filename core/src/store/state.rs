@@ -1,10 +1,11 @@
 //! The store's state machine. It takes operations, sessions and the time, and returns results and commits.
 
 mod size;
+mod snapshots;
 mod undo;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString as _};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -16,6 +17,7 @@ use super::{
     Behavior, Change, Commit, Condition, Entry, Failed, Failure, LOCK_DELAY_MAX, Operation,
     SESSION_BYTES_MAX, Session, SessionId,
 };
+use crate::btree::{Map, Set, Value};
 use crate::time::Time;
 
 /// Maximum combined size of a key and its value, in bytes.
@@ -26,21 +28,22 @@ const DELAYS_KEPT: usize = 1024;
 /// Keys, values, sessions and locks.
 ///
 /// It has no clock: callers pass the time. Every change is returned as a [`Commit`] to persist and publish;
-/// [`apply`](Store::apply) rebuilds the same store from the commits.
+/// [`apply`](Store::apply) rebuilds the same store from the commits. A clone takes constant time, so it can serve as
+/// a snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     index: u64,
     keys: Keys,
-    sessions: BTreeMap<SessionId, Session>,
+    sessions: Map<SessionId, Arc<Session>>,
     /// The sum of the sessions' stored sizes.
     session_bytes: u64,
     /// Index of the last commit that created or ended a session.
     sessions_index: u64,
     /// When sessions expire.
-    ends: BTreeMap<SessionId, Time>,
-    by_end: BTreeSet<(Time, SessionId)>,
+    ends: Map<SessionId, Time>,
+    by_end: Set<(Time, SessionId)>,
     /// The end of each key's lock-delay.
-    delays: BTreeMap<Bytes, Time>,
+    delays: Map<Bytes, Time>,
     /// The number of delays that triggers the next sweep.
     delays_kept: usize,
 }
@@ -49,7 +52,9 @@ pub struct Store {
 pub type Outcome = Result<Vec<Entry>, Vec<Failed>>;
 
 /// The previous entries of the keys that a transaction wrote.
-type Before = Vec<(Bytes, Option<Entry>)>;
+type Before = Vec<(Bytes, Option<Arc<Entry>>)>;
+
+impl Value for Time {}
 
 impl Store {
     /// Creates an empty store.
@@ -114,12 +119,12 @@ impl Store {
     /// The session with this ID.
     #[must_use]
     pub fn session(&self, id: SessionId) -> Option<&Session> {
-        self.sessions.get(&id)
+        self.sessions.get(&id).map(|session| &**session)
     }
 
     /// All sessions, in the order of their IDs.
     pub fn sessions(&self) -> impl Iterator<Item = &Session> {
-        self.sessions.values()
+        self.sessions.values().map(|session| &**session)
     }
 
     /// The index for a blocking query on sessions.
@@ -149,7 +154,7 @@ impl Store {
             return (Ok(results), self.commit_keys(before));
         }
         for (key, entry) in before.into_iter().rev() {
-            self.keys.replace(&key, entry);
+            self.keys.replace(&key, entry.map(Arc::unwrap_or_clone));
         }
         (Err(failed), None)
     }
@@ -249,7 +254,7 @@ impl Store {
                 if self.delays.get(key).is_some_and(|until| *until > now) {
                     return Err(Failure::LockDelay(text(key)));
                 }
-                if !self.sessions.contains_key(&session) {
+                if self.session(session).is_none() {
                     return Err(Failure::InvalidSession(session));
                 }
                 match holder {
@@ -306,7 +311,7 @@ impl Store {
     /// # Errors
     /// The ID is already in use, or the session's strings exceed [`SESSION_BYTES_MAX`] in total.
     pub fn create_session(&mut self, now: Time, session: Session) -> Result<Commit, Failure> {
-        if self.sessions.contains_key(&session.id) {
+        if self.session(session.id).is_some() {
             return Err(Failure::SessionExists(session.id));
         }
         let size = session.size();
@@ -330,7 +335,7 @@ impl Store {
         let session = self.sessions.get(&id)?;
         let end = end(now, session);
         self.set_end(id, end);
-        self.sessions.get(&id)
+        self.session(id)
     }
 
     /// Ends a session, and releases or deletes the keys that it holds. Returns `None` if there is no such session.
@@ -363,7 +368,7 @@ impl Store {
     /// When the next session expires, and so when to call [`expire`](Store::expire).
     #[must_use]
     pub fn next_expiry(&self) -> Option<Time> {
-        self.by_end.first().map(|(end, _)| *end)
+        self.by_end.keys().next().map(|(end, _)| *end)
     }
 
     #[doc(hidden)]
@@ -374,7 +379,7 @@ impl Store {
 
     /// Invalidates one expired session. Call it until it returns `None`.
     pub fn expire(&mut self, now: Time) -> Option<Commit> {
-        let (_, id) = *self.by_end.first().filter(|(end, _)| *end <= now)?;
+        let id = self.overdue(now).next()?;
         self.destroy_session(now, id)
     }
 
@@ -420,11 +425,11 @@ impl Store {
     #[must_use]
     pub fn to_commit(&self, now: Time) -> Commit {
         let (keys, forgotten, sessions) = (self.keys.index, self.keys.forgotten, self.sessions_index);
-        let running = self.delays.iter().filter(|(_, until)| **until > now);
+        let running = self.delays.iter().filter(|(_, until)| *until > now);
         let delays = running.map(|(key, until)| Change::Delay { key: key.clone(), time: until.since(now) });
         let deletes = self.keys.deletes().map(|(key, index)| Change::Delete { key: key.clone(), index });
         let changes = core::iter::once(Change::Indexes { keys, sessions, forgotten })
-            .chain(self.sessions.values().cloned().map(Change::Begin))
+            .chain(self.sessions().cloned().map(Change::Begin))
             .chain(self.keys.all().cloned().map(Change::Put))
             .chain(deletes)
             .chain(delays);
@@ -443,18 +448,15 @@ impl Store {
     }
 
     fn set_end(&mut self, id: SessionId, end: Option<Time>) {
-        let before = match end {
-            Some(end) => self.ends.insert(id, end),
-            None => self.ends.remove(&id),
-        };
+        let before = self.ends.set(id, end);
         before.map(|before| self.by_end.remove(&(before, id)));
-        end.map(|end| self.by_end.insert((end, id)));
+        end.map(|end| self.by_end.insert((end, id), ()));
     }
 
     fn delay(&mut self, now: Time, key: Bytes, time: Duration) {
         self.delays.insert(key, now + time);
         if self.delays.len() > self.delays_kept {
-            self.delays.retain(|_, until| *until > now);
+            self.delays.retain(|until| *until > now);
             self.delays_kept = DELAYS_KEPT.max(2 * self.delays.len());
         }
     }

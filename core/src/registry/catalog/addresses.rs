@@ -1,13 +1,12 @@
 //! Look-ups for DNS: nodes and instances by address, and nodes by case-insensitive name.
 
-use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::net::IpAddr;
-use core::ops::Bound;
 
 use super::index::{Sorted, set};
 use super::{Catalog, Instance, Node};
+use crate::btree::Set;
 use crate::hash;
 use crate::registry::check::Health;
 use crate::registry::record::{Entry, Record};
@@ -17,16 +16,16 @@ use crate::registry::service::{Service, Text};
 #[derive(Clone, Debug, Default)]
 pub(super) struct AddressIndex {
     /// Nodes whose names contain upper-case letters, by lower-case name.
-    spellings: BTreeSet<(Text, Text)>,
+    spellings: Set<(Text, Text)>,
     /// Nodes whose names have dots, by their [`reversed`] names.
-    dotted: BTreeSet<(Text, Text)>,
+    dotted: Set<(Text, Text)>,
     /// Nodes by address.
-    nodes: BTreeSet<(IpAddr, Text)>,
+    nodes: Set<(IpAddr, Text)>,
     /// Agents that answer the cluster's DNS.
-    name_servers: BTreeSet<Text>,
+    name_servers: Set<Text>,
     /// Instances that have an address of their own, by its [`address_hash`]. `None` is only used in look-ups, since it
     /// sorts before all instances.
-    instances: BTreeSet<(u64, Option<Sorted<Arc<Entry>>>)>,
+    instances: Set<(u64, Option<Sorted<Arc<Entry>>>)>,
 }
 
 /// The lower-case name with its labels reversed, so that names with the same suffix sort together.
@@ -60,7 +59,7 @@ impl AddressIndex {
             self.nodes.remove(&(addr, name.clone()));
         }
         if let Some(addr) = after {
-            self.nodes.insert((addr, name.clone()));
+            self.nodes.insert((addr, name.clone()), ());
         }
     }
 
@@ -111,7 +110,7 @@ impl Catalog {
     pub fn node_in_any_spelling(&self, lower: &str) -> Option<&Node> {
         let spelt = || {
             let start = (Text::from(lower), Text::from(""));
-            let from = self.addresses.spellings.range(start..);
+            let from = self.addresses.spellings.keys_from(start);
             let (_, name) = from.into_iter().next().filter(|(small, _)| **small == *lower)?;
             self.node(name)
         };
@@ -124,22 +123,22 @@ impl Catalog {
         let mut beginning = reversed(name);
         beginning.push('.');
         let start = (Text::from(beginning.as_str()), Text::from(""));
-        let from = self.addresses.dotted.range(start..);
+        let from = self.addresses.dotted.keys_from(start);
         from.into_iter().next().is_some_and(|(reversed, _)| reversed.starts_with(&*beginning))
     }
 
     /// The nodes at an address, by name.
     pub fn nodes_at(&self, addr: IpAddr) -> impl Iterator<Item = &Node> {
         let start = (addr, Text::from(""));
-        let from = self.addresses.nodes.range(start..);
+        let from = self.addresses.nodes.keys_from(start);
         from.take_while(move |(at, _)| *at == addr).filter_map(|(_, name)| self.node(name))
     }
 
     /// The agents that serve DNS and have not failed, in name order, starting after `name` and wrapping around.
     pub fn name_servers_from(&self, name: &str) -> impl Iterator<Item = &Node> {
         let start = Text::from(name);
-        let behind = self.addresses.name_servers.range((Bound::Excluded(start.clone()), Bound::Unbounded));
-        let before = self.addresses.name_servers.range(..=start);
+        let behind = self.addresses.name_servers.iter_after(|it| *it <= start).map(|(it, ())| it);
+        let before = self.addresses.name_servers.keys().take_while(move |it| **it <= start);
         let nodes = behind.chain(before).filter_map(|name| self.node(name));
         nodes.filter(|node| node.membership() == Some(Health::Passing))
     }
@@ -147,7 +146,8 @@ impl Catalog {
     /// The instances that have this address as their own, by node and ID.
     pub fn instances_at(&self, addr: IpAddr) -> impl Iterator<Item = Instance<'_>> {
         let number = address_hash(addr);
-        let here = self.addresses.instances.range((number, None)..).take_while(move |(at, _)| *at == number);
+        let here =
+            self.addresses.instances.keys_from((number, None)).take_while(move |(at, _)| *at == number);
         let instances = here.filter_map(|(_, entry)| Instance::of(self, &entry.as_ref()?.0));
         instances.filter(move |it| address_of(it.service) == Some(addr))
     }

@@ -1,11 +1,11 @@
 //! Ordered sets of records that take a pointer for each, and look-ups in them without a copy of any text.
 
-use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use core::borrow::Borrow;
 use core::cmp::Ordering;
 
 use super::CatalogEntry;
+use crate::btree::Set;
 use crate::registry::record::{Body, Entry, Key, Kind};
 
 /// The sort key of a record: the names of its node, its instance and its check. The node's name is empty in an
@@ -55,26 +55,19 @@ pub(super) fn within(entry: &Arc<Entry>) -> SortKey<'_> {
 pub(super) struct Sorted<T: ?Sized>(pub(super) T);
 
 /// Inserts an element or replaces its equal, or removes it if it is not `there`.
-pub(super) fn set<T: Ord>(index: &mut BTreeSet<T>, it: T, there: bool) {
-    if there {
-        index.replace(it);
-    } else {
-        index.remove(&it);
-    }
+pub(super) fn set<T: Ord + Clone>(index: &mut Set<T>, it: T, there: bool) {
+    index.set(it, there.then_some(()));
 }
 
 /// Up to this size, a linear scan of pointers is faster than a tree search that compares texts.
 const FEW: usize = 32;
 
 /// Finds a record among those of its node.
-pub(super) fn find<'a>(
-    known: &'a BTreeSet<Sorted<CatalogEntry>>,
-    entry: &Arc<Entry>,
-) -> Option<&'a CatalogEntry> {
+pub(super) fn find<'a>(known: &'a Set<Sorted<CatalogEntry>>, entry: &Arc<Entry>) -> Option<&'a CatalogEntry> {
     let found = if known.len() > FEW {
-        known.get::<Sorted<dyn HasSortKey>>(&Sorted(within(entry)))
+        known.get_key_value::<Sorted<dyn HasSortKey>>(&Sorted(within(entry))).map(|(it, ())| it)
     } else {
-        known.iter().find(|it| Arc::ptr_eq(it.0.record.entry(), entry))
+        known.keys().find(|it| Arc::ptr_eq(it.0.record.entry(), entry))
     };
     found.map(|it| &it.0)
 }
@@ -101,6 +94,11 @@ impl<T: HasSortKey + ?Sized> PartialOrd for Sorted<T> {
 
 impl<T: HasSortKey + ?Sized> Ord for Sorted<T> {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.0.sort_key().cmp(&other.0.sort_key())
+        // Two of the three texts are often empty, which needs no call to `memcmp`.
+        let compare = |(own, other): (&str, &str)| {
+            if own.is_empty() || other.is_empty() { own.len().cmp(&other.len()) } else { own.cmp(other) }
+        };
+        let mut parts = self.0.sort_key().into_iter().zip(other.0.sort_key()).map(compare);
+        parts.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     }
 }

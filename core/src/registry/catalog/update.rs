@@ -1,13 +1,14 @@
 //! Bringing a catalog up to date with the members and records of its node.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeSet, btree_map};
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smallvec::SmallVec;
 
 use super::index::{HasSortKey, Sorted, set, within};
-use super::{Catalog, CatalogEntry, Claim, Node, lower};
+use super::{Catalog, CatalogEntry, Claim, Node, ServiceIndex, lower};
+use crate::btree::{Map, Set};
 use crate::lamport::LamportTime;
 use crate::registry::orphans::NOBODY;
 use crate::registry::record::{Body, Kind, Record};
@@ -74,17 +75,17 @@ impl Update {
             catalog.index = self.at;
         }
         for name in &self.changes.nodes {
-            if let Some(node) = catalog.nodes.get_mut(name) {
+            if let Some(node) = catalog.nodes.get_mut(name).map(Arc::make_mut) {
                 node.touched = self.at;
             }
         }
         for name in &self.changes.services {
-            let btree_map::Entry::Occupied(mut named) = catalog.services.entry(name.clone()) else {
+            let Some(named) = catalog.services.get_mut(name) else {
                 continue;
             };
-            named.get_mut().modified = self.at;
-            if named.get().instances.is_empty() {
-                named.remove();
+            named.modified = self.at;
+            if named.instances.is_empty() {
+                catalog.services.remove(name);
                 catalog.removed = self.at;
             }
         }
@@ -103,8 +104,7 @@ impl Update {
     /// Applies an added, removed or changed member.
     fn member(&mut self, catalog: &mut Catalog, name: &Text, member: Option<Member>) {
         let was_visible = catalog.is_visible_owner(name);
-        let node =
-            catalog.nodes.entry(name.clone()).or_insert_with(|| Box::new(Node::new(name.clone(), self.at)));
+        let node = node_or_new(&mut catalog.nodes, name, self.at);
         let standing = |member: &Option<Member>| {
             member.as_ref().map(|m| (m.status(), m.addr(), m.identity().lacks_registry()))
         };
@@ -122,7 +122,8 @@ impl Update {
             self.node_changed(catalog, name);
         }
         if was_visible != catalog.is_visible_owner(name) {
-            let others: Vec<Text> = catalog.external_nodes.get(name).into_iter().flatten().cloned().collect();
+            let others: Vec<Text> =
+                catalog.external_nodes.get(name).into_iter().flat_map(Set::keys).cloned().collect();
             for other in others {
                 self.update_visibility(catalog, &other);
             }
@@ -136,16 +137,16 @@ impl Update {
         debug_assert!(key.is_some(), "what differs is there on one side at least");
         let Some(key) = key.filter(|key| !key.is_property()) else { return };
         let at = self.at;
-        let node = catalog
-            .nodes
-            .entry(key.node.clone())
-            .or_insert_with(|| Box::new(Node::new(key.node.clone(), at)));
+        let node = node_or_new(&mut catalog.nodes, &key.node, at);
         let slot = match node.claims.iter().position(|claim| claim.owner == key.owner) {
             Some(slot) => slot,
             None => {
                 node.claims.push(Claim::new(key.owner.clone()));
                 if key.owner != key.node {
-                    catalog.external_nodes.entry(key.owner.clone()).or_default().insert(key.node.clone());
+                    catalog
+                        .external_nodes
+                        .get_or_insert_with(&key.owner, Set::new)
+                        .insert(key.node.clone(), ());
                 }
                 node.claims.len() - 1
             }
@@ -164,10 +165,11 @@ impl Update {
             Kind::Service => &mut claim.services,
             Kind::Check => &mut claim.checks,
         };
-        let before = old.and_then(|old| records.take::<Sorted<dyn HasSortKey>>(&Sorted(within(old.entry()))));
+        let before =
+            old.and_then(|old| records.remove::<Sorted<dyn HasSortKey>>(&Sorted(within(old.entry()))));
         if let Some(record) = new.cloned() {
-            let created = before.map_or(at, |shown| shown.0.created);
-            records.insert(Sorted(CatalogEntry { record, created, modified: at }));
+            let created = before.map_or(at, |(shown, ())| shown.0.created);
+            records.insert(Sorted(CatalogEntry { record, created, modified: at }), ());
         }
         if shown {
             self.reindex(catalog, old, new);
@@ -196,7 +198,7 @@ impl Update {
             Body::Node(_) => {}
             Body::Service(service) => {
                 let name = lower(&service.name);
-                let named = catalog.services.entry(name.clone()).or_default();
+                let named = catalog.services.get_or_insert_with(&name, ServiceIndex::default);
                 set(&mut named.instances, Sorted(record.entry().clone()), found);
                 catalog.addresses.set_instance(record, found);
                 self.changes.any_service = true;
@@ -259,7 +261,7 @@ impl Update {
 
     /// Shows a node as one of its claims has it, or without any.
     fn show(&mut self, catalog: &mut Catalog, name: &Text, slot: Option<usize>) {
-        let Some(node) = catalog.nodes.get_mut(name) else { return };
+        let Some(node) = catalog.nodes.get_mut(name).map(Arc::make_mut) else { return };
         match slot {
             Some(slot) => node.claims.swap(0, slot),
             // The member's own records have not come yet, and those of others do not count.
@@ -278,7 +280,9 @@ impl Update {
 
     fn hide(&mut self, catalog: &mut Catalog, name: &Text) {
         let listed = listed(catalog, name);
-        let Some(node) = catalog.nodes.get_mut(name).filter(|node| node.shown) else { return };
+        let Some(node) = catalog.nodes.get_mut(name).map(Arc::make_mut).filter(|node| node.shown) else {
+            return;
+        };
         node.shown = false;
         catalog.addresses.spell(name, false);
         catalog.addresses.move_node(name, node.indexed_addr.take(), None);
@@ -293,7 +297,7 @@ impl Update {
 
     /// A node itself has changed.
     fn node_changed(&mut self, catalog: &mut Catalog, name: &Text) {
-        if let Some(node) = catalog.nodes.get_mut(name) {
+        if let Some(node) = catalog.nodes.get_mut(name).map(Arc::make_mut) {
             node.modified = self.at;
             let addr = node.address();
             catalog.addresses.move_node(name, core::mem::replace(&mut node.indexed_addr, addr), addr);
@@ -307,7 +311,7 @@ impl Update {
     }
 
     fn drop_if_empty(&mut self, catalog: &mut Catalog, name: &Text) {
-        let Some(node) = catalog.nodes.get_mut(name) else { return };
+        let Some(node) = catalog.nodes.get_mut(name).map(Arc::make_mut) else { return };
         for claim in node.claims.iter().filter(|claim| claim.is_empty() && claim.owner != *name) {
             if let Some(others) = catalog.external_nodes.get_mut(&claim.owner) {
                 others.remove(name);
@@ -354,6 +358,10 @@ impl Node {
     const fn shows(&self, slot: usize) -> bool {
         self.shown && slot == 0
     }
+}
+
+fn node_or_new<'a>(nodes: &'a mut Map<Text, Arc<Node>>, name: &Text, at: u64) -> &'a mut Node {
+    Arc::make_mut(nodes.get_or_insert_with(name, || Arc::new(Node::new(name.clone(), at))))
 }
 
 /// Whether two versions of a record have the same keys in all indexes.

@@ -1,5 +1,7 @@
 //! Estimates how many bytes a store takes on disk, so that the agent can limit its growth.
 
+use alloc::sync::Arc;
+
 use crate::store::{Session, SessionId, Store};
 
 /// Bytes of a record's framing and fixed fields.
@@ -12,6 +14,18 @@ impl Store {
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.keys.bytes + self.session_bytes
+    }
+
+    /// The length of all keys and values. Runs in constant time.
+    #[must_use]
+    pub fn data_bytes(&self) -> u64 {
+        self.keys.bytes - (self.len() * ENTRY_OVERHEAD) as u64
+    }
+
+    /// Runs in constant time.
+    #[must_use]
+    pub const fn session_count(&self) -> usize {
+        self.sessions.len()
     }
 
     /// What an entry adds to [`size`](Self::size).
@@ -27,13 +41,14 @@ impl Store {
     }
 
     /// Sets or removes a session, and returns the previous one.
-    pub(super) fn replace_session(&mut self, id: SessionId, session: Option<Session>) -> Option<Session> {
+    pub(super) fn replace_session(
+        &mut self,
+        id: SessionId,
+        session: Option<Session>,
+    ) -> Option<Arc<Session>> {
         self.session_bytes += session.as_ref().map_or(0, Store::session_size);
-        let before = match session {
-            Some(session) => self.sessions.insert(id, session),
-            None => self.sessions.remove(&id),
-        };
-        self.session_bytes -= before.as_ref().map_or(0, Store::session_size);
+        let before = self.sessions.set(id, session.map(Arc::new));
+        self.session_bytes -= before.as_deref().map_or(0, Store::session_size);
         before
     }
 }

@@ -11,14 +11,11 @@ impl Store {
                     self.keys.roll_back(&kept.keys, key);
                 }
                 Change::Begin(Session { id, .. }) | Change::End(id) => {
-                    self.replace_session(*id, kept.sessions.get(id).cloned());
+                    self.replace_session(*id, kept.session(*id).cloned());
                     self.set_end(*id, kept.ends.get(id).copied());
                 }
                 Change::Delay { key, .. } => {
-                    match kept.delays.get(key) {
-                        Some(until) => self.delays.insert(key.clone(), *until),
-                        None => self.delays.remove(key),
-                    };
+                    self.delays.set(key.clone(), kept.delays.get(key).copied());
                 }
                 Change::Indexes { .. } => {}
             }

@@ -433,3 +433,18 @@ fn incremental_updates_equal_a_rebuild(steps: Vec<(u8, u8, u8, u8)>) -> bool {
     rebuilt.update(&world.view, &world.records);
     picture(&world.catalog) == picture(&rebuilt)
 }
+
+#[test]
+fn a_clone_is_unaffected_by_later_updates() {
+    let mut world = World::new();
+    world.member("a", Status::Alive);
+    (0..100).for_each(|id| world.service("a", "a", &id.to_string(), "web"));
+    world.update();
+    let (snapshot, before) = (world.catalog.clone(), picture(&world.catalog));
+    world.service("a", "a", "7", "db");
+    world.check("a", "a", "c", "8", Health::Critical);
+    world.member("a", Status::Failed);
+    world.update();
+    assert_eq!((snapshot.instance_count("Web"), world.catalog.instance_count("web")), (100, 99));
+    assert_eq!(picture(&snapshot), before);
+}
