@@ -372,17 +372,12 @@ impl<R: Runtime> Driver<R> {
 
     /// Runs before events are delivered, so that a subscriber finds each change in the view.
     fn publish(&self) {
-        let view = self.node.view();
-        let view_changed = !self.shared.view.load().same(&view);
-        if view_changed {
-            self.shared.view.store(Arc::new(view));
-        }
-        let registry = self.node.registry();
-        let registered = !self.shared.registry.load().same(&registry);
-        if registered {
-            self.shared.registry.store(Arc::new(registry));
-        }
+        let (view, registry, old) = (self.node.view(), self.node.registry(), self.shared.views.load());
+        let (view_changed, registered) = (!old.0.same(&view), !old.1.same(&registry));
         if view_changed || registered {
+            let view = if view_changed { Arc::new(view) } else { Arc::clone(&old.0) };
+            let registry = if registered { Arc::new(registry) } else { Arc::clone(&old.1) };
+            self.shared.views.store(Arc::new((view, registry)));
             self.changes.send_replace(());
         }
     }

@@ -318,13 +318,20 @@ impl Handle {
     /// The members as they are now. Never waits, takes no lock; the copy never changes.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
-        self.shared.view.load_full()
+        Arc::clone(&self.shared.views.load().0)
     }
 
     /// What the registry knows now. Never waits, takes no lock; the copy never changes.
     #[must_use]
     pub fn registry(&self) -> Arc<RegistryView> {
-        self.shared.registry.load_full()
+        Arc::clone(&self.shared.views.load().1)
+    }
+
+    /// The [`view`](Self::view) and the [`registry`](Self::registry) of one moment.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn views(&self) -> Arc<(Arc<View>, Arc<RegistryView>)> {
+        self.shared.views.load_full()
     }
 
     /// Signals each later change of [`view`](Self::view) or [`registry`](Self::registry), until the node ends.

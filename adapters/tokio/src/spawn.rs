@@ -144,8 +144,7 @@ fn create<R: Runtime>(
     let (ended, ender) = EndWatcher::new();
     let (events, subscription) = broadcast::channel(options.events_max.clamp(1, 1 << 20));
     let shared = Arc::new(Shared {
-        view: ArcSwap::from_pointee(node.view()),
-        registry: ArcSwap::from_pointee(node.registry()),
+        views: ArcSwap::from_pointee((Arc::new(node.view()), Arc::new(node.registry()))),
         counters: counters.clone(),
         config: config.clone(),
         local_addr: sockets.local,

@@ -48,8 +48,8 @@ pub(crate) struct CommandWaiter {
 /// What the node's task publishes.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    pub(crate) view: ArcSwap<View>,
-    pub(crate) registry: ArcSwap<RegistryView>,
+    /// Replaced together, so that a reader on another thread can get a matching pair.
+    pub(crate) views: ArcSwap<(Arc<View>, Arc<RegistryView>)>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) config: Arc<Config>,
     pub(crate) local_addr: SocketAddr,
@@ -128,8 +128,7 @@ mod tests {
         let local_addr = config.advertise;
         let runtime = Tokio::current().unwrap();
         let shared = Arc::new(Shared {
-            view: ArcSwap::default(),
-            registry: ArcSwap::default(),
+            views: ArcSwap::default(),
             counters: Arc::default(),
             config: Arc::new(config),
             local_addr,

@@ -77,6 +77,6 @@ impl Handle {
     /// A property of any member, as far as it has been replicated to this one. Never waits.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<String> {
-        self.shared.registry.load().property(member, key).map(str::to_owned)
+        self.shared.views.load().1.property(member, key).map(str::to_owned)
     }
 }
