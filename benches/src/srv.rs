@@ -56,7 +56,8 @@ pub fn count(server: SocketAddr, name: &str, span: Duration) -> io::Result<Count
 }
 
 /// A question for SRV records, from a client that takes 4,096 bytes.
-fn query(name: &str) -> Vec<u8> {
+#[must_use]
+pub fn query(name: &str) -> Vec<u8> {
     let mut query = vec![0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 1];
     for label in name.split('.').filter(|label| !label.is_empty()) {
         query.push(label.len().min(63) as u8);

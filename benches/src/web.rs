@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -70,6 +71,19 @@ impl Connection {
     /// # Errors
     /// The connection broke, or what came is no answer.
     pub async fn answer(&mut self) -> io::Result<Answered> {
+        self.receive(usize::MAX, Duration::ZERO).await
+    }
+
+    /// Reads a large response without keeping it, and pauses for this long after each MiB.
+    ///
+    /// # Errors
+    /// The connection broke before the response was complete.
+    pub async fn download(&mut self, path: &str, pause: Duration) -> io::Result<Answered> {
+        self.send("GET", path, "").await?;
+        self.receive(1 << 20, pause).await
+    }
+
+    async fn receive(&mut self, kept_max: usize, pause: Duration) -> io::Result<Answered> {
         self.buffer.clear();
         let (end, status, length, index) = loop {
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
@@ -82,16 +96,42 @@ impl Connection {
             }
         };
         // JSON has no raw line breaks of this kind, so only the last chunk matches.
-        let is_complete = |buffer: &[u8]| match length {
-            Some(length) => buffer.len() >= end + length,
+        let is_complete = |buffer: &[u8], dropped| match length {
+            Some(length) => dropped + buffer.len() >= end + length,
             None => buffer.ends_with(b"\r\n0\r\n\r\n"),
         };
-        while !is_complete(&self.buffer) {
+        let mut dropped = 0;
+        while !is_complete(&self.buffer, dropped) {
+            if self.buffer.len() >= kept_max {
+                dropped += self.buffer.drain(..self.buffer.len() - 8).len();
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
+                }
+            }
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        Ok(Answered { status, index, bytes: self.buffer.len() })
+        Ok(Answered { status, index, bytes: dropped + self.buffer.len() })
+    }
+
+    /// Writes the keys `service/N/config`, with values of this many bytes.
+    ///
+    /// # Errors
+    /// A transaction has failed.
+    pub async fn fill(&mut self, keys: usize, value_bytes: usize) -> io::Result<()> {
+        // Consul's limit on the operations of a transaction.
+        const AT_ONCE: usize = 64;
+        let value = "eHh4".repeat(value_bytes / 3) + ["", "eA==", "eHg="][value_bytes % 3];
+        let set = |n| format!(r#"{{"KV":{{"Verb":"set","Key":"service/{n}/config","Value":"{value}"}}}}"#);
+        for first in (0..keys).step_by(AT_ONCE) {
+            let body =
+                format!("[{}]", (first..keys.min(first + AT_ONCE)).map(set).collect::<Vec<_>>().join(","));
+            if self.call("PUT", "/v1/txn", &body).await?.status != 200 {
+                return Err(io::Error::other(String::from_utf8_lossy(self.last())));
+            }
+        }
+        Ok(())
     }
 
     /// The head and body that came last.

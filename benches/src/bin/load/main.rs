@@ -8,7 +8,10 @@
 //! *Repeated* requests are identical, so the agent can cache its response. *Uncached* ones each have a unique parameter.
 //! *While others register*, every hundredth request registers another service. The blocking queries all wait for one
 //! service or key, which then changes once; the row shows the time until the last response.
+//!
+//! `load [SECONDS] --mixed` instead measures the latency of small requests while another client repeats a large one.
 
+mod mixed;
 mod report;
 mod server;
 mod store;
@@ -39,11 +42,15 @@ fn main() -> ExitCode {
     let mut words: Vec<String> = std::env::args().skip(1).collect();
     let flag = words.windows(2).position(|pair| pair[0] == "--consul");
     let consul = flag.and_then(|at| words.drain(at..at + 2).next_back()).map(PathBuf::from);
-    fleet::measure_with(words, Duration::from_secs(600), &[2], |options| compare(options, consul))
+    let is_mixed = words.extract_if(.., |word| word == "--mixed").count() > 0;
+    fleet::measure_with(words, Duration::from_secs(600), &[2], |options| compare(options, consul, is_mixed))
 }
 
-async fn compare(options: Options, consul: Option<PathBuf>) -> Result<(), Failure> {
-    let span = Duration::from_secs(options.numbers[0].clamp(1, 4) as u64);
+async fn compare(options: Options, consul: Option<PathBuf>, is_mixed: bool) -> Result<(), Failure> {
+    let span = Duration::from_secs(options.numbers[0].clamp(1, if is_mixed { 30 } else { 4 }) as u64);
+    let run = async |program: &Program, span| {
+        if is_mixed { mixed::run(program, span).await } else { run(program, span).await }
+    };
     let mut results = vec![("Tidings", run(&Program::Tidings(options), span).await?)];
     if let Some(path) = consul {
         results.push(("Consul", run(&Program::Consul(path), span).await?));

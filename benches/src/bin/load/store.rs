@@ -9,11 +9,7 @@ use crate::{Bench, CLIENTS, MakeRequest, broken};
 
 /// Keys of which the agent's memory is shown.
 const KEYS: usize = 100_000;
-/// Operations of a transaction, at most.
-const AT_ONCE: usize = 64;
 const SESSIONS: usize = 10_000;
-/// A value of 100 bytes, as transactions have it.
-const VALUE: &str = "eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eA==";
 
 pub(crate) async fn run(bench: &Bench) -> Result<Vec<Row>, Failure> {
     let write: MakeRequest = |client, n| ("PUT", format!("/v1/kv/own/{client}"), n.to_string());
@@ -22,7 +18,7 @@ pub(crate) async fn run(bench: &Bench) -> Result<Vec<Row>, Failure> {
         vec![bench.rate("KV writes, synced to disk", write).await?, bench.rate("KV reads", read).await?];
     let change = Change { before: ("/v1/kv/one", "1"), read: "/v1/kv/one", change: ("/v1/kv/one", "2") };
     rows.push(waiters::wake(bench, 100, "last of 100 blocking KV reads woken", &change).await?);
-    fill(bench).await?;
+    bench.connect(0).await?.fill(KEYS, 100).await.map_err(broken)?;
     rows.push(bench.memory("memory with 100,000 keys")?);
     let sessions = sessions(bench).await?;
     let renew = move |client: usize, n: usize| {
@@ -31,21 +27,6 @@ pub(crate) async fn run(bench: &Bench) -> Result<Vec<Row>, Failure> {
     };
     rows.push(bench.rate("renewals among 10,000 sessions", renew).await?);
     Ok(rows)
-}
-
-/// Writes many keys.
-async fn fill(bench: &Bench) -> Result<(), Failure> {
-    let mut connection = bench.connect(0).await?;
-    for first in (0..KEYS).step_by(AT_ONCE) {
-        let keys = first..KEYS.min(first + AT_ONCE);
-        let set = |n| format!(r#"{{"KV":{{"Verb":"set","Key":"service/{n}/config","Value":"{VALUE}"}}}}"#);
-        let body = format!("[{}]", keys.map(set).collect::<Vec<_>>().join(","));
-        let answer = connection.call("PUT", "/v1/txn", &body).await.map_err(broken)?;
-        if answer.status != 200 {
-            return Err(format!("a transaction failed with status {}", answer.status));
-        }
-    }
-    Ok(())
 }
 
 /// Makes many sessions, several at a time, as each waits for the disk; returns their IDs.

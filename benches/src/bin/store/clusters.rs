@@ -35,7 +35,7 @@ enum Product {
 }
 
 pub(crate) struct Server {
-    addr: SocketAddr,
+    pub(crate) addr: SocketAddr,
     command: Command,
     pub(crate) process: Process,
 }

@@ -7,10 +7,12 @@
 //! 2) each, and the table shows the median of three rounds. Each kind of failover happens FAILOVERS times (default 5).
 //!
 //! `store --soak MINUTES` instead checks that load, snapshots and the largest restore cause no election.
+//! `store --large keys` and `store --large values` check that no large request disturbs the cluster or its other clients.
 
 mod client;
 mod clusters;
 mod failover;
+mod large;
 mod soak;
 
 use std::path::{Path, PathBuf};
@@ -42,8 +44,12 @@ fn main() -> ExitCode {
     };
     let (consul, etcd, soak) =
         (value("--consul").map(PathBuf::from), value("--etcd").map(PathBuf::from), value("--soak"));
+    let large = value("--large");
     fleet::measure_with(words, Duration::from_secs(6 * 3600), &[2, 5], async |options| {
         let dir = Directory::new("store")?;
+        if let Some(data) = large {
+            return large::run(&options, dir.path(), &data).await;
+        }
         let Some(minutes) = soak else { return compare(&options, dir.path(), consul, etcd).await };
         let minutes: u8 = minutes.parse().map_err(|_| "--soak needs a number of minutes, up to 255")?;
         soak::run(&options, dir.path(), Duration::from_secs(60) * minutes.into()).await

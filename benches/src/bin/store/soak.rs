@@ -1,5 +1,6 @@
 //! Checks that load alone never causes an election.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,26 +51,15 @@ pub(crate) async fn run(options: &Options, dir: &Path, span: Duration) -> Result
     report(format!("{writes} writes per second for {span:?} on busy cores")).await?;
 
     let mut connection = Connection::open(addr, 0).await.map_err(|error| error.to_string())?;
-    let mut state = 1_u64;
-    for key in 0..VALUES {
-        // A backup is compressed, and these characters hardly can be.
-        let character = |_| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            char::from((state >> 57) as u8)
-        };
-        let value: String = (0..VALUE_BYTES).map(character).collect();
-        call(&mut connection, "PUT", &format!("/v1/kv/large/{key}"), &value).await?;
-    }
+    write_large_values(&mut connection).await?;
     report(format!("Writing {} MiB, with snapshots", (VALUES * VALUE_BYTES) >> 20)).await?;
     let command = |verb: &str| {
-        let (start, mut command) = (Instant::now(), Command::new(options.program(0)));
-        let status = command.arg(verb).arg(format!("-http-addr={addr}")).arg(dir.join("backup")).status();
-        let is_done = status.is_ok_and(|status| status.success());
-        is_done.then(|| format!("The {verb}, in {:.1?}", start.elapsed())).ok_or(format!("the {verb} failed"))
+        let start = Instant::now();
+        run_command(options, dir, addr, verb).map(|()| format!("The {verb}, in {:.1?}", start.elapsed()))
     };
     report(command("backup")?).await?;
     let mut connection = Connection::open(addr, 0).await.map_err(|error| error.to_string())?;
-    call(&mut connection, "DELETE", "/v1/kv/large/?recurse", "").await?;
+    call(&mut connection, "DELETE", "/v1/kv/service/?recurse", "").await?;
     report(command("restore")?).await?;
     rate(follower, 16, true, Duration::from_secs(20)).await?;
     report("Writing for 20 s after the restore".to_owned()).await
@@ -81,4 +71,33 @@ async fn term(cluster: &Cluster) -> Result<u64, Failure> {
         cluster.servers[leader].get("/v1/agent/metrics?format=prometheus").await.unwrap_or_default();
     let term = metrics.lines().find_map(|line| line.strip_prefix("tidings_store_leader_term ")?.parse().ok());
     term.ok_or_else(|| "the leader does not report its term".to_owned())
+}
+
+pub(crate) async fn write_large_values(connection: &mut Connection) -> Result<(), Failure> {
+    let mut state = 1_u64;
+    for key in 0..VALUES {
+        // A backup is compressed, and these characters hardly can be.
+        let character = |_| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            char::from((state >> 57) as u8)
+        };
+        let value: String = (0..VALUE_BYTES).map(character).collect();
+        call(connection, "PUT", &format!("/v1/kv/service/{key}"), &value).await?;
+    }
+    Ok(())
+}
+
+/// Runs `tidings backup` or `tidings restore`.
+pub(crate) fn run_command(
+    options: &Options,
+    dir: &Path,
+    addr: SocketAddr,
+    verb: &str,
+) -> Result<(), Failure> {
+    let status = Command::new(options.program(0))
+        .arg(verb)
+        .arg(format!("-http-addr={addr}"))
+        .arg(dir.join("backup"))
+        .status();
+    if status.is_ok_and(|status| status.success()) { Ok(()) } else { Err(format!("the {verb} failed")) }
 }
