@@ -13,7 +13,7 @@ use tidings_core::store::{self, Store};
 
 use crate::host::{File, Host, offload};
 use crate::journal::{self, Damage, Journal};
-use crate::machine::Contents;
+use crate::machine::contents::Contents;
 use crate::snapshot::{self, Identity, Progress, Snapshot};
 use crate::types::{LogId, Membership, SnapshotMeta, StoredMembership, Vote, log_id};
 

@@ -137,7 +137,7 @@ pub trait Host: Send + Sync + 'static {
 
     /// Reports that the whole store was loaded or replaced. It is called from [`offload`](Self::offload).
     fn on_loaded(&self, store: &Store);
-    /// Reports changes that are about to become visible. Unless `is_recent`, they may have been committed long ago.
+    /// Reports changes that have just become visible. Unless `is_recent`, they may have been committed long ago.
     fn on_changes(&self, changes: &[Change], is_recent: bool);
 
     /// Runs work that grows with the store on another thread, so that heartbeats continue.

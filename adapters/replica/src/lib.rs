@@ -7,7 +7,7 @@
 //! ordinary commit.
 //!
 //! The network, the disk and gossip are supplied by a `Host`. Time comes from tokio, so a simulation runs this same code
-//! on a paused runtime. All tasks must run on one thread.
+//! on a paused runtime. All tasks must run on one thread, but clients' reads and writes may come from any.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -15,7 +15,7 @@
 //! | `replica` | the handle, and the life cycle from spare to member and back |
 //! | `spare` | the conditions for bootstrapping a store |
 //! | `member` | a replica that holds data |
-//! | `leader` | serving requests |
+//! | `leader` | serving requests, and what they cost |
 //! | `membership`, `links` | growth, replacement and `leave`, and the measurements behind them |
 //! | `compaction`, `space` | keeping the files within the disk |
 //! | `doubt`, `repair` | voting after the last record of the log was damaged |
@@ -60,7 +60,8 @@ pub use self::{
     files::{Unusable, check_files},
     fuzz::{fuzz_files, fuzz_message},
     host::{BoxFuture, File, Host, Lane, Level, Settings},
-    machine::Contents,
+    leader::work::{holds_many_locks, written_bytes},
+    machine::contents::Contents,
     membership::departure::{Departed, LeaveError},
     recover::{RecoverError, Recovered, Survivor},
     replica::{Error, Replica},

@@ -33,8 +33,8 @@ pub(crate) struct LogStore {
 
 enum Job {
     Write(Item),
-    /// Replaces the file.
-    Rewrite(Journal),
+    /// Replaces the file with the first journal. The second has the purged entries, for another thread to free.
+    Rewrite(Box<[Journal; 2]>),
     /// Called when all earlier jobs are durable.
     Done(Done),
 }
@@ -77,7 +77,7 @@ impl LogStore {
         let (journal, election_end) = (Arc::new(Mutex::new(journal)), Arc::new(Mutex::new(Instant::now())));
         let store = LogStore { journal, jobs: sender, file_len, syncs, election_end };
         if reused_len.is_none() {
-            store.queue(Job::Rewrite(lock(&store.journal).clone()));
+            store.queue(Job::Rewrite(Box::new([lock(&store.journal).clone(), Journal::default()])));
         }
         (store, writer)
     }
@@ -168,7 +168,7 @@ impl Writer {
             }
             let result = match next.take() {
                 None => return io::Error::other("the log is closed"),
-                Some(Job::Rewrite(journal)) => self.rewrite(journal).await,
+                Some(Job::Rewrite(journals)) => self.rewrite(journals).await,
                 Some(first) => self.write_batch(first).await.map(|rest| next = rest),
             };
             if let Err(error) = result {
@@ -177,9 +177,9 @@ impl Writer {
         }
     }
 
-    async fn rewrite(&self, journal: Journal) -> io::Result<()> {
+    async fn rewrite(&self, journals: Box<[Journal; 2]>) -> io::Result<()> {
         let replica = self.replica;
-        let bytes = offload(&*self.host, move || journal.encode(replica)).await?;
+        let bytes = offload(&*self.host, move || journals[0].encode(replica)).await?;
         let len = bytes.len() as u64;
         self.host.replace(File::Log, vec![bytes.into()]).await?;
         self.file_len.store(len, Ordering::Relaxed);
@@ -291,8 +291,9 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
         let mut journal = lock(&self.journal);
+        let before = journal.clone();
         journal.apply(Item::Purge(last));
-        self.queue(Job::Rewrite(journal.clone()));
+        self.queue(Job::Rewrite(Box::new([journal.clone(), before])));
         Ok(())
     }
 }

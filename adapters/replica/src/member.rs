@@ -211,12 +211,15 @@ impl Member {
 
     /// Records the latest time at which the applied copy is known to have been up to date.
     pub(crate) fn update_current_at(&self) {
-        let (applied, mut state) = (self.raft.metrics().borrow_watched().last_applied, lock(&self.state));
+        // Clients' threads call this too, so it never holds the metrics and the state at once.
+        let applied = self.raft.metrics().borrow_watched().last_applied;
+        let acknowledged = Instant::now().checked_sub(self.quorum_silence());
+        let mut state = lock(&self.state);
         if let Some((_, at)) = state.catching_up.take_if(|(committed, _)| Some(*committed) <= applied) {
             state.current_at = state.current_at.max(Some(at));
         }
         if state.leader.is_some() {
-            state.current_at = state.current_at.max(Instant::now().checked_sub(self.quorum_silence()));
+            state.current_at = state.current_at.max(acknowledged);
         }
         if let Some(at) = state.current_at {
             let time = self.shared.settings.current_within();

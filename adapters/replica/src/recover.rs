@@ -6,7 +6,7 @@ use tidings_core::store::{self, Change, Commit, SessionId};
 
 use crate::files::{Unusable, check_formats, continue_from};
 use crate::journal::{self, Damage, Lost};
-use crate::machine::{Contents, Effect, Unchecked};
+use crate::machine::contents::{Contents, Effect, Unchecked};
 use crate::snapshot::{self, PREDECESSORS_MAX};
 use crate::types::{next_position, term_of};
 

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use thiserror::Error;
 use tidings_core::Time;
 use tidings_core::store::{Commit, Session, SessionId, Store};
-use tokio::sync::{Notify, OwnedRwLockReadGuard, oneshot};
+use tokio::sync::{MutexGuard, Notify, oneshot};
 use tokio::time::sleep;
 
 use crate::files::{self, Found};
 use crate::host::{BoxFuture, File, Host, Level, Settings, bug, lock, offload};
 use crate::leader::Leader;
-use crate::machine::Contents;
+use crate::machine::contents::Contents;
 use crate::member::{self, Ended, Member};
 use crate::membership::departure::{self, Departed, LeaveError};
 use crate::message::{Request, Response};
@@ -197,19 +197,24 @@ impl Replica {
         &self,
         request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
     ) -> Result<T, Error> {
+        let leader = self.leader()?;
+        let _turn = self.wait_for_room(&leader).await?;
+        leader.write(request).await
+    }
+
+    /// While the disk is crowded, writes wait for a compaction, and take turns.
+    async fn wait_for_room<'a>(&self, leader: &'a Leader) -> Result<Option<MutexGuard<'a, ()>>, Error> {
         let member = self.member().ok_or(Error::NotLeader)?;
-        let leader = member.leader().ok_or(Error::NotLeader)?;
         let is_crowded = || member.space().is_crowded(leader.queued_bytes());
         let mut turn = None;
         if is_crowded() {
             turn = Some(leader.turn.lock().await);
             Box::pin(member.make_room()).await;
         }
-        let _turn = turn.filter(|_| is_crowded());
-        leader.write(request).await
+        Ok(turn.filter(|_| is_crowded()))
     }
 
-    /// As [`write`](Self::write), for a request whose cost grows with the store.
+    /// As [`write`](Self::write), for a request whose cost grows with the store. Only other writes wait for it.
     ///
     /// # Errors
     /// See [`Error`](enum@Error).
@@ -217,7 +222,9 @@ impl Replica {
         &self,
         request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>) + Send + 'static,
     ) -> Result<T, Error> {
-        self.leader()?.write_large(request).await
+        let leader = self.leader()?;
+        let _turn = self.wait_for_room(&leader).await?;
+        leader.write_large(request).await
     }
 
     /// Restarts a session's TTL. Returns `None` if there is no such session.
@@ -228,33 +235,25 @@ impl Replica {
         self.leader()?.renew(id).await
     }
 
-    /// A linearizable read. Commits wait for as long as `read` holds its argument.
+    /// A linearizable read.
     ///
     /// # Errors
     /// [`Error::NotLeader`].
-    pub async fn read<F: Future>(
-        &self,
-        read: impl FnOnce(OwnedRwLockReadGuard<Contents>) -> F,
-    ) -> Result<F::Output, Error> {
+    pub async fn read<T>(&self, read: impl FnOnce(&Store) -> T) -> Result<T, Error> {
         let member = self.member().ok_or(Error::NotLeader)?;
         let leader = member.leader().ok_or(Error::NotLeader)?;
         // The leader acknowledges a write only after applying it, so this copy is current if the confirmation succeeds.
-        let value = read(Arc::clone(member.machine.contents()).read_owned().await).await;
+        let value = read(member.machine.contents().store());
         if !bug!(self.0.host, UnconfirmedRead) {
             leader.confirm().await?;
         }
         Ok(value)
     }
 
-    /// This replica's copy of the store, which may be stale. Commits wait until it is dropped.
-    pub async fn contents(&self) -> Option<OwnedRwLockReadGuard<Contents>> {
-        Some(Arc::clone(self.member()?.machine.contents()).read_owned().await)
-    }
-
-    /// As [`contents`](Self::contents), but `None` while a large commit is being applied.
+    /// A snapshot of this replica's copy of the store, which may be stale.
     #[must_use]
-    pub fn try_contents(&self) -> Option<OwnedRwLockReadGuard<Contents>> {
-        Arc::clone(self.member()?.machine.contents()).try_read_owned().ok()
+    pub fn contents(&self) -> Option<Arc<Contents>> {
+        Some(self.member()?.machine.contents())
     }
 
     /// How old [`contents`](Self::contents) may be. `None` if the replica has not caught up with a leader since it started,

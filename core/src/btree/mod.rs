@@ -143,8 +143,6 @@ impl<K: Ord + Clone, V: Value> Map<K, V> {
     where
         K: Borrow<Q>,
     {
-        // A missing key must not copy a path.
-        self.get(key)?;
         let root = Arc::make_mut(self.root.as_mut()?);
         let removed = root.remove(key)?;
         match root {

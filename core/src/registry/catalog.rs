@@ -21,7 +21,7 @@ use core::net::{IpAddr, SocketAddr};
 
 use smallvec::SmallVec;
 
-use super::check::Health;
+use super::check::{Check, Health};
 use super::node::NodeInfo;
 use super::record::{Entry, Kind, LentKey, Record};
 use super::service::{Service, Text};
@@ -285,13 +285,13 @@ impl Catalog {
         self.index
     }
 
-    /// The status of a node's check, other than `serfHealth`. Runs in logarithmic time.
+    /// A node's check, other than `serfHealth`. Runs in logarithmic time.
     #[doc(hidden)]
     #[must_use]
-    pub fn check_status(&self, node: &Node, id: &str) -> Option<Health> {
+    pub fn check(&self, node: &Node, id: &str) -> Option<&Check> {
         let key = LentKey { owner: &node.claims.first()?.owner, node: &node.name, kind: Kind::Check, id };
         let record = self.records.get_by(key.hash(self.view.hash_seed()), |it| it.lent().cmp(&key))?;
-        Some(record.check()?.status)
+        record.check()
     }
 
     /// The index at which a node was last added, removed or changed.

@@ -61,13 +61,12 @@ impl SessionId {
 
 impl fmt::Display for SessionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, byte) in self.0.iter().enumerate() {
-            if matches!(at, 4 | 6 | 8 | 10) {
-                f.write_str("-")?;
-            }
-            write!(f, "{byte:02x}")?;
+        let mut text = *b"00000000-0000-0000-0000-000000000000";
+        let nibbles = self.0.into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
+        for (digit, nibble) in text.iter_mut().filter(|it| **it != b'-').zip(nibbles) {
+            *digit = b"0123456789abcdef"[usize::from(nibble)];
         }
-        Ok(())
+        f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
 

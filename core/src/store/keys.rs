@@ -87,7 +87,10 @@ impl Keys {
     /// Records the index of a committed write.
     pub(super) fn written(&mut self, key: &Bytes, index: u64) {
         self.index = self.index.max(index);
-        self.deletes.remove(key);
+        // Removing a missing key would copy its path.
+        if self.deletes.get(key).is_some() {
+            self.deletes.remove(key);
+        }
     }
 
     /// Records the index of a committed delete.

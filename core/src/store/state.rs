@@ -379,7 +379,7 @@ impl Store {
 
     /// Invalidates one expired session. Call it until it returns `None`.
     pub fn expire(&mut self, now: Time) -> Option<Commit> {
-        let id = self.overdue(now).next()?;
+        let id = self.overdue(now)?;
         self.destroy_session(now, id)
     }
 

@@ -141,7 +141,7 @@ impl Blued {
     }
 
     fn on_announcement(&self, event: &UserEvent, announcement: &Announcement) {
-        let counts = super::routers::uses_announcements(&self.0.directory.catalog(), &announcement.node);
+        let counts = super::routers::uses_announcements(&self.0.directory.snapshot(), &announcement.node);
         let Announcement { node, addr, services } = announcement;
         if counts && !self.0.routers.remote.announce(node, addr, services, event.ltime) {
             self.warn(format_args!(

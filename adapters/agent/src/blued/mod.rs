@@ -195,7 +195,7 @@ impl Blued {
     /// Replaces the routers learned from events with those of another agent. The registry is unaffected.
     pub fn replace_routers(&self, mut routers: Vec<Router>) {
         {
-            let catalog = self.0.directory.catalog();
+            let catalog = self.0.directory.snapshot();
             for router in &mut routers {
                 router.addrs.retain(|it| routers::uses_announcements(&catalog, &it.node));
             }
@@ -252,7 +252,7 @@ impl Blued {
         }
         self.persist().await;
         // Lets the client read its own write.
-        directory.refresh();
+        directory.catch_up().await;
         self.announce(&app).await;
         Ok(())
     }
@@ -321,7 +321,7 @@ impl Blued {
     async fn remove(&self, addr: &str) -> Option<Arc<App>> {
         let app = self.0.apps.remove(addr)?;
         self.deregister(addr, app.providers.iter()).await;
-        self.0.directory.refresh();
+        self.0.directory.catch_up().await;
         Some(app)
     }
 

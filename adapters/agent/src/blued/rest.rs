@@ -9,6 +9,7 @@ use super::{Blued, Refusal, address};
 use crate::access::{Caller, Need, Resource};
 use crate::catalog::decode::{DecodeError, Fields};
 use crate::log::Log;
+use crate::util::bulk;
 use crate::web::access::Access;
 use crate::web::{Api, Body, Head, Request, Response};
 
@@ -75,7 +76,7 @@ async fn serve(blued: &Blued, caller: &Caller, call: Call<'_>, body: &[u8]) -> R
                 .check_ready()
                 .await
                 .map_err(|error| problem(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()))?;
-            Ok(fetch(blued, caller, &addr))
+            Ok(bulk::run_if(blued.catalog().is_large(), || fetch(blued, caller, &addr)).await)
         }
     }
 }

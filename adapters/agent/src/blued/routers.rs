@@ -54,7 +54,7 @@ impl Routers {
 
     /// The router of a service; `None`: it has no address.
     pub(super) fn of(&self, service: &str) -> Option<Router> {
-        router(&self.directory.catalog(), &self.remote, service)
+        router(&self.directory.snapshot(), &self.remote, service)
     }
 
     /// Whether a service is at an address, from the registry or from events.
@@ -63,7 +63,7 @@ impl Routers {
     }
 
     pub(super) fn all(&self) -> Vec<Router> {
-        let catalog = self.directory.catalog();
+        let catalog = self.directory.snapshot();
         let remote = self.remote.services();
         let names: BTreeSet<&str> =
             catalog.services().into_keys().chain(&remote).map(|name| &**name).collect();
@@ -72,7 +72,7 @@ impl Routers {
 
     /// The checksum of a service's router, or zero if it has none. Cached until its source changes.
     pub(super) fn checksum(&self, service: &str) -> Checksum {
-        let catalog = self.directory.catalog();
+        let catalog = self.directory.snapshot();
         let remote = self.remote.version();
         let nodes = if remote == 0 { 0 } else { catalog.nodes_index() };
         let source = (catalog.service_index(service), remote, nodes);

@@ -2,7 +2,7 @@
 //! part of it.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, RwLockReadGuard};
 use std::time::Duration;
 
 use tidings_core::registry::catalog::Node;
@@ -14,8 +14,9 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::join_state::{JoinState, NotJoined, Readiness};
+use super::snapshots::Snapshots;
 use crate::util::mutex::lock;
-use crate::util::{task, unix_time};
+use crate::util::{bulk, env, task, unix_time};
 
 /// A part of the catalog whose changes a request can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -33,6 +34,18 @@ pub enum Watch {
 }
 
 impl Watch {
+    /// Whether reading this part is large work.
+    pub(crate) fn is_large(&self, catalog: &Catalog) -> bool {
+        catalog.size() > bulk::ITEMS
+            && match self {
+                Watch::Nodes => catalog.nodes().nth(bulk::ITEMS).is_some(),
+                Watch::Services | Watch::Checks => true,
+                Watch::Service(name) => catalog.instance_count(name) > bulk::ITEMS,
+                Watch::Node(name) => node_named(catalog, name)
+                    .is_some_and(|node| node.services().chain(node.checks()).nth(bulk::ITEMS).is_some()),
+            }
+    }
+
     fn node(name: &str) -> Watch {
         Watch::Node(name.to_lowercase().as_str().into())
     }
@@ -47,7 +60,9 @@ pub use self::LiveCatalog as Directory;
 
 struct Inner {
     node: Handle,
-    catalog: RwLock<Catalog>,
+    catalog: Snapshots,
+    /// Exclusive during a large update, so that other tasks wait for it without blocking their threads.
+    updating: tokio::sync::RwLock<()>,
     /// Blocking queries, by the part that they watch. The value is the catalog's index at its last change.
     waiting: Mutex<HashMap<Watch, watch::Sender<u64>>>,
     /// Whether the first sync has ended or timed out.
@@ -109,11 +124,12 @@ impl LiveCatalog {
     /// node while [`follow`](Self::follow) runs.
     #[must_use]
     pub fn new(node: Handle) -> Self {
-        let catalog = RwLock::new(Catalog::new(unix_time::millis()));
+        let catalog = Snapshots::new(Catalog::new(unix_time::millis()));
         let settled = watch::Sender::new(true);
         let directory = LiveCatalog(Arc::new(Inner {
             node,
             catalog,
+            updating: tokio::sync::RwLock::default(),
             waiting: Mutex::default(),
             settled,
             awaited_join: Mutex::default(),
@@ -138,7 +154,7 @@ impl LiveCatalog {
                 }
             };
             let _ = tokio::time::timeout(SYNC_TIMEOUT, all).await;
-            directory.refresh();
+            directory.catch_up().await;
             directory.0.settled.send_replace(true);
         });
     }
@@ -164,7 +180,7 @@ impl LiveCatalog {
         if Box::pin(state.readiness(self.node())).await != Readiness::Ready {
             return Err(NotJoined);
         }
-        self.refresh();
+        Box::pin(self.catch_up()).await;
         *lock(&self.0.awaited_join) = None;
         Ok(())
     }
@@ -195,7 +211,7 @@ impl LiveCatalog {
         let is_missing = |member: &Member| {
             member.status() == Status::Alive
                 && member.identity().keeps_registry()
-                && self.catalog().node(member.name()).is_none_or(|node| node.info().is_none())
+                && self.snapshot().node(member.name()).is_none_or(|node| node.info().is_none())
         };
         age >= RECORDS_TIMEOUT || !view.iter().any(is_missing)
     }
@@ -214,12 +230,22 @@ impl LiveCatalog {
 
     /// The current catalog. Release the guard quickly: it blocks updates.
     pub fn catalog(&self) -> RwLockReadGuard<'_, Catalog> {
-        self.0.catalog.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.catalog.read()
+    }
+
+    /// The current catalog, which can be kept without blocking updates.
+    pub(crate) fn snapshot(&self) -> Arc<Catalog> {
+        self.0.catalog.latest()
+    }
+
+    /// Whether reading the whole catalog is large work.
+    pub(crate) fn is_large(&self) -> bool {
+        self.catalog().size() > bulk::ITEMS
     }
 
     /// A node's name in the catalog's letter case. Names are case-insensitive.
     pub(crate) fn canonical_name(&self, name: Text) -> Text {
-        node_named(&self.catalog(), &name).map_or(name, |node| node.name().clone())
+        node_named(&self.snapshot(), &name).map_or(name, |node| node.name().clone())
     }
 
     /// Updates the catalog, and wakes the affected blocking queries. The result includes every change that the node
@@ -227,29 +253,27 @@ impl LiveCatalog {
     ///
     /// The catalog is frozen while the node leaves, or its remaining clients would see other members' services vanish.
     pub fn refresh(&self) {
-        if self.is_leaving() {
-            return;
-        }
-        let (index, changes) = {
-            let mut catalog = self.0.catalog.write().unwrap_or_else(PoisonError::into_inner);
-            let changes = catalog.update(&self.0.node.view(), self.0.node.registry().records());
-            (catalog.index(), changes)
-        };
-        self.wake(index, &changes);
+        self.0.catalog.update(&self.0.node, true).inspect(|changes| self.wake(changes));
     }
 
-    fn is_leaving(&self) -> bool {
-        let view = self.0.node.view();
-        let own = view.get(&self.0.node.config().name);
-        own.is_some_and(|member| matches!(member.status(), Status::Leaving | Status::Left))
+    /// As [`refresh`](Self::refresh), but a large update runs on another thread.
+    pub(crate) async fn catch_up(&self) {
+        let shared = self.0.updating.read().await;
+        if let Some(changes) = self.0.catalog.update(&self.0.node, false) {
+            return self.wake(&changes);
+        }
+        drop(shared);
+        let (_exclusive, catalog) = (self.0.updating.write().await, self.clone());
+        // This fails only if the runtime is shutting down.
+        let _ = env::spawn_blocking(move || catalog.refresh()).await;
     }
 
     /// Follows the node until it ends.
     pub async fn follow(self) {
         let mut changed = self.0.node.changes();
-        self.refresh();
+        changed.mark_changed();
         while changed.changed().await.is_ok() {
-            self.refresh();
+            self.catch_up().await;
         }
     }
 
@@ -282,10 +306,11 @@ impl LiveCatalog {
         self.0.touched.add([node.into()]);
     }
 
-    fn wake(&self, index: u64, changes: &Changes) {
+    fn wake(&self, changes: &Changes) {
         if changes.is_empty() {
             return;
         }
+        let index = self.catalog().index();
         self.0.touched.add(changes.nodes.iter().cloned());
         self.0.touched_services.add(changes.services.iter().cloned());
         let mut waiting = lock(&self.0.waiting);

@@ -7,6 +7,7 @@ mod dns_warnings;
 pub(crate) mod join_state;
 pub(crate) mod json;
 pub(crate) mod registration;
+mod snapshots;
 mod target;
 pub(crate) mod unsupported;
 

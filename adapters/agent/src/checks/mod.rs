@@ -154,7 +154,7 @@ async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &L
             {
                 return Outcome::critical(NotJoined.to_string());
             }
-            alias::probe(&catalog.catalog(), &own, &spec.id, node, service)
+            alias::probe(&catalog.snapshot(), &own, &spec.id, node, service)
         }
         other => {
             Outcome::critical(format!("checks of kind {} are not supported by this agent", other.kind()))

@@ -17,6 +17,7 @@ use crate::lookup::remote::TRANSLATE;
 use crate::store::api::kv;
 use crate::store::request::{KEYS, SNAPSHOT};
 use crate::ui;
+use crate::util::bulk;
 use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
 use crate::web::audit;
@@ -215,7 +216,9 @@ async fn authorize_and_serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut
 /// Runs the handler for a client that has the endpoint's right.
 async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     let Some(watched) = endpoint.watched else {
-        return (endpoint.handler)(api, request).await;
+        let is_large =
+            endpoint.scanned.is_some_and(|part| part(api.name()).is_large(&api.catalog.snapshot()));
+        return bulk::poll_if(is_large || has_costly_filter(request), (endpoint.handler)(api, request)).await;
     };
     let waiting = match request.params.waiting() {
         Ok(waiting) => waiting,
@@ -234,7 +237,7 @@ async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> R
     let now = || async {
         let mut answer = look_up(api, endpoint, &watch, request).await;
         if is_hidden {
-            authorize::replace_index(&mut answer, stamp(&api.catalog.catalog(), &watch));
+            authorize::replace_index(&mut answer, stamp(&api.catalog.snapshot(), &watch));
         }
         answer
     };
@@ -249,18 +252,32 @@ async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> R
 /// Serves a look-up in this part of the catalog. The response is cached unless it is sorted by distance, which changes
 /// constantly.
 async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &Request) -> Response {
+    let is_large = || part.is_large(&api.catalog.snapshot()) || has_costly_filter(request);
     if request.params.has("near") {
-        return (endpoint.handler)(api, request).await;
+        return bulk::poll_if(is_large(), (endpoint.handler)(api, request)).await;
     }
     let key = authorize::cache_key(&request.caller, request.params.name(&request.path, &["pretty", "token"]));
     // Read the index first, so that stale data is never cached under a newer one.
-    let stamp = stamp(&api.catalog.catalog(), part);
+    let stamp = stamp(&api.catalog.snapshot(), part);
     if let Some(answer) = api.cache.get(stamp, &key) {
         return answer;
     }
-    let answer = audit::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
-    api.cache.put(stamp, key, &answer);
-    answer
+    let is_large = is_large();
+    let build = async {
+        // Another client may have cached the response while this one waited for its turn.
+        if is_large && let Some(answer) = api.cache.get(stamp, &key) {
+            return answer;
+        }
+        let answer = audit::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
+        api.cache.put(stamp, key, &answer);
+        answer
+    };
+    bulk::poll_if(is_large, build).await
+}
+
+/// A regular expression, or an expression of many terms, can take long even on a short list.
+fn has_costly_filter(request: &Request) -> bool {
+    request.params.get("filter").is_some_and(|text| text.len() > 512 || text.contains("matches"))
 }
 
 /// Differs after every change of a part of the catalog, or of the nodes by whose meta data its entries may

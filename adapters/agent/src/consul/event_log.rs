@@ -94,7 +94,7 @@ impl Fired {
         }
         // Compile once, not per service: the node waits for this.
         let (Ok(service), Ok(tag)) = (compile(&self.service), compile(&self.tag)) else { return false };
-        let catalog = directory.catalog();
+        let catalog = directory.snapshot();
         catalog.node(me).is_some_and(|node| {
             node.services().filter_map(|shown| shown.record().service()).any(|it| {
                 let mut tags = it.tags.iter();

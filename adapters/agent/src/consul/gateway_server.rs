@@ -15,7 +15,7 @@ use super::routes::{self, Crossing};
 use crate::access;
 use crate::lookup::remote::ONLY_WITH_ACLS;
 use crate::peers::Peers;
-use crate::store::forward::{read_request, write_answer};
+use crate::store::forward::{download, read_request, write_answer};
 use crate::util::{task, unix_time};
 use crate::web::params;
 use crate::web::request::Request;
@@ -80,7 +80,9 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
         }
         (Some(Crossing::Passed), Mode::Read | Mode::Wait | Mode::Write) => {
             let answer = dispatch::answer(api, request).await;
-            Outcome::Transient(write_answer(answer.with("x-tidings-time", unix_time::millis())))
+            Outcome::Transient(
+                download::encode(answer.with("x-tidings-time", unix_time::millis()), usize::MAX).await,
+            )
         }
         _ => Outcome::Transient(write_answer(local_only_error("This request", own, None))),
     }

@@ -57,7 +57,7 @@ async fn report(api: &ConsulApi, is_stale: bool) -> Result<Arc<ReplicaReport>, R
 
 /// The voters and learners, each with the fields of `describe` and those that both endpoints have.
 fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRow) -> Value) -> Vec<Value> {
-    let (catalog, view) = (api.catalog.catalog(), api.control.node().view());
+    let (catalog, view) = (api.catalog.snapshot(), api.control.node().view());
     let server = |row: &ReplicaRow| {
         let mut server = describe(row);
         server["ID"] = catalog.node(&row.node).and_then(|it| it.info()).map_or("", |info| &info.id).into();

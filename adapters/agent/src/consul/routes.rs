@@ -31,6 +31,8 @@ pub(super) struct Endpoint {
     /// The part of the catalog that the answer for this argument depends on. Clients can wait for a change of
     /// it, and the answer is cached until then.
     pub(super) watched: Option<fn(&str) -> Watch>,
+    /// The part of the catalog with which the handler's work grows, given the agent's name. `watched` implies it.
+    pub(super) scanned: Option<fn(&str) -> Watch>,
     /// The store serves this endpoint, and also authorizes and logs its requests.
     pub(super) stored: bool,
     /// How a request for another datacenter gets there. `None`: it is refused.
@@ -70,6 +72,7 @@ macro_rules! route {
             need: $need,
             handler: |api, request| Box::pin(async move { Response::from($handler(api, request).await) }),
             watched: None,
+            scanned: None,
             stored: false,
             crossing: None,
             ignores_dc: false,
@@ -80,26 +83,33 @@ macro_rules! route {
 
 /// The first match wins, so a path must come before its prefixes.
 const ROUTES: &[Endpoint] = &[
-    route!(GET "/v1/agent/self", Read(Agent), agent::itself).ignoring_dc(),
+    route!(GET "/v1/agent/self", Read(Agent), agent::itself).scanning(|_| Watch::Checks).ignoring_dc(),
     route!(GET "/v1/agent/version", Read(Agent), agent::version).ignoring_dc(),
     route!(GET "/v1/agent/host", Read(Operator), host::host).ignoring_dc(),
-    route!(GET "/v1/agent/members", Sees(&[Node]), agent::members).ignoring_dc().rejecting(SEGMENT),
-    route!(GET "/v1/agent/overview", Sees(&[Node, Service]), overview_feed::overview).crossing(POLLED),
-    route!(GET "/v1/agent/problems", Sees(&[Node]), problems::problems).crossing(Crossing::Passed),
+    route!(GET "/v1/agent/members", Sees(&[Node]), agent::members)
+        .scanning(|_| Watch::Nodes)
+        .ignoring_dc()
+        .rejecting(SEGMENT),
+    route!(GET "/v1/agent/overview", Sees(&[Node, Service]), overview_feed::overview)
+        .scanning(|_| Watch::Checks)
+        .crossing(POLLED),
+    route!(GET "/v1/agent/problems", Sees(&[Node]), problems::problems)
+        .scanning(|_| Watch::Nodes)
+        .crossing(Crossing::Passed),
     route!(PUT "/v1/agent/join/*", Write(Agent), agent::join),
     route!(PUT "/v1/agent/leave", Write(Agent), agent::leave),
     route!(PUT "/v1/agent/force-leave/*", Write(Operator), agent::force_leave),
     route!(PUT "/v1/agent/reload", Write(Agent), agent::reload),
     route!(GET "/v1/agent/monitor", Read(Agent), agent::monitor).ignoring_dc(),
-    route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics).ignoring_dc(),
-    route!(GET "/metrics", Read(Agent), metrics::prometheus).ignoring_dc(),
+    route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics).scanning(|_| Watch::Checks).ignoring_dc(),
+    route!(GET "/metrics", Read(Agent), metrics::prometheus).scanning(|_| Watch::Checks).ignoring_dc(),
     route!(GET "/v1/control", Nothing, control::operations),
-    route!(ANY "/v1/control/*", InHandler, control::operate),
+    route!(ANY "/v1/control/*", InHandler, control::operate).scanning(|_| Watch::Nodes),
     route!(PUT "/v1/agent/service/register", InHandler, services::register_service),
     route!(PUT "/v1/agent/service/deregister/*", InHandler, services::deregister_service),
     route!(PUT "/v1/agent/service/maintenance/*", InHandler, services::maintain_service),
     route!(GET "/v1/agent/service/*", InHandler, services::service).ignoring_dc(),
-    route!(GET "/v1/agent/services", Sees(&[Service]), services::services).ignoring_dc(),
+    route!(GET "/v1/agent/services", Sees(&[Service]), services::services).scanning(node).ignoring_dc(),
     route!(PUT "/v1/agent/maintenance", Write(Node), services::maintain_node),
     route!(PUT "/v1/agent/check/register", InHandler, services::register_check),
     route!(PUT "/v1/agent/check/deregister/*", InHandler, services::deregister_check),
@@ -109,7 +119,9 @@ const ROUTES: &[Endpoint] = &[
     route!(PUT "/v1/agent/check/update/*", InHandler, services::update_check),
     route!(GET "/v1/agent/checks", Sees(&[Service]), services::checks).ignoring_dc(),
     route!(GET "/v1/agent/health/service/id/*", InHandler, services::health_by_id).ignoring_dc(),
-    route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), services::health_by_name).ignoring_dc(),
+    route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), services::health_by_name)
+        .scanning(node)
+        .ignoring_dc(),
     route!(GET "/v1/catalog/datacenters", Nothing, catalog::datacenters).ignoring_dc(),
     route!(GET "/v1/catalog/nodes", Sees(&[Node]), catalog::nodes)
         .watching(|_| Watch::Nodes)
@@ -126,7 +138,9 @@ const ROUTES: &[Endpoint] = &[
         .crossing(WATCHED),
     route!(PUT "/v1/catalog/register", InHandler, registration::register),
     route!(PUT "/v1/catalog/deregister", InHandler, registration::deregister),
-    route!(GET "/v1/health/services", Sees(&[Service]), overview::services).crossing(POLLED),
+    route!(GET "/v1/health/services", Sees(&[Service]), overview::services)
+        .scanning(|_| Watch::Checks)
+        .crossing(POLLED),
     route!(GET "/v1/health/node/*", Sees(&[Node]), catalog::health_node).watching(node).crossing(WATCHED),
     route!(GET "/v1/health/checks/*", Sees(&[Service, Node]), catalog::health_of_service)
         .watching(service)
@@ -146,8 +160,12 @@ const ROUTES: &[Endpoint] = &[
     route!(ANY "/v1/status/redundancy", Nothing, status::redundancy),
     route!(GET "/v1/operator/raft/configuration", Read(Operator), raft::configuration),
     route!(GET "/v1/operator/autopilot/health", Read(Operator), raft::health),
-    route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes).crossing(SELDOM).rejecting(SEGMENT),
+    route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes)
+        .scanning(|_| Watch::Nodes)
+        .crossing(SELDOM)
+        .rejecting(SEGMENT),
     route!(GET "/v1/coordinate/node/*", ReadNamed(Node), coordinates::node)
+        .scanning(|_| Watch::Nodes)
         .crossing(SELDOM)
         .rejecting(SEGMENT),
     route!(GET "/v1/coordinate/datacenters", Nothing, coordinates::datacenters).ignoring_dc(),
@@ -185,6 +203,11 @@ fn service(name: &str) -> Watch {
 impl Endpoint {
     const fn watching(mut self, watched: fn(&str) -> Watch) -> Endpoint {
         self.watched = Some(watched);
+        self
+    }
+
+    const fn scanning(mut self, scanned: fn(&str) -> Watch) -> Endpoint {
+        self.scanned = Some(scanned);
         self
     }
 

@@ -35,6 +35,7 @@ use crate::tls::{CertificateError, Certificates};
 use crate::util::errors::ListenError;
 use crate::util::listen::{self, RpcListener};
 use crate::util::socket::Listener;
+use crate::util::threads::NodeThread;
 use crate::util::{env, task, unix_time};
 use crate::web::{Style, serve, serve_with_https};
 
@@ -121,6 +122,7 @@ pub(crate) struct MemberRequests {
     pub(crate) wan: Option<mpsc::Receiver<MemberRequest>>,
     /// The store's share of the node's requests.
     pub(crate) bounds: Requests,
+    pub(crate) thread: NodeThread,
 }
 
 impl MemberRequests {
@@ -190,7 +192,7 @@ impl Server {
     pub fn start(listener: TcpListener, setup: impl Into<Setup>) -> std::io::Result<Server> {
         let setup: Setup = setup.into();
         let bounds = setup.directory.node().config().requests.clone();
-        let members = MemberRequests { lan: None, wan: None, bounds };
+        let members = MemberRequests { lan: None, wan: None, bounds, thread: NodeThread::default() };
         // There is no agent that would track the store.
         let tracking = setup.control.track_store(setup.directory.clone(), setup.store.0.as_ref(), None, None);
         let federation = Federation::new(setup.directory.node(), None, &setup.registry.datacenter, false);
@@ -236,7 +238,8 @@ impl Server {
         let history = History::new(unix_time::millis());
         // Without a socket only other datacenters can read it.
         if http.is_some() || https.is_some() || members.wan.is_some() {
-            tasks.push(task::spawn(history::record(history.clone(), directory.node().clone())));
+            // Only on the node's thread does a view never run ahead of the notices that explain it.
+            tasks.push(members.thread.spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
         let context = Context {

@@ -22,6 +22,7 @@ use crate::config::Defined;
 use crate::util::errors::FileError;
 use crate::util::files;
 use crate::util::task;
+use crate::util::threads::inspect_each;
 
 /// Concurrent registrations, which share disk writes.
 const CONCURRENCY: usize = 256;
@@ -134,22 +135,24 @@ impl ConfigServices {
     }
 
     async fn registered(&self) -> Registered {
-        self.catalog.refresh();
+        self.catalog.catch_up().await;
         let node = self.catalog.node();
-        let services: BTreeMap<Text, Service> = {
-            let catalog = self.catalog.catalog();
-            let services = catalog.node(&node.config().name).into_iter().flat_map(|node| node.services());
-            services.filter_map(|it| Some((it.id().clone(), it.record().service()?.clone()))).collect()
-        };
-        let registered = node.inspect(|node| {
-            let checks: BTreeMap<_, _> =
-                node.checks().map(|it| (it.spec.id.clone(), (**it.spec).clone())).collect();
-            let ids = services.keys().map(|id| (Kind::Service, id.clone()));
-            let ids = ids.chain(checks.keys().map(|id| (Kind::Check, id.clone())));
-            let by_client = ids.filter(|(kind, id)| node.is_registered_by_client(*kind, id)).collect();
-            Registered { services, checks, by_client }
+        let catalog = self.catalog.snapshot();
+        let own = catalog.node(&node.config().name).into_iter();
+        let entries = own.flat_map(|node| node.services().chain(node.checks())).cloned().collect();
+        let found = inspect_each(node, entries, |node, entry| {
+            let kind = entry.record().key().kind;
+            let spec = node.check(entry.id()).filter(|_| kind == Kind::Check).map(|it| Arc::clone(it.spec));
+            Some((node.is_registered_by_client(kind, entry.id()), spec, entry))
         });
-        registered.await.unwrap_or_default()
+        let mut registered = Registered::default();
+        for (is_by_client, spec, entry) in found.await.unwrap_or_default() {
+            let (id, record) = (entry.id(), entry.record());
+            registered.services.extend(record.service().map(|service| (id.clone(), service.clone())));
+            registered.checks.extend(spec.map(|spec| (id.clone(), (*spec).clone())));
+            registered.by_client.extend(is_by_client.then(|| (record.key().kind, id.clone())));
+        }
+        registered
     }
 
     async fn execute_all(&self, commands: Vec<(String, RegistryCommand)>) -> Result<(), Refused> {
@@ -178,7 +181,7 @@ impl ConfigServices {
                 }
             }
         }
-        self.catalog.refresh();
+        self.catalog.catch_up().await;
         first_error.map_or(Ok(()), Err)
     }
 }

@@ -71,6 +71,9 @@ pub enum StartError {
         /// The shutdown error.
         stop: tidings_tokio::Error,
     },
+    /// The thread for gossip and replication cannot be started.
+    #[error("Failed to start a thread: {0}. Raise the limits on processes and open files")]
+    Thread(io::Error),
 }
 
 impl StartError {

@@ -47,6 +47,7 @@ use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
 use crate::util::listen::{self, RpcListener};
+use crate::util::threads::NodeThread;
 use crate::util::{env, task};
 use crate::{consul, dns};
 
@@ -71,6 +72,9 @@ impl Agent {
     /// Starts the node and all configured parts. The configuration's files must have been
     /// [loaded](AgentConfig::load_files).
     ///
+    /// On a multi-thread runtime, gossip and replication get a dedicated thread, and large requests do not delay small
+    /// ones. On a current-thread runtime, they all share that thread.
+    ///
     /// # Errors
     /// A part failed to start. The others are stopped again.
     pub async fn start(config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
@@ -92,8 +96,13 @@ impl Agent {
         options.bind = Some(config.bind);
         options.interface = interface;
         options.custom_lookup = Some(Arc::new(SeedLookup::new(config, &log)));
-        let (parts, members) = BoundParts::build(config, &mut core, &mut options, &log)?;
-        let (node, events) = env::spawn_node(core, options).map_err(StartError::Node)?;
+        let thread = NodeThread::start().map_err(StartError::Thread)?;
+        let (parts, members) = BoundParts::build(config, &mut core, &mut options, &thread, &log)?;
+        let (node, events) = {
+            let _entered = thread.enter();
+            env::spawn_node(core, options).map_err(StartError::Node)?
+        };
+        thread.keep_for(&node);
         match Agent::serve(config, log, parts, members, node.clone(), events, is_embedded).await {
             Ok(agent) => Ok(agent),
             Err(start) => Err(match node.shutdown().await {

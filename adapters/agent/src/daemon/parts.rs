@@ -11,7 +11,6 @@ use chrono::{DateTime, Utc};
 use tidings_core::Config;
 use tidings_core::registry::ETCD_PROPERTY;
 use tidings_tokio::Options;
-use tokio::runtime::{self, RuntimeFlavor};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -19,9 +18,7 @@ use super::config_services::ConfigServices;
 use super::error::{Interface, ReloadError, ServicesError, StartError};
 use crate::catalog::LiveCatalog;
 use crate::checks::ProbeQueue;
-use crate::config::{
-    AgentConfig, ConfigError, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig,
-};
+use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
 use crate::consul::{self, MemberRequests};
 use crate::control::Control;
 use crate::federation::{self, Gateway};
@@ -32,11 +29,13 @@ use crate::persist::data_dir::{DataDir, QUERIES};
 use crate::persist::{self, SnapshotMembers};
 use crate::store::announce::HostedStore;
 use crate::store::etcd::Etcd;
+use crate::store::forward::download::{DOWNLOADS_MAX, SERVED_MAX};
 use crate::store::forward::limits::CHANNELS_MAX;
 use crate::store::local::Local;
 use crate::store::replicated::Replicated;
 use crate::store::replicated::transport::STREAMS_MAX;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
+use crate::util::threads::NodeThread;
 use crate::util::{env, task, version};
 use crate::{blued, dns};
 
@@ -67,6 +66,7 @@ impl BoundParts {
         config: &AgentConfig,
         core: &mut Config,
         options: &mut Options,
+        thread: &NodeThread,
         log: &Log,
     ) -> Result<(BoundParts, SnapshotMembers), StartError> {
         let registry = &config.registry;
@@ -85,20 +85,22 @@ impl BoundParts {
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
         let store = OpenStore::build(config, data.as_ref(), log)?;
-        let gateway = registry
-            .wan
-            .gateway
-            .as_ref()
-            .map(|it| Gateway::start(it, core, options, &registry.datacenter, log));
+        let gateway = registry.wan.gateway.as_ref().map(|it| {
+            let _entered = thread.enter();
+            Gateway::start(it, core, options, &registry.datacenter, log)
+                .inspect(|(it, _)| thread.keep_for(it.node()))
+        });
         let (gateway, wan) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
         let is_store_host = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk) && data.is_some();
         let lan = (is_store_host || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
         let (sender, lan) = lan.unzip();
         options.requests = sender;
-        let requests = MemberRequests { lan, wan, bounds: core.requests.clone() };
+        let requests = MemberRequests { lan, wan, bounds: core.requests.clone(), thread: thread.clone() };
         federation::reserve_requests(&mut core.requests, gateway.is_some());
+        core.requests.open_max = core.requests.open_max.saturating_add(DOWNLOADS_MAX);
+        core.requests.per_member_max = core.requests.per_member_max.saturating_add(DOWNLOADS_MAX);
         if is_store_host {
-            core.requests.open_max = core.requests.open_max.saturating_add(CHANNELS_MAX);
+            core.requests.open_max = core.requests.open_max.saturating_add(CHANNELS_MAX + SERVED_MAX);
         }
         if store.backend.as_deref().and_then(StoreBackend::replicated).is_some() {
             core.requests.open_max = core.requests.open_max.saturating_add(STREAMS_MAX);
@@ -122,7 +124,12 @@ impl BoundParts {
         rpc_addr: SocketAddr,
     ) -> Result<Parts, StartError> {
         let (registry, control, log) = (&config.registry, &operator.control, operator.control.log());
-        let mut parts = Parts { store: self.store.backend, writer: self.writer, ..Parts::default() };
+        let mut parts = Parts {
+            store: self.store.backend,
+            writer: self.writer,
+            _thread: self.members.thread.clone(),
+            ..Parts::default()
+        };
         let Some(checks) = self.checks else {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
@@ -154,7 +161,12 @@ impl BoundParts {
         let (store, single) = (parts.store.as_ref(), self.store.single);
         parts.tasks.spawn(task::boxed(control.track_store(catalog.clone(), store, single, known_store)));
         if let Some(replica) = parts.replica() {
-            let publishing = replica.start(catalog.clone(), control.store().clone(), control.gate().clone());
+            let publishing = replica.start(
+                &self.members.thread,
+                catalog.clone(),
+                control.store().clone(),
+                control.gate().clone(),
+            );
             parts.tasks.spawn(task::boxed(publishing));
         }
         parts.tasks.spawn(task::boxed(operator.federation.follow(catalog.clone(), log.clone())));
@@ -225,10 +237,6 @@ impl OpenStore {
                 StoreBackend::Local(local)
             }
             (Some(StoreConfig::Replicated(replica)), Some(data)) => {
-                if runtime::Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread {
-                    let reason = "a replicated store needs a current-thread tokio runtime".to_owned();
-                    return Err(ConfigError::Setting { key: "store", reason }.into());
-                }
                 StoreBackend::Replicated(data.replica(&config.core.name, replica, log)?)
             }
             (Some(_), _) => StoreBackend::Local(Local::in_memory()),
@@ -243,6 +251,8 @@ impl OpenStore {
 pub(super) struct Parts {
     /// Aborted on drop.
     tasks: JoinSet<()>,
+    /// Lets the node's last streams finish during a shutdown.
+    _thread: NodeThread,
     pub(super) http: Option<consul::Server>,
     /// The HTTP API without a socket, for DNS and for other agents.
     forwarded_only: Option<consul::Server>,

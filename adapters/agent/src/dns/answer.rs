@@ -1,6 +1,6 @@
 //! Computes the answer to a DNS question from the catalog (`adapters/agent/docs/dns.md#records`).
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
 
 use tidings_core::registry::catalog::{Catalog, Instance, Node};
@@ -17,7 +17,7 @@ use super::truncate::{RECORD_MIN, least};
 use super::zone::{Domain, Zone};
 use crate::access::Caller;
 use crate::config::DnsConfig;
-use crate::util::unix_time;
+use crate::util::{bulk, unix_time};
 
 /// Other agents listed in the zone's NS records.
 const OTHER_SERVERS: usize = 2;
@@ -68,6 +68,8 @@ pub(super) struct Lookup<'a> {
     pub(super) listings: &'a Listings,
     /// Collects the targets that registered addresses refer to, and that `listings` lacks.
     pub(super) missing: RefCell<Set<ListedTarget>>,
+    /// A large service was skipped, so the result is invalid, and must be computed again as large work.
+    pub(super) is_deferred: Cell<bool>,
 }
 
 impl Lookup<'_> {
@@ -241,8 +243,11 @@ impl Lookup<'_> {
     }
 
     fn healthy(&self, service: &str) -> impl Iterator<Item = (Instance<'_>, Health)> {
-        let all =
-            self.catalog.service(service).filter(|it| self.sees_instance(it)).map(|it| (it, it.health()));
+        if self.catalog.instance_count(service) > bulk::ITEMS && !bulk::is_running() {
+            self.is_deferred.set(true);
+        }
+        let all = self.catalog.service(service).take_while(|_| !self.is_deferred.get());
+        let all = all.filter(|it| self.sees_instance(it)).map(|it| (it, it.health()));
         all.filter(|(_, health)| *health <= self.worst_health())
     }
 

@@ -71,6 +71,7 @@ fn answered(mode: u8, request: &Request) -> Vec<u8> {
     fastrand::seed(u64::from(mode));
     let domain = zone.domain_of(&request.name);
     let lookup = Lookup {
+        is_deferred: false.into(),
         catalog: catalog(),
         zone: &zone,
         domain,

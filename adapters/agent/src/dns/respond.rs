@@ -25,6 +25,7 @@ use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
 use crate::lookup::Lookups;
 use crate::lookup::near::Source;
+use crate::util::bulk;
 
 /// Maximum external names resolved for one answer.
 const FOREIGN_MAX: usize = 8;
@@ -59,6 +60,10 @@ pub(super) struct PendingQuestion {
 }
 
 impl PendingQuestion {
+    pub(super) const fn is_large(&self) -> bool {
+        matches!(self.known, Resolution::Large)
+    }
+
     /// Where the client is. A subnet with an empty prefix means that the client withholds it (RFC 7871, section 7.1.2).
     fn source(&self) -> Source {
         match self.request.edns.as_ref().and_then(|edns| edns.subnet) {
@@ -72,6 +77,8 @@ impl PendingQuestion {
 enum Resolution {
     /// The catalog is not synced yet.
     Early,
+    /// The answer involves a large service.
+    Large,
     /// The question is for the recursors. This is the reply if they all send it back.
     NotAuthoritative(Reply),
     /// The name is that of a prepared query, or lies in a remote datacenter.
@@ -113,13 +120,13 @@ impl Responder {
         }
         let caller = &self.gate.identify(Credentials::DNS);
         let domain = self.zone.domain_of(&request.name);
-        let (outcome, missing) =
-            self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
-                lookup.answer(&request.name, request.kind)
-            });
-        super::authorize::record(caller, &request.name);
+        let found = self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
+            lookup.answer(&request.name, request.kind)
+        });
         let others = !self.recursors.is_empty();
         let later = |request, known| Response::Later(PendingQuestion { request, transport, client, known });
+        let Some((outcome, missing)) = found else { return (later(request, Resolution::Large), None) };
+        super::authorize::record(caller, &request.name);
         match outcome {
             Outcome::Reply(_) if !self.directory.is_ready() => (later(request, Resolution::Early), None),
             Outcome::Reply(reply) if reply.rcode == Rcode::NxDomain => match self.listed(&request.name) {
@@ -153,6 +160,7 @@ impl Responder {
     }
 
     /// Computes a result from the catalog and `listings`. Also returns the targets that were needed but not listed.
+    /// `None`: the call must be repeated as large work.
     fn with_lookup<T>(
         &self,
         (request, transport): (&Request, Transport),
@@ -160,12 +168,23 @@ impl Responder {
         domain: &Domain,
         listings: &Listings,
         compute: impl FnOnce(&Lookup<'_>) -> T,
-    ) -> (T, Vec<ListedTarget>) {
-        let (catalog, records_max) = (&self.directory.catalog(), self.room(request, transport).records());
+    ) -> Option<(T, Vec<ListedTarget>)> {
+        let (catalog, records_max) = (&self.directory.snapshot(), self.room(request, transport).records());
         let (zone, config, missing) = (&self.zone, &self.config, RefCell::default());
-        let lookup = Lookup { catalog, zone, domain, config, caller, records_max, listings, missing };
+        let lookup = Lookup {
+            catalog,
+            zone,
+            domain,
+            config,
+            caller,
+            records_max,
+            listings,
+            missing,
+            is_deferred: false.into(),
+        };
         let result = compute(&lookup);
-        (result, lookup.missing.take().into_iter().filter(|target| self.may_exist(target)).collect())
+        let missing = lookup.missing.take().into_iter().filter(|target| self.may_exist(target));
+        (!lookup.is_deferred.get()).then(|| (result, missing.collect()))
     }
 
     /// Whether a lookup could find the target.
@@ -202,7 +221,11 @@ impl Responder {
         loop {
             missing.truncate(FOLLOWED_MAX - listings.len());
             listed::look_up_all(lookups, &client, missing, &mut listings).await;
-            let (reply, more) = self.reply_from_listings(pending, &client.caller, queried, &listings);
+            let compute = || self.reply_from_listings(pending, &client.caller, queried, &listings);
+            let (reply, more) = match compute() {
+                Some(found) => found,
+                None => bulk::run(compute).await.expect("large work defers nothing"),
+            };
             if more.is_empty() || listings.len() >= FOLLOWED_MAX {
                 // Resolvers would cache an empty answer, although the addresses may exist.
                 let has_failed = listings.values().any(|listing| matches!(listing, Err(Rcode::ServFail)));
@@ -223,7 +246,7 @@ impl Responder {
         caller: &Caller,
         queried: Option<&ListedTarget>,
         listings: &Listings,
-    ) -> (Reply, Vec<ListedTarget>) {
+    ) -> Option<(Reply, Vec<ListedTarget>)> {
         let (question, domain) = ((request, *transport), self.zone.domain_of(&request.name));
         let Some(((datacenter, target), listing)) = queried.and_then(|target| listings.get_key_value(target))
         else {
@@ -236,16 +259,16 @@ impl Responder {
         let listing = match listing {
             Ok(listing) => listing,
             Err(Rcode::NxDomain) => {
-                return (Reply::negative(Rcode::NxDomain, soa(domain, &self.config)), Vec::new());
+                return Some((Reply::negative(Rcode::NxDomain, soa(domain, &self.config)), Vec::new()));
             }
-            Err(rcode) => return (Reply::failed(*rcode), Vec::new()),
+            Err(rcode) => return Some((Reply::failed(*rcode), Vec::new())),
         };
         let datacenter = match listing {
             Listing::Execution(execution) => &execution.datacenter,
             _ => datacenter.as_ref().unwrap_or(&self.zone.datacenter),
         };
         let Some(domain) = domain.of_datacenter(datacenter) else {
-            return (Reply::failed(Rcode::ServFail), Vec::new());
+            return Some((Reply::failed(Rcode::ServFail), Vec::new()));
         };
         self.with_lookup(question, caller, &domain, listings, |lookup| {
             lookup.listed(&request.name, request.kind, target, listing)
@@ -280,11 +303,16 @@ impl Responder {
 
     /// Waits for the catalog's first sync, and queries the recursors. Late results are left out.
     pub(super) async fn finish(&self, mut pending: PendingQuestion) -> Vec<u8> {
-        if let Resolution::Early = pending.known {
+        while let Resolution::Early | Resolution::Large = pending.known {
             if self.directory.check_ready().await.is_err() {
                 return self.alone(pending);
             }
-            match self.answered(pending.request, pending.transport, pending.client).0 {
+            let is_large = pending.is_large();
+            match bulk::run_if(is_large, || {
+                self.answered(pending.request, pending.transport, pending.client).0
+            })
+            .await
+            {
                 Response::Later(later) => pending = later,
                 Response::Ready(answer) => return answer,
                 Response::Nothing => return Vec::new(),
@@ -308,7 +336,9 @@ impl Responder {
             }
         }
         match &mut pending.known {
-            Resolution::Early | Resolution::Listed(_) | Resolution::Partial(..) => self.alone(pending),
+            Resolution::Early | Resolution::Large | Resolution::Listed(_) | Resolution::Partial(..) => {
+                self.alone(pending)
+            }
             Resolution::NotAuthoritative(reply) => {
                 let (request, transport) = (&pending.request, pending.transport);
                 match self.recursors.forward(request, transport, self.room(request, transport)).await {

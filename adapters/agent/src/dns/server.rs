@@ -10,7 +10,7 @@ use socket2::SockRef;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -26,10 +26,12 @@ use crate::config::{DnsConfig, RegistryConfig};
 use crate::log::{Level, Log};
 use crate::lookup::Lookups;
 use crate::util::errors::ListenError;
-use crate::util::task;
+use crate::util::{bulk, task};
 
 /// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;
+/// Maximum number of waiting queries for large services. Further ones fail.
+const LARGE_MAX: usize = 256;
 /// Maximum bytes of a query over TCP.
 const QUERY_MAX: u16 = 4096;
 /// Attempts to find an ephemeral port that is free for both UDP and TCP.
@@ -141,7 +143,7 @@ pub struct Server {
     serving: Arc<Serving>,
     domain: String,
     datacenter: String,
-    tasks: [JoinHandle<()>; 2],
+    tasks: Vec<JoinHandle<()>>,
 }
 
 impl Drop for Server {
@@ -182,12 +184,14 @@ impl Server {
         let serving = Arc::new(Serving {
             responder: RwLock::new(Arc::new(responder)),
             recursions: Arc::new(Semaphore::new(limits.recursions)),
+            large: Arc::new(Semaphore::new(LARGE_MAX)),
+            backlog: Notify::new(),
             limits,
         });
-        let tasks = [
-            task::spawn(datagrams(Arc::new(Datagrams::new(udp)?), Arc::clone(&serving))),
-            task::spawn(streams(tcp, Arc::clone(&serving))),
-        ];
+        let udp = Arc::new(Datagrams::new(udp)?);
+        let readers =
+            (0..bulk::THREADS).map(|n| task::spawn(datagrams(Arc::clone(&udp), Arc::clone(&serving), n > 0)));
+        let tasks = readers.chain([task::spawn(streams(tcp, Arc::clone(&serving)))]).collect();
         Ok(Server { addr, serving, domain, datacenter, tasks })
     }
 
@@ -240,6 +244,9 @@ struct Serving {
     responder: RwLock<Arc<Responder>>,
     /// Permits for queries to recursors.
     recursions: Arc<Semaphore>,
+    large: Arc<Semaphore>,
+    /// Wakes another reader of the UDP socket.
+    backlog: Notify,
     limits: Limits,
 }
 
@@ -261,7 +268,8 @@ impl Serving {
             Response::Ready(answer) => return Some(PendingResponse::Ready(answer)),
             Response::Later(pending) => pending,
         };
-        let Ok(permit) = Arc::clone(&self.recursions).try_acquire_owned() else {
+        let permits = if pending.is_large() { &self.large } else { &self.recursions };
+        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             return Some(PendingResponse::Ready(responder.alone(pending)));
         };
         let responder = Arc::clone(responder);
@@ -281,20 +289,28 @@ enum PendingResponse<F> {
 /// Pause after a socket error.
 const PAUSE: Duration = Duration::from_millis(50);
 
-async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
-    let mut query = vec![0; usize::from(u16::MAX)];
+/// An extra reader runs only while there is a backlog, because waking all of them for each query would waste CPU time.
+async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>, is_extra: bool) {
+    let (mut query, mut is_drained) = (Vec::new(), true);
     // Dropped with the server, which ends the questions to other servers.
     let mut waiting = JoinSet::new();
     loop {
-        if socket.readable().await.is_err() {
+        if is_extra && is_drained {
+            serving.backlog.notified().await;
+        } else if socket.readable().await.is_err() {
             tokio::time::sleep(PAUSE).await;
         }
+        query.resize(usize::from(u16::MAX), 0);
+        is_drained = false;
         while waiting.try_join_next().is_some() {}
         let responder = serving.responder();
         for _ in 0..BATCH {
             let (len, client) = match socket.try_receive(&mut query) {
                 Ok(received) => received,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    is_drained = true;
+                    break;
+                }
                 Err(_) => {
                     tokio::time::sleep(PAUSE).await;
                     break;
@@ -309,8 +325,10 @@ async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
                 }
             }
         }
-        // Lets gossip and other tasks run.
-        tokio::task::yield_now().await;
+        if !is_drained {
+            serving.backlog.notify_one();
+            tokio::task::yield_now().await;
+        }
     }
 }
 

@@ -136,7 +136,7 @@ impl Gateway {
         let routes = policy.stable_routes(now, self.node.inspect(Routes::of_pool).await?);
         federation.0.driver.set_routes(routes.clone());
         federation.update_local_gateways(catalog);
-        let commands = policy.wan_commands(&catalog.node().view(), &catalog.catalog());
+        let commands = policy.wan_commands(&catalog.node().view(), &catalog.snapshot());
         for command in commands {
             // A tag update is acknowledged only after its broadcast, and the routes must not wait for that. Yielding
             // keeps the commands in order.

@@ -111,7 +111,7 @@ impl Federation {
         let mut changed = catalog.watch(Watch::Service(GATEWAY_SERVICE.into()));
         let node = catalog.node();
         let own = |it: &tidings_core::registry::catalog::Node| it.service(GATEWAY_SERVICE).is_some();
-        let was_gateway = catalog.catalog().node(&node.config().name).is_some_and(own);
+        let was_gateway = catalog.snapshot().node(&node.config().name).is_some_and(own);
         let withdrawal = RegistryCommand::Announce { id: GATEWAY_SERVICE.into(), service: None };
         if was_gateway && let Err(error) = node.register(withdrawal).await {
             log.error(
@@ -121,7 +121,7 @@ impl Federation {
         }
         catalog.synced().await;
         loop {
-            let routes = Routes::of_announcements(Routes::announced(&node.view(), &catalog.catalog()));
+            let routes = Routes::of_announcements(Routes::announced(&node.view(), &catalog.snapshot()));
             self.update_local_gateways(catalog);
             self.0.driver.set_routes(routes);
             self.settle();
@@ -132,7 +132,7 @@ impl Federation {
     }
 
     fn update_local_gateways(&self, catalog: &LiveCatalog) {
-        let (view, catalog) = (catalog.node().view(), catalog.catalog());
+        let (view, catalog) = (catalog.node().view(), catalog.snapshot());
         let gateways = Routes::announced(&view, &catalog).into_iter().map(|(member, _)| LocalGateway {
             name: member.name().into(),
             is_alive: member.status() == Status::Alive,

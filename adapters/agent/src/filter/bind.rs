@@ -3,6 +3,7 @@
 use regex::bytes::Regex;
 use tidings_core::serf::filter;
 
+use super::project::Projection;
 use super::schema::{Fields, Kind};
 use super::syntax::{Expr, Match, Operator, Selector};
 use super::{PATTERNS_MAX, Problem, coerce};
@@ -44,11 +45,17 @@ pub(super) enum Check {
     Empty,
 }
 
-/// Binds every match to its field.
-pub(super) fn bind(expr: Expr<Match>, fields: Fields) -> Result<Expr<Test>, Problem> {
+/// Binds every match to its field, and adds that field to `projection`.
+pub(super) fn bind(
+    expr: Expr<Match>,
+    fields: Fields,
+    projection: &mut Projection,
+) -> Result<Expr<Test>, Problem> {
     let mut patterns = 0;
     expr.try_map(&mut |written: Match| {
         let (path, kind) = resolve(&written.selector, fields)?;
+        projection
+            .add(path.iter().map_while(|step| if let Step::Field(name) = step { Some(*name) } else { None }));
         let negated = written.operator.is_negated();
         let check = check(kind, written)?;
         patterns += usize::from(matches!(check, Check::Pattern(_)));

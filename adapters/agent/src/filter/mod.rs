@@ -26,10 +26,12 @@
 //! expressions are limited, and each of these is compiled within the bounds of
 //! [`tidings_core::serf::filter::compile`].
 
+use serde::Serialize;
 use serde_json::Value;
 use thiserror::Error;
 
 use self::bind::Test;
+use self::project::Projection;
 use self::syntax::Expr;
 use crate::util::quote::Quoted;
 
@@ -37,6 +39,7 @@ mod bind;
 mod coerce;
 mod evaluate;
 mod parse;
+mod project;
 mod scan;
 pub mod schema;
 pub mod selectors;
@@ -56,6 +59,7 @@ pub const PATTERNS_MAX: usize = 16;
 pub struct Filter {
     /// `None` lets everything through.
     expr: Option<Expr<Test>>,
+    projection: Projection,
 }
 
 impl Filter {
@@ -65,13 +69,20 @@ impl Filter {
     /// The expression is malformed, or does not fit these fields.
     pub fn new(expression: &str, fields: schema::Fields) -> Result<Self, FilterError> {
         if expression.is_empty() {
-            return Ok(Filter { expr: None });
+            return Ok(Filter { expr: None, projection: Projection::default() });
         }
         if expression.len() > EXPRESSION_BYTES_MAX {
             return Err(FilterError(Problem::TooLong(expression.len())));
         }
         let expr = parse::parse(expression).map_err(|error| FilterError(Problem::Syntax(error)))?;
-        Ok(Filter { expr: Some(bind::bind(expr, fields).map_err(FilterError)?) })
+        let mut projection = Projection::default();
+        let expr = bind::bind(expr, fields, &mut projection).map_err(FilterError)?;
+        Ok(Filter { expr: Some(expr), projection })
+    }
+
+    /// As [`matches`](Self::matches), for an entry that is not a JSON value yet.
+    pub(crate) fn passes(&self, entry: &impl Serialize) -> bool {
+        self.is_empty() || self.matches(&self.projection.of(entry).expect("all keys of entries are strings"))
     }
 
     /// Whether everything passes.

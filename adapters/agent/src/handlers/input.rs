@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tidings_core::{Event, Member};
 
 use super::services::ServiceChange;
+use crate::util::bulk;
 
 /// What a handler runs for.
 pub(super) enum Trigger {
@@ -16,6 +17,15 @@ pub(super) enum Trigger {
 }
 
 impl Trigger {
+    /// Runs `encode` as large work if this is the change of a large service.
+    pub(super) fn encode<T>(&self, encode: impl FnOnce() -> T) -> T {
+        if self.service().is_some_and(|it| it.instances.get(bulk::ITEMS).is_some()) {
+            bulk::run_now(encode)
+        } else {
+            encode()
+        }
+    }
+
     pub(super) fn event(&self) -> Option<&Event> {
         if let Trigger::Event(event) = self { Some(event) } else { None }
     }

@@ -235,15 +235,18 @@ impl Queue {
         let time_limit = self.plan.timeout.unwrap_or(DEFAULT_TIMEOUT);
         match &self.sink {
             EventSink::Script(script) => {
-                let (env, input) = (input::environment(trigger, own), input::standard_input(trigger));
+                let (env, input) =
+                    (input::environment(trigger, own), trigger.encode(|| input::standard_input(trigger)));
                 let output_max = if is_query { ANSWER_MAX } else { OUTPUT_MAX };
                 script::run(Task { script, env, input: &input, output_max, timeout: self.plan.timeout }).await
             }
             EventSink::Http(server) => {
-                server.send(input::object(trigger, own).to_string().into(), time_limit).await
+                server
+                    .send(trigger.encode(|| input::object(trigger, own).to_string()).into(), time_limit)
+                    .await
             }
             EventSink::Socket(socket) => {
-                let line = format!("{}\n", input::object(trigger, own));
+                let line = trigger.encode(|| format!("{}\n", input::object(trigger, own)));
                 socket.send(line.as_bytes(), is_query, time_limit).await.into()
             }
         }

@@ -16,7 +16,7 @@ use super::queue::{Queue, QueuedEvent};
 use crate::catalog::LiveCatalog;
 use crate::catalog::json;
 use crate::store::announce::is_reserved;
-use crate::util::task;
+use crate::util::{bulk, task};
 
 /// Changes within this time are one event. An instance and its checks are separate records, which may arrive apart.
 const COALESCE: Duration = Duration::from_millis(100);
@@ -68,12 +68,15 @@ pub(super) async fn follow(
     loop {
         task::select! {
             changed = subscriptions.changed() => match changed {
-                Ok(()) => follower.resubscribe(subscriptions.borrow_and_update().clone()),
+                Ok(()) => {
+                    let subscriptions = subscriptions.borrow_and_update().clone();
+                    bulk::run_now(|| follower.resubscribe(subscriptions));
+                }
                 Err(_) => return,
             },
             names = touched.next() => {
                 tokio::time::sleep(COALESCE).await;
-                names.iter().for_each(|name| follower.publish(name, |_| false));
+                bulk::run_now(|| names.iter().for_each(|name| follower.publish(name, |_| false)));
             }
         }
     }
@@ -93,7 +96,7 @@ impl Follower {
         self.fingerprints.retain(|name, _| subscriptions.iter().any(|it| it.covers(name)));
         let mut names: BTreeSet<Text> = subscriptions.iter().flat_map(|it| &it.names).cloned().collect();
         if names.remove("") {
-            names.extend(self.directory.catalog().services().keys().map(|name| name.to_lowercase().into()));
+            names.extend(self.directory.snapshot().services().keys().map(|name| name.to_lowercase().into()));
         }
         let before = std::mem::replace(&mut self.subscriptions, subscriptions);
         for name in &names {
@@ -110,7 +113,7 @@ impl Follower {
         if subscribers.is_empty() {
             return;
         }
-        let (node, catalog) = (self.directory.node(), self.directory.catalog());
+        let (node, catalog) = (self.directory.node(), self.directory.snapshot());
         let Some(own) = node.view().get(&node.config().name).cloned() else { return };
         let now = fingerprint(&catalog, name);
         let before = match now {

@@ -12,6 +12,7 @@ use super::query::{Criteria, Failover, PreparedQuery, QueryDns};
 use super::{LookupError, Lookups, instances, template};
 use crate::access::{Caller, Credentials, Need, Resource};
 use crate::catalog::json;
+use crate::util::bulk;
 
 /// Time for a datacenter to send its first response, before the next one is tried. The response is still fetched and cached.
 const FAILOVER_TIME: Duration = Duration::from_secs(2);
@@ -78,8 +79,10 @@ impl Lookups {
             near::CLIENT => Near::to_client(self, caller, options.source).await,
             node => Near::to(self, node).await,
         };
-        let nodes: Vec<HealthEntry> = {
-            let catalog = self.catalog.catalog();
+        let catalog = self.catalog.snapshot();
+        // These entries own their texts, and cost several times as much as others.
+        let is_large = catalog.instance_count(&criteria.service) > bulk::ITEMS / 4;
+        let select = || {
             let mut found: Vec<_> = instances(&catalog, caller, &criteria.service).collect();
             if !options.is_unshuffled {
                 self.shuffle(&mut found);
@@ -91,6 +94,7 @@ impl Lookups {
                 .filter(|it| criteria.selects(it))
                 .collect()
         };
+        let nodes: Vec<HealthEntry> = bulk::run_if(is_large, select).await;
         let (service, datacenter) = (criteria.service.clone(), datacenter.to_owned());
         let mut execution = Execution { service, nodes, dns, datacenter, failovers: 0 };
         if execution.nodes.is_empty() {

@@ -2,12 +2,15 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
+use tidings_core::Coordinate;
 use tidings_core::registry::catalog::Node;
 use tidings_core::registry::service::Text;
 
 use super::Lookups;
 use crate::access::{Caller, Level, Resource};
+use crate::util::threads::inspect_each;
 
 /// The value of `near` that stands for this agent's node.
 pub(crate) const AGENT: &str = "_agent";
@@ -49,12 +52,24 @@ impl Source {
             let addr = node.gossip_addr().map(|addr| addr.ip()).or_else(|| node.info()?.address.parse().ok());
             addr.is_some_and(|addr| self.subnet_contains(addr))
         };
-        let catalog = lookups.catalog.catalog();
+        let catalog = lookups.catalog.snapshot();
         let in_subnet = || self.prefix.and_then(|_| catalog.nodes().filter(is_in_subnet).find(is_visible));
         let found = catalog.nodes_at(self.addr).find(is_visible).or_else(in_subnet);
         found
             .map(|node| node.name().to_string())
             .or_else(|| self.addr.is_loopback().then(|| AGENT.to_owned()))
+    }
+}
+
+impl Lookups {
+    /// The coordinates of those of these nodes that have one.
+    pub(crate) async fn coordinates(&self, names: Vec<String>) -> Vec<(String, Coordinate)> {
+        let external = Arc::new(self.external_coordinates.all());
+        let found = inspect_each(self.catalog.node(), names, move |node, name| {
+            let known = node.coordinate(&name).or_else(|| external.get(&name).copied());
+            Some((name, known?))
+        });
+        found.await.unwrap_or_default()
     }
 }
 
@@ -73,15 +88,12 @@ impl Near {
         } else {
             lookups.catalog.canonical_name(near.into()).to_string()
         };
-        let names: Vec<Text> = lookups.catalog.catalog().nodes().map(|node| node.name().clone()).collect();
-        let (external, from) = (lookups.external_coordinates.all(), origin.clone());
-        let distances = lookups.catalog.node().inspect(move |node| {
-            let of = |name: &str| node.coordinate(name).or_else(|| external.get(name).copied());
-            let from = of(&from)?;
-            let distance = |name: &Text| Some((name.to_string(), from.distance(&of(name)?).as_secs_f64()));
-            Some(names.iter().filter_map(distance).collect())
-        });
-        let mut near = Near(distances.await.ok().flatten().unwrap_or_default());
+        let names = lookups.catalog.snapshot().nodes().map(|node| node.name().to_string()).collect();
+        let mut near = Near::default();
+        if let Some((_, from)) = lookups.coordinates(vec![origin.clone()]).await.pop() {
+            let all = lookups.coordinates(names).await.into_iter();
+            near.0.extend(all.map(|(name, it)| (name, from.distance(&it).as_secs_f64())));
+        }
         // The estimate from a node to itself includes its height twice, so it can exceed the estimate to a neighbor.
         near.0.insert(origin, f64::NEG_INFINITY);
         near

@@ -14,6 +14,7 @@ use super::execute::Execution;
 use super::{LookupError, Lookups};
 use crate::access::{Credentials, Identity, Level, Resource};
 use crate::store::forward::{read_answer, write_request_as};
+use crate::util::bulk;
 use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
@@ -89,7 +90,9 @@ impl Lookups {
             .map_err(|_| LookupError::Unavailable)?;
         match read_answer(&reading.body) {
             Ok(Response { status: StatusCode::OK, body: Body::Written(json), .. }) => {
-                let value = serde_json::from_slice(json.plain()).map_err(|_| LookupError::Unavailable)?;
+                let value =
+                    bulk::run_if(json.plain().len() > bulk::BYTES, || serde_json::from_slice(json.plain()));
+                let value = value.await.map_err(|_| LookupError::Unavailable)?;
                 Ok(Some(Cached { value, is_stale: !reading.age.is_zero() }))
             }
             // 301 and 400: no path can hold the name.

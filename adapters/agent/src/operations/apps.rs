@@ -12,6 +12,7 @@ use super::serf::Nothing;
 use crate::access::{Caller, Level, Resource};
 use crate::blued::{App, Blued, RouterJson};
 use crate::catalog::join_state::NotJoined;
+use crate::util::bulk;
 
 /// The error if the REST API is off.
 pub(crate) const OFF: &str = "the REST API for apps is not enabled on this agent; start it with -rest-addr";
@@ -97,7 +98,7 @@ pub(crate) async fn read_routers(addr: &str, key: Option<&str>) -> Result<Vec<Ro
 /// The agent has not joined its cluster, so the list would be incomplete.
 pub(crate) async fn visible_routers(blued: &Blued, caller: &Caller) -> Result<Vec<Router>, NotJoined> {
     blued.catalog().check_ready().await?;
-    let mut routers = blued.routers();
+    let mut routers = bulk::run_if(blued.catalog().is_large(), || blued.routers()).await;
     routers.retain(|router| caller.sees(Resource::Service, &router.service));
     Ok(routers)
 }

@@ -19,10 +19,17 @@ use crate::handlers::EventFilter;
 use crate::log::Level;
 use crate::operations::members::Filter;
 use crate::operations::{self, KeyReport, Operator, stats};
+use crate::util::bulk;
 
 impl Connection<'_> {
     /// Executes a request immediately, or starts it as the pending one.
     pub(super) fn execute(&mut self, seq: u64, request: Request) -> Result<(), Close> {
+        let is_large = matches!(request, Request::Members | Request::MembersFiltered(_))
+            && self.shared.control.node().view().len() > bulk::ITEMS;
+        // The limit on connections bounds these.
+        if is_large && !bulk::is_running() {
+            return bulk::run_now(|| self.execute(seq, request));
+        }
         match request {
             Request::Handshake(body) => self.handshake(seq, body.version),
             Request::Auth(body) => self.auth(seq, body.auth_key),
@@ -258,7 +265,13 @@ async fn call(operator: Option<Operator>, caller: Caller, request: protocol::Cal
     };
     let Some(operator) = operator else { return refused(&"this agent does not support the `call` command") };
     let _record = CallRecord(caller.clone(), &request.name);
-    match operations::run(Operator { caller, ..operator }, &request.name, request.body).await {
+    let is_large = operator.control.node().view().len() > bulk::ITEMS;
+    match bulk::poll_if(
+        is_large,
+        operations::run(Operator { caller, ..operator }, &request.name, request.body),
+    )
+    .await
+    {
         Ok(operations::Done { body, last }) => {
             let body = encoded(&protocol::CallResponse { body: body.into() });
             Done { body, left: last, ..Done::default() }

@@ -22,11 +22,13 @@ use crate::daemon::main_loop::{MainLoop, Outputs};
 use crate::daemon::signals::{self, AgentSignal, Signals};
 use crate::log::{Console, Format, Level, Log, Syslog};
 pub use crate::persist::DataError;
-use crate::util::child_process;
-use crate::util::task;
+use crate::util::{bulk, child_process, task};
 
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
+/// Time for the remaining tasks to be dropped, which removes socket files and ends script checks. A pending DNS lookup
+/// must not delay the exit for longer.
+const LAST_TASKS: Duration = Duration::from_secs(1);
 const FLAGS_HINT: &str = "Run `tidings agent -help` to list the flags";
 
 /// Runs `tidings agent` with these arguments, and returns the exit status.
@@ -85,8 +87,9 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     if settings.log_json {
         outputs.use_json();
     }
-    // One thread suffices: the node is one task, and scripts are separate processes.
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+    // These threads serve clients. The agent starts another one for its node.
+    let mut pool = tokio::runtime::Builder::new_multi_thread();
+    let runtime = match pool.worker_threads(bulk::THREADS).thread_name("clients").enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             outputs.out.error(&format!("Failed to start the Serf agent: {error}"));
@@ -100,8 +103,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
             1
         }
     };
-    // A pending DNS look-up must not delay the exit.
-    runtime.shutdown_background();
+    runtime.shutdown_timeout(LAST_TASKS);
     status
 }
 

@@ -118,7 +118,7 @@ pub(crate) async fn publish(
 /// All announced stores, sorted by host.
 pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Announcement> {
     let (hosts, view) = (holders(catalog, own.is_some()), catalog.node().view());
-    let catalog = catalog.catalog();
+    let catalog = catalog.snapshot();
     let read = |host: &Text| {
         let replicas = |is_replicated: bool| Vec::from_iter(is_replicated.then(|| host.to_string()));
         if let Some(own) = own.filter(|_| **host == *view.local_name()) {
@@ -187,7 +187,7 @@ pub(crate) fn any_uses_etcd(node: &Handle) -> bool {
 
 /// How far the agent with the store authorizes forwarded requests.
 pub(super) fn mode_of(catalog: &LiveCatalog, holder: &str) -> Mode {
-    let catalog = catalog.catalog();
+    let catalog = catalog.snapshot();
     let service = catalog.node(holder).and_then(|node| node.service(SERVICE)?.record().service());
     let word = service.and_then(|service| service.meta.iter().find(|(key, _)| **key == *ACCESS));
     let mode = word.and_then(|(_, word)| MODES.iter().find(|it| *it.1 == **word));
@@ -198,7 +198,7 @@ pub(super) fn mode_of(catalog: &LiveCatalog, holder: &str) -> Mode {
 pub(crate) fn holders(catalog: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
     let view = catalog.node().view();
     let me = &*catalog.node().config().name;
-    let catalog = catalog.catalog();
+    let catalog = catalog.snapshot();
     let others = catalog.service(SERVICE).filter_map(|instance| {
         let key = instance.shown.record().key();
         // Older agents do not reserve the name, and answer no forwarded requests.

@@ -25,7 +25,7 @@ pub(super) enum Liveness {
 
 /// Every member records crashes, so the result does not depend on which agent led the store at the time.
 pub(super) async fn liveness(catalog: &LiveCatalog, name: &str) -> Liveness {
-    if catalog.catalog().node(name).and_then(|node| node.membership()) != Some(Health::Critical) {
+    if catalog.snapshot().node(name).and_then(|node| node.membership()) != Some(Health::Critical) {
         return Liveness::NotFailed;
     }
     let name = name.to_owned();

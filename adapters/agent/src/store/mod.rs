@@ -9,6 +9,7 @@
 //! | `service` | serves a request here or forwards it, and retries it |
 //! | `request`, `transaction` | what a request asks for |
 //! | `api` | the handlers for keys, sessions, transactions and backups |
+//! | `reads` | reads from any backend, and snapshots |
 //! | `serve` | receives the requests that other agents forward |
 //! | `local` | the backend in memory or on this host's disk |
 //! | `disk` | its log |
@@ -39,6 +40,7 @@ mod metrics;
 mod nodes;
 mod or_empty;
 mod quota;
+mod reads;
 pub(crate) mod replicated;
 pub(crate) mod request;
 pub(crate) mod serve;
@@ -51,8 +53,9 @@ mod types;
 
 use std::sync::Arc;
 
-use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
-use tidings_replica::{Advert, BoxFuture, Space};
+use tidings_core::Time;
+use tidings_core::store::{Commit, Entry, Operation, Outcome, Session, SessionId, Store};
+use tidings_replica::{Advert, BoxFuture, Room, Space, holds_many_locks};
 
 pub use self::disk::LogError;
 use self::etcd::Etcd;
@@ -60,12 +63,13 @@ pub use self::etcd::{EtcdConfig, EtcdSettings};
 use self::holders::Holders;
 use self::indexes::Indexes;
 use self::local::Local;
-use self::quota::Quota;
+use self::quota::{Admitted, Quota, split};
 pub use self::replicated::ReplicaConfig;
 use self::replicated::Replicated;
 use self::tracker::OwnBackend;
 use crate::counters::family::Family;
 use crate::log::Log;
+use crate::util::bulk;
 
 /// A shared handle to an agent's store. The default has no store.
 #[derive(Clone, Default)]
@@ -124,29 +128,12 @@ impl StoreBackend {
         }
     }
 
-    /// Reads. With `since` it blocks until the index is higher or the deadline passes. With `stale` any replica may answer.
-    ///
-    /// # Errors
-    /// The store is unavailable.
-    pub(crate) async fn read(
-        &self,
-        target: ReadTarget,
-        since: Option<WaitOptions>,
-        stale: bool,
-    ) -> Result<ReadResult, StoreError> {
-        match self {
-            StoreBackend::Local(it) => it.read(target, since).await,
-            StoreBackend::Replicated(it) => it.read(target, since, stale).await,
-            StoreBackend::Etcd(it) => it.read(target, since, stale).await,
-        }
-    }
-
     /// Applies all operations or none. The changes are committed when this returns.
     ///
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
-        self.transact_or_empty(operations, &[]).await
+        self.transact_or_empty(operations, Vec::new()).await
     }
 
     /// Like [`transact`](Self::transact), except that a `Get` at one of the `or_empty` positions returns an empty entry
@@ -157,17 +144,36 @@ impl StoreBackend {
     pub(crate) async fn transact_or_empty(
         &self,
         operations: Vec<Operation>,
-        or_empty: &[usize],
+        or_empty: Vec<usize>,
     ) -> Result<Outcome, StoreError> {
-        let transact = |store: &mut Store, now, quota: &Quota, room| {
+        let is_large = operations
+            .iter()
+            .any(|it| matches!(it, Operation::DeleteTree { .. } | Operation::GetTree { .. }));
+        if let StoreBackend::Etcd(it) = self {
+            return bulk::poll_now_if(is_large, Box::pin(it.transact(operations, &or_empty))).await;
+        }
+        self.write(is_large, move |store, now, quota, room| {
             quota
                 .admit(store, &operations, room)
-                .map(|()| or_empty::transact(store, now, &operations, or_empty))
+                .map(|()| or_empty::transact(store, now, &operations, &or_empty))
+        })
+        .await
+    }
+
+    /// Runs a request against a store on this host. A large one runs on another thread, and only writes wait for it.
+    async fn write<T: Send + 'static>(
+        &self,
+        is_large: bool,
+        request: impl FnOnce(&mut Store, Time, &Quota, Room) -> Admitted<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let with = |quota: &Arc<Quota>| {
+            let quota = Arc::clone(quota);
+            move |store: &mut Store, now, room| split(request(store, now, &quota, room))
         };
         match self {
-            StoreBackend::Local(it) => it.grow(transact).await,
-            StoreBackend::Replicated(it) => it.grow(transact).await,
-            StoreBackend::Etcd(it) => it.transact(operations, or_empty).await,
+            StoreBackend::Local(it) => it.write(is_large, with(&it.quota)).await?,
+            StoreBackend::Replicated(it) => it.write(is_large, with(&it.quota)).await?,
+            StoreBackend::Etcd(_) => unreachable!("callers send their writes to etcd"),
         }
     }
 
@@ -177,16 +183,19 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
-        let raise = |store: &mut Store, now| {
+        if let StoreBackend::Etcd(it) = self {
+            return it.index().await;
+        }
+        let raise = self.write(false, move |store, now, _, _| {
             let last = store.index();
             let commit = (index > last).then(|| Commit { index, changes: Vec::new() });
-            (last, commit.inspect(|commit| store.apply(now, commit.clone())))
-        };
-        Ok(index.max(match self {
-            StoreBackend::Local(it) => it.write(raise).await.inspect(|last| it.on_raised(*last, index))?,
-            StoreBackend::Replicated(it) => it.write(raise).await?,
-            StoreBackend::Etcd(it) => return it.index().await,
-        }))
+            Ok((last, commit.inspect(|commit| store.apply(now, commit.clone()))))
+        });
+        let last = raise.await?;
+        if let StoreBackend::Local(it) = self {
+            it.on_raised(last, index);
+        }
+        Ok(index.max(last))
     }
 
     /// Creates a session. Its node and checks must exist, and its ID must be new.
@@ -194,15 +203,15 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn create_session(&self, session: &Session) -> Result<(), StoreError> {
-        let create = |store: &mut Store, now, quota: &Quota, room| {
-            quota.admit_session(store, session, room)?;
-            Ok(((), Some(store.create_session(now, session.clone()).map_err(StoreError::Refused)?)))
-        };
-        match self {
-            StoreBackend::Local(it) => it.grow(create).await,
-            StoreBackend::Replicated(it) => it.grow(create).await,
-            StoreBackend::Etcd(it) => it.begin(session.clone()).await,
+        let session = session.clone();
+        if let StoreBackend::Etcd(it) = self {
+            return it.begin(session).await;
         }
+        self.write(false, |store, now, quota, room| {
+            quota.admit_session(store, &session, room)?;
+            Ok(((), Some(store.create_session(now, session).map_err(StoreError::Refused)?)))
+        })
+        .await
     }
 
     /// Restarts a session's TTL. `None`: there is no such session.
@@ -222,12 +231,11 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only.
     pub(crate) async fn destroy_session(&self, id: SessionId) -> Result<(), StoreError> {
-        let destroy = |store: &mut Store, now| ((), store.destroy_session(now, id));
-        match self {
-            StoreBackend::Local(it) => it.write(destroy).await,
-            StoreBackend::Replicated(it) => it.write(destroy).await,
-            StoreBackend::Etcd(it) => it.end(id).await,
+        if let StoreBackend::Etcd(it) = self {
+            return it.end(id).await;
         }
+        let is_large = self.peek(|store| holds_many_locks(store, id)) == Some(true);
+        self.write(is_large, move |store, now, _, _| Ok(((), store.destroy_session(now, id)))).await
     }
 
     /// The size of a store on this host. etcd reports its own metrics.
@@ -282,15 +290,24 @@ impl StoreBackend {
         }
     }
 
-    /// The holders of all locks.
+    /// The holders of these locks, and possibly of others.
     ///
     /// # Errors
     /// The store is unavailable.
-    pub(crate) async fn holders(&self) -> Result<Holders, StoreError> {
+    pub(crate) async fn holders(&self, locks: &[Entry]) -> Result<Holders, StoreError> {
+        if let StoreBackend::Etcd(it) = self {
+            return it.holders().await;
+        }
+        let all = || locks.iter().filter_map(|lock| self.with_indexes(|it| it.holder(&lock.key))).collect();
+        Ok(bulk::run_if(locks.len() > bulk::ITEMS, all).await)
+    }
+
+    /// `read` must be brief, because commits wait for it.
+    fn with_indexes<T: Default>(&self, read: impl FnOnce(&Indexes) -> T) -> T {
         match self {
-            StoreBackend::Local(it) => Ok(it.with_indexes(Indexes::holders)),
-            StoreBackend::Replicated(it) => Ok(it.with_indexes(Indexes::holders)),
-            StoreBackend::Etcd(it) => it.holders().await,
+            StoreBackend::Local(it) => it.with_indexes(read),
+            StoreBackend::Replicated(it) => it.with_indexes(read),
+            StoreBackend::Etcd(_) => T::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use crate::catalog::SERF_HEALTH;
 
 /// A check's status; `None`: the node has no such check.
 pub(super) fn health(catalog: &Catalog, node: &Node, check: &str) -> Option<Health> {
-    if check == SERF_HEALTH { node.membership() } else { catalog.check_status(node, check) }
+    if check == SERF_HEALTH { node.membership() } else { Some(catalog.check(node, check)?.status) }
 }
 
 /// Follows a store, so that the cost of a changed check depends on the number of referenced checks, not of sessions.

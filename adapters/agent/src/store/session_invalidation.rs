@@ -68,7 +68,7 @@ async fn follow(
     catalog.synced().await;
     let reviews = async {
         let _ = tokio::join!(timeout(CATCH_UP_TIME, review(catalog, backend, started)), sleep(CATCH_UP_TIME));
-        with_indexes(backend, Indexes::nodes).iter().for_each(|node| catalog.touch(node));
+        backend.with_indexes(Indexes::nodes).iter().for_each(|node| catalog.touch(node));
     };
     let changes = async {
         let mut left_over = BTreeSet::new();
@@ -86,7 +86,7 @@ async fn follow(
 
 /// Finds the sessions that became invalid before this agent served the store, and marks their nodes as changed.
 async fn review(catalog: &LiveCatalog, backend: &StoreBackend, started: Instant) {
-    let (mut nodes, mut contacts) = (VecDeque::from(with_indexes(backend, Indexes::nodes)), JoinSet::new());
+    let (mut nodes, mut contacts) = (VecDeque::from(backend.with_indexes(Indexes::nodes)), JoinSet::new());
     loop {
         while contacts.len() < CONTACTS_MAX
             && let Some(node) = nodes.pop_front()
@@ -113,7 +113,7 @@ async fn review(catalog: &LiveCatalog, backend: &StoreBackend, started: Instant)
 /// Takes at least [`SYNC_TIME`].
 async fn is_current(catalog: &LiveCatalog, name: &str, started: Instant) -> bool {
     let (node, view) = (catalog.node(), catalog.node().view());
-    let owner = catalog.catalog().node(name).map_or_else(|| name.into(), |it| it.owner().clone());
+    let owner = catalog.snapshot().node(name).map_or_else(|| name.into(), |it| it.owner().clone());
     let source = match view.get(&owner).map(|member| (member.status(), member.addr())) {
         Some((Status::Failed, _)) => {
             sleep(SYNC_TIME).await;
@@ -154,7 +154,7 @@ async fn invalidate(
     log: &Log,
 ) -> BTreeSet<Text> {
     let (mut again, mut invalid, mut busy) = (BTreeSet::new(), Vec::new(), Duration::ZERO);
-    for node in nodes.iter().filter(|node| with_indexes(backend, |it| it.has_sessions_on(node))) {
+    for node in nodes.iter().filter(|node| backend.with_indexes(|it| it.has_sessions_on(node))) {
         let (liveness, begun) = (liveness(catalog, node).await, Instant::now());
         invalid.extend(invalid_sessions(catalog, backend, node, liveness));
         busy += begun.elapsed();
@@ -193,13 +193,5 @@ fn invalid_sessions(
     node: &str,
     liveness: Liveness,
 ) -> Vec<(SessionId, String)> {
-    with_indexes(backend, |it| it.invalid_sessions(&catalog.catalog(), node, liveness))
-}
-
-fn with_indexes<T: Default>(backend: &StoreBackend, read: impl FnOnce(&Indexes) -> T) -> T {
-    match backend {
-        StoreBackend::Local(it) => it.with_indexes(read),
-        StoreBackend::Replicated(it) => it.with_indexes(read),
-        StoreBackend::Etcd(_) => T::default(),
-    }
+    backend.with_indexes(|it| it.invalid_sessions(&catalog.snapshot(), node, liveness))
 }

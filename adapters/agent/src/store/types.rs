@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::access::Denied;
 use crate::catalog::RegistrationError;
-use crate::util::unix_time;
+use crate::util::{env, unix_time};
 use crate::web::params::BlockingQuery;
 use crate::web::response::{Body, Response};
 
@@ -189,4 +189,14 @@ impl fmt::Display for ApiError {
             ApiError::Response(response) => response.status.fmt(f),
         }
     }
+}
+
+/// Runs work that grows with the store on a thread of its own, which finishes it even if the caller is canceled.
+///
+/// # Errors
+/// The agent is stopping.
+pub(super) async fn offload<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, StoreError> {
+    env::spawn_blocking(work).await.map_err(|error| StoreError::Unknown(error.to_string()))
 }

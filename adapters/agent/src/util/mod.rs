@@ -20,6 +20,9 @@ pub(crate) mod socket;
 pub(crate) mod spelling;
 pub(crate) mod task;
 pub(crate) mod text;
+pub(crate) mod threads;
 pub(crate) mod unix_time;
 pub(crate) mod uuid;
 pub(crate) mod version;
+
+pub(crate) use self::threads::bulk;

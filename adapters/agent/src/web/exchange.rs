@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::access::{credentials, reads};
 use super::admission::{Admitted, UnderWay};
+use super::chunks::Chunks;
 use super::half_close::ClientStream;
 use super::limits::Limits;
 use super::params::{self, Params};
@@ -21,8 +22,9 @@ use super::progress::Progress;
 use super::request::{Api, Head, Peer, Request, Served};
 use super::response::{self, Body, Response};
 use super::streaming_body::{Outgoing, Payload};
-use super::written::{compress, indented};
+use super::written::{chunked_form, compress, indented};
 use crate::access::Caller;
+use crate::util::bulk;
 
 /// Encoding options.
 #[derive(Clone, Copy, Debug)]
@@ -101,7 +103,8 @@ pub(super) async fn respond<A: Api>(
     // Unknown paths get no configured headers.
     let common = if answer.is_unknown() { &[] } else { api.headers() };
     let is_overloaded = answer.status == StatusCode::TOO_MANY_REQUESTS;
-    let (mut response, last) = written(answer, pretty, gzip);
+    let is_large = is_slow_to_encode(&answer.body, pretty, gzip);
+    let (mut response, last) = bulk::run_if(is_large, || written(answer, pretty, gzip)).await;
     response.headers_mut().extend(common.iter().cloned());
     // The unread rest of the body is discarded, so no request can follow it.
     if is_refused && has_body || is_overloaded && admitted.is_in_excess() {
@@ -210,6 +213,14 @@ fn accepts_gzip(accepted: &str) -> bool {
     accepted.split(',').any(accepts)
 }
 
+fn is_slow_to_encode(body: &Body, pretty: bool, gzip: bool) -> bool {
+    match body {
+        Body::Written(json) if json.has_form(pretty, gzip) => false,
+        Body::Other(..) if !gzip => false,
+        _ => body.exceeds(bulk::BYTES),
+    }
+}
+
 fn written(
     mut answer: Response,
     pretty: bool,
@@ -238,31 +249,41 @@ fn written(
 
 fn complete(answer: Response, pretty: bool, gzip: bool) -> http::Response<Payload> {
     let unknown = answer.is_unknown();
-    let mut zipped = false;
+    let (mut zipped, mut chunked) = (false, None);
     let (kind, bytes) = match answer.body {
         Body::Empty | Body::Lines(_) | Body::Log { .. } => (None, Bytes::new()),
-        Body::Text(text) => (Some("text/plain; charset=utf-8"), text.into()),
+        Body::Text(text) => (Some(response::TEXT), text.into()),
         Body::Json(value) => {
             let plain = response::written(&value);
-            (Some("application/json"), if pretty { indented(&plain) } else { plain })
+            (Some(response::JSON), if pretty { indented(&plain) } else { plain })
         }
         Body::Written(written) => {
             let (bytes, compressed) = written.form(pretty, gzip);
             zipped = compressed;
-            (Some("application/json"), bytes)
+            (Some(response::JSON), bytes)
         }
         Body::Other(kind, bytes) => (Some(kind), bytes),
+        Body::Chunked(kind, chunks) => {
+            let is_json = kind == response::JSON;
+            zipped = gzip && is_json;
+            chunked = Some(chunked_form(*chunks, pretty && is_json, zipped));
+            (Some(kind), Bytes::new())
+        }
     };
     let gzip = gzip && kind != Some(response::GZIP);
     let compressed = (gzip && !zipped && !bytes.is_empty()).then(|| compress(&bytes)).flatten();
     zipped |= compressed.is_some();
     let bytes = compressed.unwrap_or(bytes);
-    let len = bytes.len();
-    let mut response = http::Response::new(Payload::Complete(Full::new(bytes)));
+    let len = chunked.is_none().then_some(bytes.len());
+    let mut response = http::Response::new(match chunked {
+        Some(chunks) => Payload::Chunked(Box::new(chunks)),
+        None if bytes.len() > 4 * bulk::BYTES => Payload::Chunked(Box::new(Chunks::of(bytes))),
+        None => Payload::Complete(Full::new(bytes)),
+    });
     *response.status_mut() = answer.status;
     let headers = response.headers_mut();
     headers.extend(answer.headers);
-    headers.insert(CONTENT_LENGTH, len.into());
+    headers.extend(len.map(|len| (CONTENT_LENGTH, HeaderValue::from(len))));
     if let Some(kind) = kind {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     }

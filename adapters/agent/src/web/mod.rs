@@ -4,6 +4,7 @@
 pub(crate) mod access;
 mod admission;
 pub(crate) mod audit;
+pub(crate) mod chunks;
 mod drain;
 mod exchange;
 mod half_close;

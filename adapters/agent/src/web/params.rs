@@ -189,7 +189,7 @@ fn max_age(header: &str) -> Option<u64> {
 
 /// Whether a part of a URL is UTF-8 once it is decoded.
 pub(crate) fn is_utf8(part: &str) -> bool {
-    percent_encoding::percent_decode_str(part).decode_utf8().is_ok()
+    !part.contains('%') || percent_encoding::percent_decode_str(part).decode_utf8().is_ok()
 }
 
 /// The first parameter that is not UTF-8, and so would be taken for another name. Notes for people may be anything.
@@ -200,6 +200,9 @@ pub(super) fn find_invalid(query: &str) -> Option<&str> {
 
 /// Percent-decodes a path argument. Invalid escapes are left unchanged.
 pub(crate) fn argument(path: &str) -> String {
+    if !path.contains('%') {
+        return path.to_owned();
+    }
     percent_encoding::percent_decode_str(path).decode_utf8_lossy().into_owned()
 }
 

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
+use super::chunks::Chunks;
 use super::written::EncodedJson;
 use crate::access::Denied;
 use crate::catalog::join_state::NotJoined;
@@ -32,6 +33,8 @@ pub(crate) const LAST_CONTACT: &str = "x-consul-lastcontact";
 /// Why serialising a response cannot fail.
 pub(crate) const WRITABLE: &str = "all keys of answers are texts";
 
+pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
+pub(crate) const JSON: &str = "application/json";
 /// The content type of a file that is compressed already.
 pub(crate) const GZIP: &str = "application/x-gzip";
 
@@ -59,6 +62,8 @@ pub(crate) enum Body {
     Written(Arc<EncodedJson>),
     /// A content type and its content.
     Other(&'static str, Bytes),
+    /// A content type, and content that may be too large to hold in memory.
+    Chunked(&'static str, Box<Chunks>),
     /// A stream of JSON lines.
     Lines(mpsc::Receiver<Bytes>),
     /// A stream of log lines.
@@ -66,6 +71,26 @@ pub(crate) enum Body {
         lines: mpsc::Receiver<Line>,
         json: bool,
     },
+}
+
+impl Body {
+    /// Whether it has more than about this many bytes in memory. Takes time proportional to that limit at most.
+    pub(crate) fn exceeds(&self, bytes: usize) -> bool {
+        fn rest_after(bytes: usize, value: &Value) -> Option<usize> {
+            let bytes = bytes.checked_sub(32)?;
+            match value {
+                Value::Array(all) => all.iter().try_fold(bytes, rest_after),
+                Value::Object(all) => all.values().try_fold(bytes, rest_after),
+                other => bytes.checked_sub(other.as_str().map_or(0, str::len)),
+            }
+        }
+        match self {
+            Body::Json(value) => rest_after(bytes, value).is_none(),
+            Body::Written(json) => json.plain().len() > bytes,
+            Body::Other(_, content) => content.len() > bytes,
+            Body::Empty | Body::Text(_) | Body::Chunked(..) | Body::Lines(_) | Body::Log { .. } => false,
+        }
+    }
 }
 
 impl From<NotJoined> for Response {
@@ -120,6 +145,18 @@ impl Response {
     /// Whether this is the 404 for an unknown path.
     pub(crate) const fn is_unknown(&self) -> bool {
         self.headers.is_empty() && matches!((self.status, &self.body), (StatusCode::NOT_FOUND, Body::Empty))
+    }
+
+    /// Turns a chunked body into a complete one, unless it has more than `bytes_max`.
+    pub(crate) async fn buffered(mut self, bytes_max: usize) -> Response {
+        let Body::Chunked(kind, chunks) = &mut self.body else { return self };
+        match chunks.collect(bytes_max).await {
+            Ok(None) => {}
+            Ok(Some(json)) if *kind == JSON => self.body = Body::Written(EncodedJson::new(json)),
+            Ok(Some(bytes)) => self.body = Body::Other(kind, bytes),
+            Err(error) => return Response::refused(error.to_string()),
+        }
+        self
     }
 
     /// Whether the body is a stream.

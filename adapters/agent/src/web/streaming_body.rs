@@ -1,6 +1,5 @@
-//! Response bodies: complete, or streamed line by line like the log.
+//! Response bodies: complete, in chunks, or streamed line by line like the log.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -11,6 +10,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use tokio::sync::mpsc;
 
 use super::admission::UnderWay;
+use super::chunks::{Chunks, CutOff};
 use crate::log::{Level, Line};
 
 /// A response body. The request counts as in flight until it is dropped.
@@ -28,20 +28,23 @@ impl Outgoing {
 #[derive(Debug)]
 pub(super) enum Payload {
     Complete(Full<Bytes>),
+    /// After an error, the server closes the connection without sending the last chunk.
+    Chunked(Box<Chunks>),
     Lines(mpsc::Receiver<Bytes>),
-    Log { lines: mpsc::Receiver<Line>, json: bool },
+    Log {
+        lines: mpsc::Receiver<Line>,
+        json: bool,
+    },
 }
 
 impl Body for Outgoing {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = CutOff;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, CutOff>>> {
         match &mut self.get_mut().payload {
-            Payload::Complete(complete) => Pin::new(complete).poll_frame(cx),
+            Payload::Complete(complete) => Pin::new(complete).poll_frame(cx).map_err(|never| match never {}),
+            Payload::Chunked(chunks) => chunks.poll_next(cx).map(Result::transpose).map_ok(Frame::data),
             Payload::Lines(lines) => lines.poll_recv(cx).map(|line| line.map(|line| Ok(Frame::data(line)))),
             Payload::Log { lines, json } => {
                 let json = *json;
@@ -53,14 +56,14 @@ impl Body for Outgoing {
     fn is_end_stream(&self) -> bool {
         match &self.payload {
             Payload::Complete(complete) => complete.is_end_stream(),
-            Payload::Lines(_) | Payload::Log { .. } => false,
+            Payload::Chunked(_) | Payload::Lines(_) | Payload::Log { .. } => false,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.payload {
             Payload::Complete(complete) => complete.size_hint(),
-            Payload::Lines(_) | Payload::Log { .. } => SizeHint::default(),
+            Payload::Chunked(_) | Payload::Lines(_) | Payload::Log { .. } => SizeHint::default(),
         }
     }
 }

@@ -7,6 +7,9 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
+use super::chunks::{Chunks, CutOff};
+use crate::util::bulk;
+
 /// Compact JSON. Derived forms are cached, since many clients often get the same response.
 #[derive(Debug)]
 pub(crate) struct EncodedJson {
@@ -25,6 +28,15 @@ impl EncodedJson {
         &self.plain
     }
 
+    /// Whether [`form`](Self::form) has nothing to compute.
+    pub(super) fn has_form(&self, pretty: bool, gzip: bool) -> bool {
+        if gzip {
+            self.compressed[usize::from(pretty)].get().is_some()
+        } else {
+            !pretty || self.indented.get().is_some()
+        }
+    }
+
     /// The bytes in the requested form, and whether they are compressed.
     pub(super) fn form(&self, pretty: bool, gzip: bool) -> (Bytes, bool) {
         let uncompressed =
@@ -40,59 +52,81 @@ impl EncodedJson {
 
 /// Indents compact JSON by four spaces, and appends a line feed.
 pub(super) fn indented(json: &[u8]) -> Bytes {
-    let mut out = Vec::with_capacity(3 * json.len());
-    let (mut rest, mut depth) = (json, 0);
-    let line = |out: &mut Vec<u8>, depth: usize| {
-        out.push(b'\n');
-        out.resize(out.len() + 4 * depth, b' ');
-    };
-    while let [first, after @ ..] = rest {
-        rest = after;
-        match first {
-            b'"' => {
-                let end = end_of_text(after);
-                out.push(b'"');
-                out.extend_from_slice(&after[..end]);
-                rest = &after[end..];
-            }
-            b'{' | b'[' => {
-                out.push(*first);
-                if let [end @ (b'}' | b']'), after @ ..] = after {
-                    out.push(*end);
-                    rest = after;
-                } else {
-                    depth += 1;
-                    line(&mut out, depth);
-                }
-            }
-            b'}' | b']' => {
-                depth = depth.saturating_sub(1);
-                line(&mut out, depth);
-                out.push(*first);
-            }
-            b',' => {
-                out.push(b',');
-                line(&mut out, depth);
-            }
-            b':' => out.extend_from_slice(b": "),
-            other => out.push(*other),
-        }
-    }
+    let mut out = Indenter::default().indent(json);
     out.push(b'\n');
     out.into()
 }
 
-/// The length of the rest of a string, including its closing quote.
-fn end_of_text(bytes: &[u8]) -> usize {
-    let mut offset = 0;
-    while let Some(next) = bytes[offset..].iter().position(|byte| matches!(byte, b'"' | b'\\')) {
-        offset += next + 1;
-        if bytes[offset - 1] == b'"' {
-            return offset;
+/// Indents compact JSON that may be cut into pieces anywhere.
+#[derive(Default)]
+struct Indenter {
+    depth: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+    /// The last byte has opened an object or an array.
+    has_opened: bool,
+}
+
+impl Indenter {
+    fn indent(&mut self, mut json: &[u8]) -> Vec<u8> {
+        let mut out = Vec::with_capacity(2 * json.len());
+        while let Some(&byte) = json.split_off_first() {
+            if self.is_in_string {
+                out.push(byte);
+                self.is_in_string = self.is_escaped || byte != b'"';
+                self.is_escaped = !self.is_escaped && byte == b'\\';
+                if self.is_in_string && !self.is_escaped {
+                    let plain = json.iter().position(|it| matches!(it, b'"' | b'\\')).unwrap_or(json.len());
+                    out.extend_from_slice(&json[..plain]);
+                    json = &json[plain..];
+                }
+                continue;
+            }
+            let (opens, closes) = (matches!(byte, b'{' | b'['), matches!(byte, b'}' | b']'));
+            self.depth = self.depth.saturating_sub(closes.into());
+            // An empty object or array stays on one line.
+            if std::mem::replace(&mut self.has_opened, opens) != closes {
+                self.break_line(&mut out);
+            }
+            self.depth += usize::from(opens);
+            out.push(byte);
+            match byte {
+                b'"' => self.is_in_string = true,
+                b',' => self.break_line(&mut out),
+                b':' => out.push(b' '),
+                _ => {}
+            }
         }
-        offset = (offset + 1).min(bytes.len());
+        out
     }
-    bytes.len()
+
+    fn break_line(&self, out: &mut Vec<u8>) {
+        out.push(b'\n');
+        out.resize(out.len() + 4 * self.depth, b' ');
+    }
+}
+
+/// Streamed JSON in the requested form.
+pub(super) fn chunked_form(mut plain: Chunks, pretty: bool, gzip: bool) -> Chunks {
+    if !pretty && !gzip {
+        return plain;
+    }
+    Chunks::spawn(async move |sink| {
+        let (mut indenter, mut encoder) =
+            (Indenter::default(), gzip.then(|| GzEncoder::new(Vec::new(), Compression::fast())));
+        let mut convert = |chunk: &[u8]| {
+            let chunk = if pretty { indenter.indent(chunk) } else { chunk.to_vec() };
+            let Some(encoder) = &mut encoder else { return Ok(chunk) };
+            encoder.write_all(&chunk).map(|()| std::mem::take(encoder.get_mut())).map_err(|_| CutOff)
+        };
+        while let Some(chunk) = plain.next().await? {
+            sink.send(bulk::step(|| convert(&chunk)).await?.into()).await?;
+        }
+        if pretty {
+            sink.send(convert(b"\n")?.into()).await?;
+        }
+        sink.send(encoder.map_or(Ok(Vec::new()), GzEncoder::finish).map_err(|_| CutOff)?.into()).await
+    })
 }
 
 pub(super) fn compress(bytes: &[u8]) -> Option<Bytes> {
@@ -127,6 +161,9 @@ mod tests {
         ] {
             let plain = value.to_string();
             assert_eq!(indented(plain.as_bytes()), expected(&value), "{plain}");
+            let mut indenter = Indenter::default();
+            let bytewise: Vec<u8> = plain.bytes().flat_map(|byte| indenter.indent(&[byte])).collect();
+            assert_eq!(bytewise, expected(&value).trim_end().as_bytes(), "{plain}");
         }
         // Invalid JSON must terminate too.
         for odd in ["\"", "\"\\", "]]", "{"] {

@@ -130,6 +130,24 @@ pub(crate) fn parse(bytes: &[u8]) -> Response {
     let mut lines = head.lines();
     let status = lines.next().unwrap().split(' ').nth(1).unwrap().parse().unwrap();
     let headers = lines.filter_map(|line| line.split_once(": "));
-    let headers = headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
-    Response { status, headers, body: bytes[end + 4..].to_vec() }
+    let headers: BTreeMap<_, _> =
+        headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
+    let body = &bytes[end + 4..];
+    let joined = headers.contains_key("transfer-encoding").then(|| join_chunks(body)).flatten();
+    Response { status, headers, body: joined.unwrap_or_else(|| body.to_vec()) }
+}
+
+/// `None`: the last chunk is missing.
+fn join_chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
+    let mut body = Vec::new();
+    loop {
+        let httparse::Status::Complete((start, len)) = httparse::parse_chunk_size(rest).ok()? else {
+            return None;
+        };
+        if len == 0 {
+            return Some(body);
+        }
+        body.extend_from_slice(rest.get(start..start + len as usize)?);
+        rest = rest.get(start + len as usize + 2..)?;
+    }
 }

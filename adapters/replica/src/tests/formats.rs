@@ -12,7 +12,7 @@ use tidings_core::{Time, log};
 use crate::files::{Found, Unusable, examine};
 use crate::host::File;
 use crate::journal::{self, Damage, Item, Journal, Lost, encode_batch};
-use crate::machine::Contents;
+use crate::machine::contents::Contents;
 use crate::message::{Envelope, Request};
 use crate::snapshot::{self, Identity, Progress, put};
 use crate::status::StoreName;

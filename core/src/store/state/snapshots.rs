@@ -15,15 +15,16 @@ impl Store {
         self.keys.locked()
     }
 
-    /// The sessions whose TTL has run out, in the order in which [`expire`](Self::expire) ends them.
-    pub fn overdue(&self, now: Time) -> impl Iterator<Item = SessionId> {
-        self.by_end.keys().take_while(move |(end, _)| *end <= now).map(|(_, id)| *id)
+    /// The session that [`expire`](Self::expire) would end.
+    #[must_use]
+    pub fn overdue(&self, now: Time) -> Option<SessionId> {
+        self.by_end.keys().next().filter(|(end, _)| *end <= now).map(|(_, id)| *id)
     }
 
     /// Whether this session's TTL has run out.
     #[must_use]
     pub fn is_overdue(&self, now: Time, id: SessionId) -> bool {
-        self.ends.get(&id).is_some_and(|end| *end <= now)
+        self.overdue(now).is_some() && self.ends.get(&id).is_some_and(|end| *end <= now)
     }
 
     /// Takes over the renewals of another clone. `commits` are the requests' commits that only one of the two has.

@@ -4,6 +4,7 @@ mod laws;
 mod log;
 mod model;
 mod rules;
+mod snapshots;
 mod steps;
 mod transactions;
 

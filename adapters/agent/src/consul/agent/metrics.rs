@@ -93,7 +93,7 @@ fn failed_members(api: &ConsulApi, caller: &Caller) -> Family {
 }
 
 fn catalog_metrics(api: &ConsulApi, caller: &Caller) -> impl Iterator<Item = Family> + use<> {
-    let catalog = api.catalog.catalog();
+    let catalog = api.catalog.snapshot();
     let (mut services, mut unavailable, mut critical) = (0, BTreeSet::new(), 0);
     // Names that differ in case alone are one service.
     let names: BTreeSet<String> = catalog.services().into_keys().map(|name| name.to_lowercase()).collect();

@@ -48,7 +48,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
     };
     let view = node.view();
     let (meta, services, checks) = {
-        let catalog = api.catalog.catalog();
+        let catalog = api.catalog.snapshot();
         let own = catalog.node(&name);
         let meta = own.map_or(Value::Null, |own| json::value(&json::NodeMeta(own)));
         (meta, own.map_or(0, |it| it.services().count()), own.map_or(0, |it| it.checks().count()))
@@ -132,7 +132,7 @@ const fn status(status: Status) -> u8 {
 fn member(api: &ConsulApi, member: &Member) -> Value {
     let mut tags: Map<String, Value> =
         member.tags().iter().map(|(key, value)| (key.to_owned(), json!(value))).collect();
-    let catalog = api.catalog.catalog();
+    let catalog = api.catalog.snapshot();
     let info = catalog.node(member.name()).and_then(|node| node.info());
     for (key, value) in [
         ("role", "consul"),

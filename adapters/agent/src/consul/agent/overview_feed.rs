@@ -96,7 +96,7 @@ fn encode(api: &ConsulApi, caller: &Caller, known: u64) -> (u64, Arc<EncodedJson
     update.retain_visible(caller);
     // After reading the history, so that the catalog has every change up to that index.
     api.catalog.refresh();
-    let (catalog, view) = (api.catalog.catalog(), api.catalog.node().view());
+    let (catalog, view) = (api.catalog.snapshot(), api.catalog.node().view());
     let registry = api.catalog.node().registry();
     let selections = match &update.changes {
         Some(changes) => {

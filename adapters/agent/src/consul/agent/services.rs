@@ -8,8 +8,8 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use tidings_client::consul;
 use tidings_core::CommandError;
-use tidings_core::registry::catalog::Node;
-use tidings_core::registry::check::{Check, Health};
+use tidings_core::registry::catalog::{CatalogEntry, Node};
+use tidings_core::registry::check::Health;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use tidings_tokio::Error;
@@ -24,19 +24,21 @@ use crate::consul::authorize;
 use crate::consul::catalog::reading::ListFilter;
 use crate::filter::selectors;
 use crate::store::announce::is_reserved;
+use crate::util::bulk;
 use crate::util::go;
+use crate::util::threads::inspect_each;
 use crate::web::params::Since;
 use crate::web::request::Request;
 use crate::web::response::{self, Body, Response};
 
 /// Runs a registry command if the client may. Once it is acknowledged, reads see its effect.
 pub(crate) async fn run_command(api: &ConsulApi, caller: &Caller, command: RegistryCommand) -> Response {
-    if let Err(denied) = authorize::registry::require(api, caller, &command) {
+    if let Err(denied) = authorize::registry::require(api, caller, &command).await {
         return denied.into();
     }
     match api.catalog.node().register(command).await {
         Ok(()) => {
-            api.catalog.refresh();
+            api.catalog.catch_up().await;
             Response::done()
         }
         Err(Error::Command(CommandError::Registry(error))) => refusal(api, &error),
@@ -159,9 +161,9 @@ async fn maintain(api: &ConsulApi, request: &Request, service: Option<&str>) -> 
         .await
 }
 
-/// Reads the agent's own node under the catalog's lock.
+/// Reads the agent's own node.
 fn own<T>(api: &ConsulApi, reader: impl FnOnce(&Node) -> T) -> Option<T> {
-    api.catalog.catalog().node(api.name()).map(reader)
+    api.catalog.snapshot().node(api.name()).map(reader)
 }
 
 pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
@@ -224,24 +226,18 @@ fn content_hash(value: &Value) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// The current state of all local checks.
-async fn own_checks(api: &ConsulApi) -> Vec<consul::Check> {
-    let checks = api.catalog.node().inspect(|node| {
-        let owned = node.checks().map(|it| (it.spec.clone(), it.status, it.output.clone()));
-        owned.collect::<Vec<_>>()
+/// The current state of the selected local checks. The node has more recent output than the catalog.
+async fn own_checks(api: &ConsulApi, select: impl FnOnce(&Node) -> Vec<CatalogEntry>) -> Vec<consul::Check> {
+    let checks = inspect_each(api.catalog.node(), own(api, select).unwrap_or_default(), |node, known| {
+        let it = node.check(known.id())?;
+        Some((it.spec.clone(), it.status, it.output.clone(), known))
     });
     let checks = checks.await.unwrap_or_default();
-    let known: HashMap<String, Check> = own(api, |node| {
-        let records =
-            node.checks().filter_map(|it| Some((it.id().to_string(), it.record().check()?.clone())));
-        records.collect()
-    })
-    .unwrap_or_default();
-    let shown = checks.into_iter().filter_map(|(spec, status, output)| {
-        let known = known.get(&*spec.id)?;
-        Some(json::own_check(api.name(), &spec, status, &output, known))
+    let is_large = checks.len() > bulk::ITEMS;
+    let shown = checks.into_iter().filter_map(|(spec, status, output, known)| {
+        Some(json::own_check(api.name(), &spec, status, &output, known.record().check()?))
     });
-    shown.collect()
+    bulk::run_if(is_large, || shown.collect()).await
 }
 
 pub(crate) async fn checks(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
@@ -250,8 +246,13 @@ pub(crate) async fn checks(api: &ConsulApi, request: &Request) -> Result<Respons
         "" => request.caller.sees(Resource::Node, api.name()),
         service => request.caller.sees(Resource::Service, service),
     };
-    let all = own_checks(api).await.into_iter().filter(|check| sees(check) && filter.passes(check));
-    Ok(Response::json(all.map(|check| (check.id.clone(), json::value(&check))).collect()))
+    let all = own_checks(api, |node| node.checks().cloned().collect()).await;
+    let (is_large, shown) =
+        (all.len() > bulk::ITEMS, all.into_iter().filter(|check| sees(check) && filter.passes(check)));
+    Ok(bulk::run_if(is_large, || {
+        Response::json(shown.map(|check| (check.id.clone(), json::value(&check))).collect())
+    })
+    .await)
 }
 
 /// The aggregated health of an instance, also as one word for load balancers without JSON.
@@ -309,8 +310,9 @@ pub(crate) async fn health_by_id(api: &ConsulApi, request: &Request) -> Result<R
         let reason = format!("ServiceId {id} not found");
         return Ok(health_response(StatusCode::NOT_FOUND, "critical", &reason, body, as_text));
     };
-    let Aggregate { word, entry } =
-        aggregate(&request.caller, id, service, &by_instance(&own_checks(api).await));
+    let checks =
+        own_checks(api, |node| node.checks_of("").chain(node.checks_of(id)).cloned().collect()).await;
+    let Aggregate { word, entry } = aggregate(&request.caller, id, service, &by_instance(&checks));
     Ok(health_response(status_of(word), word, word, entry, as_text))
 }
 
@@ -327,7 +329,9 @@ pub(crate) async fn health_by_name(api: &ConsulApi, request: &Request) -> Respon
         });
         named.collect::<Vec<_>>()
     });
-    let checks = own_checks(api).await;
+    let ids = named.iter().flatten().map(|(id, _)| id.as_str()).chain([""]).collect::<Vec<_>>();
+    let checks =
+        own_checks(api, |node| ids.iter().flat_map(|id| node.checks_of(id)).cloned().collect()).await;
     let checks = by_instance(&checks);
     let all: Vec<Aggregate> = named
         .into_iter()

@@ -18,7 +18,7 @@ use crate::consul::api::ConsulApi;
 ///
 /// # Errors
 /// The client lacks a right.
-pub(in crate::consul) fn require(
+pub(in crate::consul) async fn require(
     api: &ConsulApi,
     caller: &Caller,
     command: &RegistryCommand,
@@ -27,7 +27,8 @@ pub(in crate::consul) fn require(
     if all.iter().all(|resource| caller.may_all(Level::Write, *resource, "")) {
         return Ok(());
     }
-    api.catalog.refresh();
+    api.catalog.catch_up().await;
+    // This is brief, and a snapshot would make concurrent registrations copy parts of the catalog.
     RegistryAuthorizer::new(caller, &api.catalog.catalog(), api.name()).command(command)
 }
 
@@ -86,8 +87,7 @@ impl<'a> RegistryAuthorizer<'a> {
 
     /// The ID of a check's instance, which is empty for a check of the node; `None`: there is no such check.
     fn instance_of(&self, node: &str, id: &str) -> Option<&'a str> {
-        let entry = self.catalog.node(node)?.checks().find(|entry| **entry.id() == *id)?;
-        Some(&entry.record().check()?.service_id)
+        Some(&self.catalog.check(self.catalog.node(node)?, id)?.service_id)
     }
 
     /// The right on an instance. The client has named it, or a check of it, by `shown`.

@@ -31,7 +31,7 @@ pub(crate) async fn update(api: &ConsulApi, request: &Request) -> Result<Respons
     request.caller.require(Level::Write, Resource::Node, &node)?;
     let external = |name: &str| {
         let view = api.control.node().view();
-        api.catalog.catalog().node(name).is_some() && view.get(name).is_none()
+        api.catalog.snapshot().node(name).is_some() && view.get(name).is_none()
     };
     // The coordinate of an unknown node is dropped.
     if external(&node) {
@@ -70,19 +70,6 @@ pub(crate) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationErro
     Ok((node, coordinate))
 }
 
-/// The coordinates of these nodes, of those that have one.
-async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<(String, Coordinate)> {
-    let reported = api.lookups.external_coordinates.all();
-    let found = api.control.node().inspect(move |node| {
-        let of = |name: String| {
-            let known = node.coordinate(&name).or_else(|| reported.get(&name).copied());
-            Some((name, known?))
-        };
-        names.into_iter().filter_map(of).collect::<Vec<_>>()
-    });
-    found.await.unwrap_or_default()
-}
-
 fn entry((name, coordinate): &(String, Coordinate)) -> Value {
     json!({ "Node": name, "Segment": "", "Coord": json::coordinate(coordinate) })
 }
@@ -100,7 +87,7 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Arc<[(String, Coor
     let members = view.iter().map(|it| it.name().to_owned());
     let others = api.lookups.external_coordinates.all().into_keys().filter(|name| view.get(name).is_none());
     let names: Vec<String> = members.chain(others).collect();
-    let all: Arc<[_]> = coordinates(api, names).await.into();
+    let all: Arc<[_]> = api.lookups.coordinates(names).await.into();
     let mut latest = latest();
     latest.at = Some(Instant::now());
     if latest.all != all {
@@ -138,7 +125,7 @@ pub(crate) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Response
 pub(crate) async fn node(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let Request { params, argument: name, .. } = request;
     let (index, _) = awaited(api, params).await?;
-    match coordinates(api, vec![api.catalog.canonical_name(name.as_str().into()).to_string()]).await {
+    match api.lookups.coordinates(vec![api.catalog.canonical_name(name.as_str().into()).to_string()]).await {
         found if found.is_empty() => Ok(Response::new(StatusCode::NOT_FOUND, Body::Empty)),
         found => Ok(Response::indexed(index, Body::Json(found.iter().map(entry).collect()))),
     }
@@ -158,7 +145,7 @@ pub(crate) async fn datacenters(api: &ConsulApi, request: &Request) -> Response 
             }
         }
         None => {
-            let own = coordinates(api, vec![api.name().to_owned()]).await;
+            let own = api.lookups.coordinates(vec![api.name().to_owned()]).await;
             all.insert(api.registry.datacenter.clone(), own.iter().map(entry).collect());
         }
     }

@@ -19,16 +19,22 @@ use crate::web::response::WRITABLE;
 
 /// Bytes of all entries.
 const BYTES_MAX: usize = 8 << 20;
+/// Each has its own lock, so that lookups on several threads rarely wait for each other.
+const SHARDS: usize = 32;
+/// A longer list does not fit, and would only evict the entries of other services.
+const INSTANCES_MAX: usize = 4096;
 
 #[derive(Default)]
-pub(crate) struct EntryCache(Mutex<CachedEntries>);
+pub(crate) struct EntryCache {
+    shards: [Mutex<CachedEntries>; SHARDS],
+    hashes: RandomState,
+}
 
 #[derive(Default)]
 struct CachedEntries {
     /// By the hash of node and ID.
     entries: HashMap<u64, Part, RandomState>,
     bytes: usize,
-    hashes: RandomState,
 }
 
 struct Part {
@@ -48,19 +54,20 @@ impl EntryCache {
         with_times: bool,
         translates: bool,
     ) -> Bytes {
-        let mut cached = lock(&self.0);
         let mut out = Vec::with_capacity(2048 * instances.len() + 2);
         out.push(b'[');
         for instance in instances {
             if out.len() > 1 {
                 out.push(b',');
             }
-            if translates {
+            if translates || instances.len() > INSTANCES_MAX {
                 let mut entry = json::health(instance, datacenter);
-                entry.use_wan_addresses();
+                if translates {
+                    entry.use_wan_addresses();
+                }
                 serde_json::to_writer(&mut out, &entry).expect(WRITABLE);
             } else {
-                cached.write(&mut out, instance, datacenter);
+                self.write(&mut out, instance, datacenter);
             }
             if with_times {
                 // Replace the entry's closing brace, so that both forms share the cached entries.
@@ -72,28 +79,28 @@ impl EntryCache {
         out.push(b']');
         out.into()
     }
-}
 
-impl CachedEntries {
-    fn write(&mut self, out: &mut Vec<u8>, instance: &Instance<'_>, datacenter: &str) {
+    fn write(&self, out: &mut Vec<u8>, instance: &Instance<'_>, datacenter: &str) {
         let (node, id) = (instance.node.name(), instance.shown.id());
         let (key, version) = (self.hashes.hash_one((&**node, &**id)), self.version(instance));
         let is_it = |part: &&Part| part.version == version && part.node == *node && part.id == *id;
-        if let Some(part) = self.entries.get(&key).filter(is_it) {
+        let shard = &self.shards[key as usize % SHARDS];
+        if let Some(part) = lock(shard).entries.get(&key).filter(is_it) {
             out.extend_from_slice(&part.json);
             return;
         }
         let begin = out.len();
         serde_json::to_writer(&mut *out, &json::health(instance, datacenter)).expect(WRITABLE);
         let json = Bytes::copy_from_slice(&out[begin..]);
-        if self.bytes + json.len() > BYTES_MAX {
+        let mut cached = lock(shard);
+        if cached.bytes + json.len() > BYTES_MAX / SHARDS {
             // Entries in demand are soon cached again.
-            (self.entries, self.bytes) = (HashMap::default(), 0);
+            *cached = CachedEntries::default();
         }
-        self.bytes += json.len();
+        cached.bytes += json.len();
         let part = Part { node: node.clone(), id: id.clone(), version, json };
-        if let Some(before) = self.entries.insert(key, part) {
-            self.bytes -= before.json.len();
+        if let Some(before) = cached.entries.insert(key, part) {
+            cached.bytes -= before.json.len();
         }
     }
 

@@ -41,7 +41,7 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Response {
     if let Err(error) = api.catalog.check_ready().await {
         return error.into();
     }
-    let catalog = api.catalog.catalog();
+    let catalog = api.catalog.snapshot();
     let mut all = BTreeMap::new();
     let is_shown = |name: &str| is_shown(name) && request.caller.sees(Resource::Service, name);
     for (name, tags) in catalog.services().into_iter().filter(|(name, _)| is_shown(name)) {

@@ -34,7 +34,7 @@ pub(crate) fn read(
     reader: impl FnOnce(&Catalog) -> Read,
 ) -> Result<Response, Response> {
     let consistency = params.consistency().map_err(Response::bad)?;
-    Ok(with_headers(reader(&api.catalog.catalog()), consistency))
+    Ok(with_headers(reader(&api.catalog.snapshot()), consistency))
 }
 
 /// Runs a blocking query: reads again after each change of a part of the catalog, until the index passes the client's
@@ -49,7 +49,7 @@ pub(crate) async fn wait<F: Future<Output = Response>>(
 ) -> Response {
     // Subscribe before the first read, so that no change is missed.
     let mut changed = api.catalog.watch(watch);
-    if since > api.catalog.catalog().index() {
+    if since > api.catalog.snapshot().index() {
         let _ = tokio::time::timeout_at(end.min(Instant::now() + PAUSE), changed.changed()).await;
         return now().await;
     }
@@ -151,6 +151,6 @@ impl ListFilter {
     }
 
     pub(crate) fn passes(&self, entry: &impl Serialize) -> bool {
-        !self.has_filter() || self.filter.matches(&json::value(entry))
+        self.filter.passes(entry)
     }
 }

@@ -30,7 +30,7 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
     wait_for_owner(api, &write.node).await;
     write.node = api.catalog.canonical_name(write.node);
     if skip_node_update {
-        if api.catalog.catalog().node(&write.node).is_some() {
+        if api.catalog.snapshot().node(&write.node).is_some() {
             write.info = None;
         }
         if write.info.as_ref().is_some_and(|info| info.address.is_empty()) {
@@ -48,7 +48,7 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
 async fn wait_for_owner(api: &ConsulApi, node: &str) {
     if node != api.name() {
         api.catalog.synced().await;
-        api.catalog.refresh();
+        api.catalog.catch_up().await;
     }
 }
 

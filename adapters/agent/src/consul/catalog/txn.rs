@@ -40,7 +40,7 @@ pub(crate) async fn execute(
     failed.append(&mut authorize(api, caller, &mut steps));
     failed.sort();
     if failed.is_empty() {
-        failed = faults(&api.catalog.catalog(), &steps);
+        failed = faults(&api.catalog.snapshot(), &steps);
     }
     if !failed.is_empty() {
         return Ok(failure(failed.into_iter(), writes));
@@ -107,7 +107,7 @@ impl Step {
 
 /// Leaves out the reads of hidden records. Returns the position and reason of each operation that is refused.
 fn authorize(api: &ConsulApi, caller: &Caller, steps: &mut Vec<(usize, Step)>) -> Vec<(usize, String)> {
-    let catalog = api.catalog.catalog();
+    let catalog = api.catalog.snapshot();
     steps.iter_mut().for_each(|(_, step)| step.resolve_node_id(caller, &catalog));
     steps.retain(|(_, step)| step.writes() || sees(caller, &catalog, step));
     let mut authorizer = RegistryAuthorizer::new(caller, &catalog, api.name());
@@ -158,7 +158,7 @@ async fn carry_out(
                 return Err(answer);
             }
         }
-        let catalog = api.catalog.catalog();
+        let catalog = api.catalog.snapshot();
         let remaining = now.iter().filter(|(_, step)| !step.verb.starts_with("delete"));
         // A write at another agent may not have been replicated here yet; then return what was sent.
         results.extend(remaining.map(|(_, step)| {
@@ -202,7 +202,7 @@ fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Registrat
 /// # Errors
 /// The response that the first invalid operation would get.
 fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Response> {
-    let catalog = api.catalog.catalog();
+    let catalog = api.catalog.snapshot();
     let (mut new_nodes, mut new_services) = (BTreeSet::new(), BTreeSet::new());
     for batch in batches(steps) {
         let Some(command) = command(batch)? else { continue };

@@ -10,7 +10,7 @@ use crate::lookup::LookupError;
 use crate::lookup::execute::{Execution, Options};
 use crate::lookup::near::{self, Source};
 use crate::lookup::remote::{TRANSLATE, UNSHUFFLED};
-use crate::util::go;
+use crate::util::{bulk, go};
 use crate::web::EncodedJson;
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -62,11 +62,15 @@ pub(crate) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> R
         is_unshuffled: params.has(UNSHUFFLED),
     };
     let mut execution = api.lookups.execute(caller, *credentials, name, options).await?;
-    execution.nodes.truncate(limit);
-    if params.has(TRANSLATE) {
-        execution.nodes.iter_mut().for_each(use_wan_addresses);
-    }
-    Ok(with_headers((1, response::written(&ReadMetadata::of(execution, "leader"))), "leader"))
+    let is_large = execution.nodes.len() > bulk::ITEMS;
+    let encode = move || {
+        execution.nodes.truncate(limit);
+        if params.has(TRANSLATE) {
+            execution.nodes.iter_mut().for_each(use_wan_addresses);
+        }
+        response::written(&ReadMetadata::of(execution, "leader"))
+    };
+    Ok(with_headers((1, bulk::run_if(is_large, encode).await), "leader"))
 }
 
 fn use_wan_addresses(HealthEntry { node, service, .. }: &mut HealthEntry) {
@@ -93,7 +97,9 @@ pub(crate) async fn execute_remotely(
     let Response { status: StatusCode::OK, body: Body::Written(json), .. } = &answer else {
         return Ok(answer);
     };
-    let Ok(mut execution) = serde_json::from_slice::<Execution>(json.plain()) else { return Ok(answer) };
+    let decoded =
+        bulk::run_if(answer.body.exceeds(bulk::BYTES), || serde_json::from_slice::<Execution>(json.plain()));
+    let Ok(mut execution) = decoded.await else { return Ok(answer) };
     // The remote datacenter sorts by distance only from its own nodes, and neither this agent nor the client is one.
     if matches!(request.params.non_empty("near"), None | Some(near::AGENT | near::CLIENT)) {
         api.lookups.shuffle(&mut execution.nodes);

@@ -40,11 +40,11 @@ impl Visible {
     }
 
     pub(super) fn retain(self, caller: &Caller, entries: &mut Vec<Entry>) {
-        match self {
-            Visible::All => {}
-            Visible::Part => entries.retain(|entry| caller.may(Level::Read, Resource::Key, &entry.key)),
-            Visible::Nothing => entries.clear(),
-        }
+        entries.retain(|entry| self.includes(caller, entry));
+    }
+
+    pub(super) fn includes(self, caller: &Caller, entry: &Entry) -> bool {
+        self == Visible::All || self == Visible::Part && caller.may(Level::Read, Resource::Key, &entry.key)
     }
 }
 

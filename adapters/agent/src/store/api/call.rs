@@ -10,6 +10,7 @@ use crate::catalog::LiveCatalog;
 use crate::log::Log;
 use crate::store::backup::FILE_BYTES_MAX;
 use crate::store::forward::upload::{UploadSlot, busy};
+use crate::store::reads::Entries;
 use crate::store::request::SNAPSHOT;
 use crate::store::{ApiError, ReadResult, ReadTarget, StoreBackend, WaitOptions};
 use crate::web::params::Params;
@@ -42,28 +43,45 @@ pub(in crate::store) struct Call<'a> {
 impl Call<'_> {
     /// Reads from the store. A blocking query first waits for a change.
     pub(super) async fn read(&self, params: &Params, what: ReadTarget) -> Result<ReadResult, ApiError> {
-        // A stale read from etcd has no bound on its age, so it cannot honor `max_stale`.
-        let stale = params.consistency().map_err(Response::bad)? == "stale"
-            && params.non_empty("max_stale").is_none();
-        params.waiting().map_err(Response::bad)?;
-        Ok(self.backend.read(what, self.wait, stale).await?)
+        Ok(self.backend.read(what, self.wait, is_stale(params)?).await?)
+    }
+
+    /// As [`read`](Self::read), for entries that may be too many to copy. Also returns the index.
+    pub(super) async fn list(&self, params: &Params, what: ReadTarget) -> Result<(u64, Entries), ApiError> {
+        Ok(self.backend.list(what, self.wait, is_stale(params)?).await?)
     }
 }
 
-/// Bounds the memory of backups and restores, each of which holds the complete store.
+/// # Errors
+/// The parameters of the read are invalid.
+fn is_stale(params: &Params) -> Result<bool, Response> {
+    let consistency = params.consistency().map_err(Response::bad)?;
+    params.waiting().map_err(Response::bad)?;
+    // A stale read from etcd has no bound on its age, so it cannot honor `max_stale`.
+    Ok(consistency == "stale" && params.non_empty("max_stale").is_none())
+}
+
+/// Bounds the memory of large reads, backups and restores.
 pub(crate) struct Snapshots {
     /// One client at a time may send a file.
     pub(crate) receiving: Arc<Semaphore>,
     /// A file that another agent forwards.
     pub(crate) upload: UploadSlot,
-    /// Held during a backup or a restore. Their work continues if the client hangs up, and holds it too.
+    /// Held during a restore, and while a backup starts. A restore continues if the client hangs up, and holds it too.
     pub(crate) working: Arc<Mutex<()>>,
+    /// Counts the responses that are being streamed.
+    pub(super) readers: Arc<()>,
 }
 
 impl Default for Snapshots {
     fn default() -> Self {
         let receiving = Arc::new(Semaphore::new(1));
-        Snapshots { receiving, upload: UploadSlot::default(), working: Arc::default() }
+        Snapshots {
+            receiving,
+            upload: UploadSlot::default(),
+            working: Arc::default(),
+            readers: Arc::default(),
+        }
     }
 }
 

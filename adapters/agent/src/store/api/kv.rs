@@ -1,20 +1,19 @@
 //! `/v1/kv/...`: keys and values, and locks on them (`adapters/agent/docs/http.md#store`).
 
-use std::borrow::Cow;
-
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
-use serde::{Serialize, Serializer};
-use tidings_client::consul::KvEntry;
-use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, SessionId};
+use serde::Serialize;
+use tidings_core::store::{Condition, Entry, Failure, Operation, SessionId};
 
 use super::authorize::{self, Visible};
 use super::call::Call;
+use super::listing::{Form, Listing, is_shown};
 use crate::access::{Caller, Level, Resource};
 use crate::store::ApiError;
+use crate::store::reads::Entries;
 use crate::store::request::{KEYS, TRANSACTION};
 use crate::store::transaction::NO_UUID;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, page_size};
@@ -95,40 +94,6 @@ pub(crate) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Response> {
     })
 }
 
-/// An entry as the API shows it.
-pub(crate) fn entry_json(entry: &Entry) -> KvEntry {
-    KvEntry {
-        lock_index: entry.lock_index,
-        key: String::from_utf8_lossy(&entry.key).into_owned(),
-        key_base64: None,
-        flags: entry.flags,
-        value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
-        session: entry.session.map(|session| session.to_string()),
-        create_index: entry.create_index,
-        modify_index: entry.modify_index,
-    }
-}
-
-/// Whether an entry is a client's, and not one in which agents keep their own data.
-fn is_shown(entry: &Entry) -> bool {
-    !entry.key.starts_with(RESERVED)
-}
-
-/// Entries that are encoded one at a time, as they are written.
-struct Listing<'a> {
-    entries: &'a [Entry],
-    is_page: bool,
-}
-
-impl Serialize for Listing<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.entries.iter().filter(|entry| is_shown(entry)).map(|entry| {
-            let is_binary = self.is_page && str::from_utf8(&entry.key).is_err();
-            KvEntry { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry_json(entry) }
-        }))
-    }
-}
-
 /// A JSON response with the index header.
 pub(crate) fn with_index(index: u64, list: &impl Serialize) -> Response {
     Response::indexed(index.max(1), Body::Written(EncodedJson::new(response::written(list))))
@@ -139,32 +104,33 @@ async fn get(call: &Call<'_>, request: &Request, key: Bytes) -> Result<Response,
     let (keys, recurse) = (params.has("keys"), params.has("recurse"));
     let (visible, what) = select(params, caller, &key)?;
     if let Some(cursor) = params.get("page").filter(|_| recurse && !keys) {
-        let answer = page(call, request, visible, key.clone(), cursor).await?;
+        let answer = Box::pin(page(call, request, visible, key.clone(), cursor)).await?;
         return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
     }
-    let ReadResult { index, mut entries, .. } = call.read(params, visible.target(what)).await?;
-    entries.retain(is_shown);
-    visible.retain(caller, &mut entries);
-    // As in Consul, the root always exists for `?keys`.
-    if entries.is_empty() && !(keys && key.is_empty()) {
-        let answer =
-            Response { status: StatusCode::NOT_FOUND, ..Response::indexed(index.max(1), Body::Empty) };
-        return Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer });
-    }
-    if keys {
-        let separator = params.get("separator").unwrap_or_default();
-        let answer = with_index(index, &names(&entries, key.len(), separator.as_bytes()));
-        return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
-    }
-    if params.has("raw") && !recurse {
-        let value = entries.into_iter().next().map(|entry| entry.value).unwrap_or_default();
-        let answer = Response::indexed(index.max(1), Body::Other("text/plain", value));
+    let (index, entries) = call.list(params, visible.target(what)).await?;
+    if params.has("raw")
+        && !recurse
+        && !keys
+        && let Some(entry) = entries.iter().find(|it| is_shown(it))
+    {
+        let answer = Response::indexed(index.max(1), Body::Other("text/plain", entry.value.clone()));
         // A browser must not execute stored content.
         return Ok(answer
             .with("x-content-type-options", "nosniff")
             .with("content-security-policy", "sandbox"));
     }
-    Ok(with_index(index, &Listing { entries: &entries, is_page: false }))
+    let separator = params.get("separator").unwrap_or_default().to_owned();
+    let form = if keys { Form::Names { prefix_len: key.len(), separator } } else { Form::Entries };
+    let mut answer = indexed(index, Listing::new(caller, visible, form).respond(call, vec![entries]).await);
+    // As in Consul, the root always exists for `?keys`.
+    if matches!(&answer.body, Body::Written(json) if json.plain() == "[]") && !(keys && key.is_empty()) {
+        (answer.status, answer.body) = (StatusCode::NOT_FOUND, Body::Empty);
+    }
+    Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer })
+}
+
+fn indexed(index: u64, Response { status, body, .. }: Response) -> Response {
+    Response { status, ..Response::indexed(index.max(1), body) }
 }
 
 /// One page of the entries below a prefix, and the cursor of the next one.
@@ -194,27 +160,19 @@ async fn page(
         let Some(from) = rest.filter(|_| !is_full(&entries)) else { break };
         read = call.backend.read(target(from.into()), None, false).await?.entries;
     }
-    let (true, [.., last, next]) = (is_full(&entries), &entries[..]) else {
-        return Ok(with_index(index, &Listing { entries: &entries, is_page: true }));
-    };
-    // The shortest cursor between the two: a key may be longer than a URL.
-    let shared = last.key.iter().zip(&next.key).take_while(|(a, b)| a == b).count();
-    let answer = with_index(index, &Listing { entries: &entries[..entries.len() - 1], is_page: true });
-    Ok(answer.with("x-tidings-next-page", URL_SAFE_NO_PAD.encode(&next.key[..=shared])))
-}
-
-/// The keys, each cut after the first separator that follows the prefix.
-fn names<'a>(entries: &'a [Entry], prefix: usize, separator: &[u8]) -> Vec<Cow<'a, str>> {
-    let cut = |key: &'a Bytes| {
-        let behind = &key[prefix..];
-        let end = (!separator.is_empty())
-            .then(|| behind.windows(separator.len()).position(|part| part == separator))
-            .flatten();
-        end.map_or(&key[..], |end| &key[..prefix + end + separator.len()])
-    };
-    let mut names: Vec<&[u8]> = entries.iter().map(|entry| cut(&entry.key)).collect();
-    names.dedup();
-    names.into_iter().map(String::from_utf8_lossy).collect()
+    let mut cursor = None;
+    if let (true, [.., last, next]) = (is_full(&entries), &entries[..]) {
+        // The shortest cursor between the two: a key may be longer than a URL.
+        let shared = last.key.iter().zip(&next.key).take_while(|(a, b)| a == b).count();
+        cursor = Some(URL_SAFE_NO_PAD.encode(&next.key[..=shared]));
+        entries.pop();
+    }
+    let answer = Listing::new(call.caller, Visible::All, Form::Page)
+        .respond(call, vec![Entries::Copied(entries)])
+        .await;
+    Ok(cursor
+        .into_iter()
+        .fold(indexed(index, answer), |answer, cursor| answer.with("x-tidings-next-page", cursor)))
 }
 
 async fn put(call: &Call<'_>, request: &Request, key: Bytes) -> Result<Response, ApiError> {

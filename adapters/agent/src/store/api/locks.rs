@@ -12,6 +12,7 @@ use super::kv;
 use crate::access::Resource;
 use crate::store::ApiError;
 use crate::store::holders::{Holder, Since};
+use crate::util::bulk;
 use crate::web::audit::mark_hidden;
 use crate::web::request::Request;
 use crate::web::response::Response;
@@ -45,18 +46,23 @@ impl LockInfo {
 /// The keys that sessions hold, by session; those without any are not named. `?detailed` adds each lock's holder.
 pub(super) async fn locks(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     let found = authorize::visible_locks(call, request).await?;
-    let answer = if request.params.has("detailed") && !found.entries.is_empty() {
-        let mut holders = call.backend.holders().await?;
-        let held = by_session(&found.entries, |session, entry| {
-            LockInfo::new(entry, holders.remove(&(session, entry.key.clone())).unwrap_or_default())
-        });
-        kv::with_index(found.index, &held)
-    } else {
-        kv::with_index(
-            found.index,
-            &by_session(&found.entries, |_, entry| String::from_utf8_lossy(&entry.key)),
-        )
+    let is_detailed = request.params.has("detailed") && !found.entries.is_empty();
+    let holders = if is_detailed { Some(call.backend.holders(&found.entries).await?) } else { None };
+    let is_large = found.entries.len() > bulk::ITEMS;
+    let encode = move || {
+        if let Some(mut holders) = holders {
+            let held = by_session(&found.entries, |session, entry| {
+                LockInfo::new(entry, holders.remove(&(session, entry.key.clone())).unwrap_or_default())
+            });
+            kv::with_index(found.index, &held)
+        } else {
+            kv::with_index(
+                found.index,
+                &by_session(&found.entries, |_, entry| String::from_utf8_lossy(&entry.key)),
+            )
+        }
     };
+    let answer = bulk::run_if(is_large, encode).await;
     Ok(mark_hidden(call.caller, &[Resource::Session, Resource::Key], b"", answer))
 }
 

@@ -3,8 +3,10 @@
 mod authorize;
 pub(crate) mod call;
 pub(crate) mod kv;
+mod listing;
 pub(crate) mod locks;
 pub(crate) mod session;
+mod slow_readers;
 mod snapshot;
 pub(crate) mod txn;
 

@@ -22,11 +22,11 @@ use crate::store::ReadTarget;
 use crate::store::nodes::health;
 use crate::store::tenancy;
 use crate::store::transaction::NO_UUID;
-use crate::util::{duration, uuid};
+use crate::util::{bulk, duration, uuid};
 use crate::web::audit::mark_hidden;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
-use crate::web::response::Response;
+use crate::web::response::{self, Response};
 
 const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -57,7 +57,7 @@ pub(super) async fn session(call: &Call<'_>, request: &Request) -> Result<Respon
         "renew" => match call.backend.renew(change_session(call, request, id(argument)?).await?).await? {
             Some(session) => {
                 call.backend.record_agent(session.id, called_agent(call, request));
-                Ok(Response::json(json!([session_json(&session)])))
+                Ok(Response::written(response::written(&[session_json(&session)])))
             }
             None => {
                 Err(Response::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found"))
@@ -97,9 +97,12 @@ async fn list(
     let is_hidden = !is_by_id && hides_all_sessions(call.caller);
     let what = if is_hidden { ReadTarget::Session(SessionId::from_bytes([0; 16])) } else { what };
     let found = call.read(&request.params, what).await?;
-    let sessions: Vec<_> =
-        found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(session_json).collect();
-    Ok(mark_hidden(call.caller, &[Resource::Session], b"", with_index(found.index, &sessions)))
+    let is_large = found.sessions.len() > bulk::ITEMS;
+    let encode = move || {
+        let sessions = found.sessions.iter().filter(|it| sees(it) && is_selected(it));
+        with_index(found.index, &Vec::from_iter(sessions.map(session_json)))
+    };
+    Ok(mark_hidden(call.caller, &[Resource::Session], b"", bulk::run_if(is_large, encode).await))
 }
 
 /// A session as the API shows it.
@@ -153,7 +156,7 @@ async fn create(call: &Call<'_>, request: &Request) -> Result<Response, ApiError
 
 /// Validates a session's node and checks: all must exist, and none may be critical.
 fn check(call: &Call<'_>, session: &mut Session) -> Result<(), Response> {
-    let catalog = call.agent.catalog.catalog();
+    let catalog = call.agent.catalog.snapshot();
     let node = node_named(&catalog, &session.node);
     let node = node.ok_or_else(|| Response::refused("Missing node registration"))?;
     session.node = node.name().to_string();

@@ -1,18 +1,23 @@
 //! `/v1/snapshot`: backup and restore of the store (`adapters/agent/docs/store-reference.md#backup-and-restore`).
 
+use std::iter;
 use std::sync::Arc;
 
 use http::{Method, StatusCode};
 use serde_json::json;
 
 use super::call::Call;
+use super::slow_readers::Reader;
 use crate::log::Log;
 use crate::store::ApiError;
-use crate::store::backup::archive::{self, ArchiveError};
-use crate::store::backup::{RestoreReport, last, offload};
+use crate::store::backup::archive::{self, ArchiveError, Packer};
+use crate::store::backup::{RestoreReport, STATE_BYTES_MAX, last, released, too_large};
 use crate::store::forward::replica_reads::OWN_COPY;
+use crate::store::reads::{Entries, take_bytes};
+use crate::store::types::offload;
 use crate::store::{StoreBackend, StoreError};
-use crate::util::{env, task};
+use crate::util::{bulk, env, task};
+use crate::web::chunks::Chunks;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 use crate::web::response::{Body, GZIP, Response};
@@ -26,20 +31,50 @@ pub(super) async fn snapshot(call: &Call<'_>, request: &Request) -> Result<Respo
 }
 
 async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
-    let store = call.backend;
-    let working = Arc::clone(&call.agent.snapshots.working).lock_owned().await;
     // An agent asks for this replica's copy only after the leader has failed it.
     let is_stale = request.params.has(OWN_COPY);
-    let backup = store.backup(is_stale).await?;
-    let (index, datacenter) = (backup.index, call.agent.datacenter.clone());
-    let (file, _working) =
-        offload(move || (archive::write(&backup, &datacenter, env::now()), working)).await?;
-    let file = file?;
-    // A copy of unknown age must not silence the alert for missing backups.
-    if !is_stale {
-        last::record(call.agent.catalog.node(), &call.agent.log).await;
+    let (index, entries) = {
+        let _working = call.agent.snapshots.working.lock().await;
+        call.backend.backup(is_stale).await?
+    };
+    // The file states its size up front, so the entries are encoded twice rather than kept in memory.
+    let (mut size, mut keys, mut parts) = (0, 0, state_parts(index, &entries));
+    while let Some((part, count)) = bulk::step(|| parts.next()).await {
+        (size, keys) = (size + part.len(), keys + count);
+        if size > STATE_BYTES_MAX {
+            return Err(too_large().into());
+        }
     }
-    Ok(Response::indexed(index, Body::Other(GZIP, file.into())))
+    drop(parts);
+    let mut packer = Packer::new(size, index, keys, &call.agent.datacenter, env::now());
+    let (mut reader, node, log) =
+        (Reader::new(call), call.agent.catalog.node().clone(), call.agent.log.clone());
+    let file = Chunks::spawn(async move |sink| {
+        let mut parts = state_parts(index, &entries);
+        while let Some(chunk) = bulk::step(|| Some(packer.add(&parts.next()?.0))).await {
+            reader.send(&sink, entries.snapshot(), chunk).await?;
+        }
+        reader.send(&sink, entries.snapshot(), packer.finish()).await?;
+        // A copy of unknown age must not silence the alert for missing backups.
+        if !is_stale {
+            last::record(&node, &log).await;
+        }
+        Ok(())
+    });
+    Ok(Response::indexed(index, Body::Chunked(GZIP, Box::new(file))).buffered(bulk::BYTES).await)
+}
+
+/// The contents of a backup before compression. Each part comes with its number of keys.
+fn state_parts(index: u64, entries: &Entries) -> Box<dyn Iterator<Item = (Vec<u8>, usize)> + Send + '_> {
+    let (mut rest, behavior) =
+        (entries.iter().peekable(), |id| Some(entries.snapshot()?.session(id)?.behavior));
+    let parts = iter::from_fn(move || {
+        rest.peek()?;
+        let mut count = 0;
+        let some = take_bytes(&mut rest, bulk::BYTES).filter_map(|entry| released(entry.clone(), behavior));
+        Some((archive::state_part(index, some.inspect(|_| count += 1)), count))
+    });
+    Box::new(iter::once((archive::state_head(index), 0)).chain(parts))
 }
 
 async fn restore(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {

@@ -4,15 +4,18 @@ use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::authorize;
+use super::authorize::{self, Visible};
 use super::call::Call;
-use super::kv::{entry_json, number};
+use super::kv::number;
+use super::listing::{Form, Listing, is_shown, result_json};
 use crate::access::{Caller, Resource};
+use crate::store::reads::{Entries, is_large};
 use crate::store::transaction::{InvalidTransaction, KeyStep, Transaction};
 use crate::store::{ApiError, INDEX_MAX};
+use crate::util::bulk;
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
-use crate::web::response::{INDEX, ReadMetadata, Response};
+use crate::web::response::{self, INDEX, ReadMetadata, Response};
 
 /// The results of a committed transaction.
 #[derive(Default)]
@@ -45,7 +48,13 @@ pub(super) async fn txn(
     }
     request.params.consistency().map_err(Response::bad)?;
     let transaction = parsed.as_ref().map_err(Response::from)?;
-    Ok(commit(call, request, transaction).await?.into_response(transaction.writes))
+    let (results, reached) = execute(call, request, transaction).await?;
+    let frame = Outcome { results: Some(Vec::new()), errors: None }.into_json(transaction.writes);
+    let visible = if call.caller.is_enforced() { Visible::Part } else { Visible::All };
+    let listing = Listing::new(call.caller, visible, Form::Results).inside(response::written(&frame));
+    Ok(reached
+        .into_iter()
+        .fold(listing.respond(call, results).await, |response, index| response.with(INDEX, index)))
 }
 
 /// Authorizes and applies the operations on keys.
@@ -54,6 +63,25 @@ pub(in crate::store) async fn commit(
     request: &Request,
     transaction: &Transaction,
 ) -> Result<Committed, ApiError> {
+    let (results, reached) = execute(call, request, transaction).await?;
+    let is_large = is_large(results.iter().flat_map(Entries::iter));
+    let encode = move || {
+        results
+            .iter()
+            .flat_map(Entries::iter)
+            .filter(|it| is_shown(it) && call.caller.sees(Resource::Key, &it.key))
+            .map(result_json)
+            .collect()
+    };
+    Ok(Committed { results: bulk::run_if(is_large, encode).await, reached })
+}
+
+/// Also returns the store's index, if the request has raised it.
+async fn execute(
+    call: &Call<'_>,
+    request: &Request,
+    transaction: &Transaction,
+) -> Result<(Vec<Entries>, Option<u64>), ApiError> {
     let (keys, denied) = authorize_keys(call.caller, transaction);
     if !denied.is_empty() {
         return Err(failure(denied.into_iter(), transaction.writes).into());
@@ -72,11 +100,10 @@ pub(in crate::store) async fn commit(
     };
     let or_empty: Vec<usize> = (0..keys.len()).filter(|index| keys[*index].or_empty).collect();
     let operations = keys.iter().map(|step| step.operation.clone()).collect();
-    let entries = call.backend.transact_or_empty(operations, &or_empty).await?.map_err(|failed| {
+    let entries = call.backend.execute(operations, or_empty).await?.map_err(|failed| {
         failure(failed.into_iter().map(|it| (keys[it.at].at, it.failure.to_string())), transaction.writes)
     })?;
-    let visible = entries.iter().filter(|entry| call.caller.sees(Resource::Key, &entry.key));
-    Ok(Committed { results: visible.map(|entry| json!({ "KV": entry_json(entry) })).collect(), reached })
+    Ok((entries, reached))
 }
 
 /// Returns the operations to run, without the reads of hidden keys, and the position and reason of each denied one.
@@ -104,7 +131,11 @@ struct Outcome {
 
 impl Outcome {
     fn into_response(self, writes: bool) -> Response {
-        Response::json(if writes { json!(self) } else { json!(ReadMetadata::of(self, "")) })
+        Response::json(self.into_json(writes))
+    }
+
+    fn into_json(self, writes: bool) -> Value {
+        if writes { json!(self) } else { json!(ReadMetadata::of(self, "")) }
     }
 }
 

@@ -6,25 +6,27 @@
 //! | `state.bin` | a [log](tidings_core::store::log) of the store, whose commits all have the backup's index |
 //! | `SHA256SUMS` | the checksums of both, as `sha256sum` writes them |
 
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use flate2::Compression;
 use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
-use ring::digest::{SHA256, digest};
+use ring::digest::{Context, Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Entry, log};
 
-use super::{Backup, STATE_BYTES_MAX, too_large};
-use crate::store::types::{INDEX_MAX, StoreError};
+use super::{Backup, STATE_BYTES_MAX};
+use crate::store::types::INDEX_MAX;
 use crate::util::quote::Quoted;
 use crate::util::version;
 
 /// The number of the format that is written. All numbers up to it can be read.
 const FORMAT: u64 = 1;
+/// Bytes of a block in a tar.
+const BLOCK: usize = 512;
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
@@ -110,53 +112,103 @@ impl From<io::Error> for ArchiveError {
     }
 }
 
-/// Encodes a backup that was taken in this datacenter at the time `now`.
-///
-/// # Errors
-/// It is too large.
-pub(crate) fn write(backup: &Backup, datacenter: &str, now: DateTime<Utc>) -> Result<Vec<u8>, StoreError> {
-    let (index, mut state) = (backup.index, Vec::new());
+/// The start of `state.bin`.
+pub(in crate::store) fn state_head(index: u64) -> Vec<u8> {
+    let mut state = Vec::new();
     log::start(&mut state, &Commit { index, changes: Vec::new() });
-    for piece in backup.entries.chunks(log::DUMP_CHANGES) {
-        log::append(&mut state, &Commit { index, changes: piece.iter().cloned().map(Change::Put).collect() });
-        if state.len() > STATE_BYTES_MAX {
-            return Err(too_large());
-        }
+    state
+}
+
+/// A further part of `state.bin`.
+pub(in crate::store) fn state_part(index: u64, entries: impl Iterator<Item = Entry>) -> Vec<u8> {
+    let mut state = Vec::new();
+    log::append_dump(&mut state, Commit { index, changes: entries.map(Change::Put).collect() });
+    state
+}
+
+/// Writes the file piece by piece.
+pub(in crate::store) struct Packer {
+    gzip: GzEncoder<Vec<u8>>,
+    now: DateTime<Utc>,
+    meta_sum: String,
+    state_sum: Context,
+    /// Bytes of the tar so far.
+    len: usize,
+}
+
+impl Packer {
+    /// `size` is the length of `state.bin`, which has this index and this number of keys.
+    pub(in crate::store) fn new(
+        size: usize,
+        index: u64,
+        keys: usize,
+        datacenter: &str,
+        now: DateTime<Utc>,
+    ) -> Packer {
+        let created = now.to_rfc3339_opts(SecondsFormat::Secs, true);
+        let datacenter = Some(datacenter.to_owned());
+        let tidings =
+            Some(OwnMeta { format: FORMAT, version: version::with_commit(), created, keys, datacenter });
+        let id = format!("1-{index}-{}", now.timestamp_millis());
+        // Without a line end: older releases of Consul hash only the bytes that their parser has consumed.
+        let meta = serde_json::to_vec(&Meta { version: 1, id, index, term: 1, size, tidings });
+        let meta = meta.expect("strings and numbers always serialize");
+        let gzip = GzEncoder::new(Vec::new(), Compression::fast());
+        let mut packer = Packer {
+            gzip,
+            now,
+            meta_sum: hex(digest(&SHA256, &meta)),
+            state_sum: Context::new(&SHA256),
+            len: 0,
+        };
+        packer.start_file(META, meta.len());
+        packer.write(&meta);
+        packer.start_file(STATE, size);
+        packer
     }
-    Ok(wrap(&state, index, backup.entries.len(), datacenter, now))
-}
 
-/// The archive around a log that has this index and this number of keys.
-fn wrap(state: &[u8], index: u64, keys: usize, datacenter: &str, now: DateTime<Utc>) -> Vec<u8> {
-    let created = now.to_rfc3339_opts(SecondsFormat::Secs, true);
-    let datacenter = Some(datacenter.to_owned());
-    let tidings =
-        Some(OwnMeta { format: FORMAT, version: version::with_commit(), created, keys, datacenter });
-    let id = format!("1-{index}-{}", now.timestamp_millis());
-    // Without a line end: older releases of Consul hash only the bytes that their parser has consumed.
-    let meta = serde_json::to_vec(&Meta { version: 1, id, index, term: 1, size: state.len(), tidings });
-    let meta = meta.expect("strings and numbers always serialize");
-    let sums = format!("{}  {META}\n{}  {STATE}\n", sha256(&meta), sha256(state));
-    pack([&meta, state, sums.as_bytes()], now).expect("in-memory I/O cannot fail")
-}
+    /// Takes the next bytes of `state.bin`, and returns the next bytes of the file.
+    pub(in crate::store) fn add(&mut self, state: &[u8]) -> Vec<u8> {
+        self.state_sum.update(state);
+        self.write(state);
+        std::mem::take(self.gzip.get_mut())
+    }
 
-fn pack(contents: [&[u8]; 3], now: DateTime<Utc>) -> io::Result<Vec<u8>> {
-    let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
-    for ((name, _), content) in FILES.into_iter().zip(contents) {
+    /// Returns the rest of the file.
+    pub(in crate::store) fn finish(mut self) -> Vec<u8> {
+        let sums = format!("{}  {META}\n{}  {STATE}\n", self.meta_sum, hex(self.state_sum.clone().finish()));
+        self.start_file(SUMS, sums.len());
+        self.write(sums.as_bytes());
+        self.write_aligned(&[0; 2 * BLOCK]);
+        self.gzip.finish().expect("in-memory I/O cannot fail")
+    }
+
+    fn start_file(&mut self, name: &str, size: usize) {
         let mut header = tar::Header::new_ustar();
+        header.set_path(name).expect("the name is short");
         header.set_entry_type(tar::EntryType::Regular);
-        header.set_size(content.len() as u64);
+        header.set_size(size as u64);
         header.set_mode(0o600);
         header.set_uid(0);
         header.set_gid(0);
-        header.set_mtime(now.timestamp().try_into().unwrap_or(0));
-        archive.append_data(&mut header, name, content)?;
+        header.set_mtime(self.now.timestamp().try_into().unwrap_or(0));
+        header.set_cksum();
+        self.write_aligned(header.as_bytes());
     }
-    archive.into_inner()?.finish()
+
+    fn write_aligned(&mut self, blocks: &[u8]) {
+        self.write(&[0; BLOCK][..self.len.next_multiple_of(BLOCK) - self.len]);
+        self.write(blocks);
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        self.len += bytes.len();
+        self.gzip.write_all(bytes).expect("in-memory I/O cannot fail");
+    }
 }
 
-fn sha256(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+fn hex(sum: Digest) -> String {
+    sum.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Checks a file completely, and returns its contents.
@@ -167,7 +219,7 @@ pub(crate) fn read(file: &[u8]) -> Result<(Backup, Origin), ArchiveError> {
     let [meta, state, sums] = unpack(file)?;
     let sums = String::from_utf8_lossy(&sums);
     for (name, content) in [(META, &meta), (STATE, &state)] {
-        let sum = sha256(content);
+        let sum = hex(digest(&SHA256, content));
         if !sums.lines().any(|line| line.split_whitespace().eq([&*sum, name])) {
             return Err(ArchiveError::Damaged(format!("the checksum of {name} does not match")));
         }
@@ -243,6 +295,10 @@ fn read_state(state: &[u8]) -> Result<Backup, ArchiveError> {
 /// not get past its checksums.
 pub fn fuzz(bytes: &[u8]) {
     let Some((layer, bytes)) = bytes.split_first() else { return };
+    let wrap = |state: &[u8], index, keys| {
+        let mut packer = Packer::new(state.len(), index, keys, "dc1", DateTime::UNIX_EPOCH);
+        [packer.add(state), packer.finish()].concat()
+    };
     let file = match layer % 3 {
         0 => bytes.to_vec(),
         1 => {
@@ -253,11 +309,12 @@ pub fn fuzz(bytes: &[u8]) {
         }
         _ => {
             let store = log::read(bytes, Time::ZERO).store;
-            wrap(bytes, store.index(), store.len(), "dc1", DateTime::UNIX_EPOCH)
+            wrap(bytes, store.index(), store.len())
         }
     };
     let Ok((backup, _)) = read(&file) else { return };
-    let again = write(&backup, "dc1", DateTime::UNIX_EPOCH).expect("it was read");
+    let state = [state_head(backup.index), state_part(backup.index, backup.entries.iter().cloned())].concat();
+    let again = wrap(&state, backup.index, backup.entries.len());
     assert_eq!(read(&again).expect("it was written").0, backup);
     let (changes, _) = backup.clone().changes(backup.entries.iter(), backup.index + 1);
     assert!(changes.is_empty(), "a store does not differ from its backup");

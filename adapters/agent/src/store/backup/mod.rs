@@ -20,9 +20,10 @@ use tidings_core::store::{Behavior, Change, Commit, Entry, RESERVED, SessionId, 
 pub(crate) use self::limits::{FILE_BYTES_MAX, STATE_BYTES_MAX};
 use super::StoreBackend;
 use super::quota::HOLDERS;
+use super::reads::{Entries, Snapshot};
 use super::types::StoreError;
 use crate::log::Log;
-use crate::util::{env, uuid};
+use crate::util::{bulk, uuid};
 
 /// The key that gets a new value whenever prepared queries change. Agents reload them only then.
 pub(crate) const QUERIES_VERSION: &[u8] = b"\0tidings/queries";
@@ -52,19 +53,12 @@ pub(crate) struct RestoreReport {
 }
 
 impl Backup {
-    /// Shares keys and values with the store.
-    pub(super) fn of(store: &Store) -> Backup {
-        Backup::new(store.index(), store.with_prefix(b"").cloned(), |id| Some(store.session(id)?.behavior))
-    }
-
-    /// The backup of these entries. Each lock counts as released: its key is left out if the holder's `behavior` deletes it.
     pub(super) fn new(
         index: u64,
         entries: impl Iterator<Item = Entry>,
         behavior: impl Fn(SessionId) -> Option<Behavior>,
     ) -> Backup {
-        let lasting = entries.filter(|entry| entry.session.and_then(&behavior) != Some(Behavior::Delete));
-        Backup { index, entries: lasting.map(|entry| Entry { session: None, ..entry }).collect() }
+        Backup { index, entries: entries.filter_map(|entry| released(entry, &behavior)).collect() }
     }
 
     /// The number of KV keys that clients can see.
@@ -132,6 +126,11 @@ impl Backup {
     }
 }
 
+/// An entry as a backup has it. A lock counts as released, so its key is left out if the holder's `behavior` deletes it.
+pub(super) fn released(entry: Entry, behavior: impl Fn(SessionId) -> Option<Behavior>) -> Option<Entry> {
+    (entry.session.and_then(behavior) != Some(Behavior::Delete)).then_some(Entry { session: None, ..entry })
+}
+
 fn is_client_key(key: &[u8]) -> bool {
     !key.starts_with(RESERVED)
 }
@@ -150,27 +149,25 @@ pub(super) fn too_large() -> StoreError {
     ))
 }
 
-/// Runs work that grows with the store on a thread of its own, so that the agent keeps answering probes.
-///
-/// # Errors
-/// The agent is stopping.
-pub(crate) async fn offload<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, StoreError> {
-    env::spawn_blocking(work).await.map_err(|error| StoreError::Unknown(error.to_string()))
-}
-
 impl StoreBackend {
     /// Reads all entries at one index. With `stale`, a replica reads its own copy.
     ///
     /// # Errors
     /// The store is unavailable, or too large.
-    pub(crate) async fn backup(&self, stale: bool) -> Result<Backup, StoreError> {
-        match self {
-            StoreBackend::Local(it) => Ok(it.backup()),
-            StoreBackend::Replicated(it) => it.backup(stale).await,
-            StoreBackend::Etcd(it) => it.backup().await,
-        }
+    pub(super) async fn backup(&self, stale: bool) -> Result<(u64, Entries), StoreError> {
+        let store = match self {
+            StoreBackend::Local(it) => it.read(Snapshot::of),
+            StoreBackend::Replicated(it) => match it.read(stale, Snapshot::of).await {
+                Err(error) if stale => it.read_files().await.ok_or(error)?,
+                read => read?,
+            },
+            StoreBackend::Etcd(it) => {
+                return bulk::poll_now_if(true, it.backup())
+                    .await
+                    .map(|it| (it.index, Entries::Copied(it.entries)));
+            }
+        };
+        Ok((store.index(), Entries::WithPrefix(store, Bytes::new())))
     }
 
     /// Replaces all entries with those of a backup, except those of held locks. The caller [raises](Self::raise) the index
@@ -180,11 +177,16 @@ impl StoreBackend {
     /// The store is unavailable or read-only. Only etcd can be left with a part of the changes.
     pub(crate) async fn restore(&self, backup: Backup) -> Result<RestoreReport, StoreError> {
         let version = uuid::random().map_err(|error| StoreError::NotTaken(error.to_string()))?.into();
-        match self {
-            StoreBackend::Local(it) => it.restore(backup, version).await,
-            StoreBackend::Replicated(it) => it.restore(backup, version).await,
-            StoreBackend::Etcd(it) => it.restore(backup, version).await,
+        if let StoreBackend::Etcd(it) = self {
+            return bulk::poll_now_if(true, it.restore(backup, version)).await;
         }
+        // One commit, so that readers, and the log after a crash, have all of it or none.
+        self.write(true, |store, now, quota, room| {
+            quota.admit_restore(store, &backup.entries, room)?;
+            let (commit, report) = backup.restore_into(store, now, version);
+            Ok((report, commit))
+        })
+        .await
     }
 
     /// Describes a restore into etcd that has started but not finished. `None` also if etcd is unavailable.

@@ -15,8 +15,8 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 
 use super::records::{read_hold, write_entry};
 use super::{Backend, Etcd};
-use crate::store::backup::{Backup, QUERIES_VERSION, RestoreReport, STATE_BYTES_MAX, offload, too_large};
-use crate::store::types::{PAGE_BYTES, ReadTarget, StoreError, page_size};
+use crate::store::backup::{Backup, QUERIES_VERSION, RestoreReport, STATE_BYTES_MAX, too_large};
+use crate::store::types::{PAGE_BYTES, ReadTarget, StoreError, offload, page_size};
 use crate::util::env;
 use crate::util::quote::EscapedText;
 

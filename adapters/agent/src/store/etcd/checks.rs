@@ -54,7 +54,7 @@ impl Etcd {
         has_changed: bool,
         liveness: Liveness,
     ) -> Result<(), EtcdError> {
-        let ends = match catalog.catalog() {
+        let ends = match catalog.snapshot() {
             // This agent has never seen the node, but its catalog may be incomplete.
             catalog if !has_changed && catalog.node(node).is_none() => Vec::new(),
             catalog => self.backend.cache.invalid_sessions(&catalog, &self.backend.node, node, liveness),

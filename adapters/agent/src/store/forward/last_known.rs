@@ -12,7 +12,7 @@ use crate::util::mutex::lock;
 /// Maximum size of all entries. Those that were least recently used are evicted first.
 const BYTES_MAX: usize = 64 << 20;
 /// A larger entry is not kept, because it would evict too many others.
-const ENTRY_BYTES_MAX: usize = BYTES_MAX / 4;
+pub(super) const ENTRY_BYTES_MAX: usize = BYTES_MAX / 4;
 /// Approximate size of an entry besides its key and its response.
 const OVERHEAD: usize = 256;
 

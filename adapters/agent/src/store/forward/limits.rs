@@ -25,6 +25,12 @@ pub(crate) fn watch_weight(request: &[u8]) -> u32 {
     1 + (request.len() >> 10) as u32
 }
 
+/// How many writes a request counts as. Together they stay below the size at which the store host stops reading the
+/// channel, which would also hold up renewals.
+pub(super) fn write_weight(request: &[u8]) -> u32 {
+    (1 + (request.len() >> 16)).min(IN_FLIGHT_MAX) as u32
+}
+
 /// Each kind of request has its own permits, so that writes and renewals never queue behind readers.
 pub(super) struct Permits {
     pub(super) waiting_max: usize,

@@ -368,6 +368,6 @@ pub(super) fn not_sent(host: &str, reason: impl ToString) -> RequestError {
     RequestError::NotReached { member: host.to_owned(), reason: reason.to_string() }
 }
 
-fn lost(host: &str, reason: impl ToString) -> RequestError {
+pub(super) fn lost(host: &str, reason: impl ToString) -> RequestError {
     RequestError::AnswerLost { member: host.to_owned(), reason: reason.to_string() }
 }

@@ -90,14 +90,20 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
     Ok(request)
 }
 
-pub(crate) fn write_answer(answer: Response) -> Bytes {
-    let (kind, body) = match answer.body {
+/// The kind and the bytes of a body.
+pub(super) fn content(body: Body) -> (&'static str, Bytes) {
+    match body {
+        Body::Chunked(..) => unreachable!("`download` encodes responses that may be chunked"),
         Body::Empty | Body::Lines(_) | Body::Log { .. } => (EMPTY, Bytes::new()),
         Body::Text(text) => (TEXT, text.into()),
         Body::Json(value) => (JSON, response::written(&value)),
         Body::Written(written) => (JSON, written.plain().clone()),
         Body::Other(kind, bytes) => (kind, bytes),
-    };
+    }
+}
+
+pub(crate) fn write_answer(answer: Response) -> Bytes {
+    let (kind, body) = content(answer.body);
     let mut out = Vec::with_capacity(body.len() + 512);
     let mut w = Writer::new(&mut out, Dialect::Gossip);
     w.map(ANSWER.len()).str("Body").bytes(&body).str("Headers").array(2 * answer.headers.len());
@@ -134,7 +140,7 @@ pub(crate) fn read_answer(bytes: &Bytes) -> Result<Response, Malformed> {
     })?;
     answer.body = match kind {
         EMPTY => Body::Empty,
-        JSON => Body::Written(EncodedJson::new(body)),
+        JSON | response::JSON => Body::Written(EncodedJson::new(body)),
         TEXT => Body::Text(String::from_utf8(body.into()).map_err(|_| Malformed::Utf8)?),
         "text/plain" => Body::Other("text/plain", body),
         response::GZIP => Body::Other(response::GZIP, body),

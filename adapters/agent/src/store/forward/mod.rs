@@ -8,8 +8,9 @@
 //! | `leader_search`, `replica_reads` | finding the leader of a replicated store, and `?stale` reads without one |
 //! | `send`, `limits` | sends a request once, and limits the requests in flight |
 //! | `link`, `frames` | the one channel that carries the requests |
-//! | `upload` | bodies that exceed a request |
+//! | `upload`, `download` | large requests and responses |
 
+pub(crate) mod download;
 pub(crate) mod frames;
 mod last_known;
 pub(crate) mod leader_search;
@@ -27,8 +28,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::Method;
 use tidings_core::config::Requests;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
+use self::download::{DOWNLOAD, DOWNLOADS_MAX, INLINE, REFERRAL};
 use self::last_known::LastKnown;
 use self::leader_search::LeaderSearch;
 use self::limits::Permits;
@@ -75,6 +78,7 @@ struct Inner {
     search: LeaderSearch,
     permits: Permits,
     stream_permits: Permits,
+    downloads: Arc<Semaphore>,
     last_known: LastKnown,
     waiting_reads: SharedReads<Reply>,
     reads: SharedReads<Reply>,
@@ -96,6 +100,7 @@ impl Forwarder {
             search: LeaderSearch::default(),
             permits: Permits::overall(bounds),
             stream_permits: Permits::streams(bounds),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX.into())),
             last_known: LastKnown::default(),
             waiting_reads: SharedReads::default(),
             reads: SharedReads::default(),
@@ -118,12 +123,30 @@ impl Forwarder {
             Some(key) => Box::pin(self.read_and_keep(host, request, key, progress)).await?,
             None => self.ask(host, request, request.wait, progress).await?,
         };
-        // Releases up to 0.2.0 do not name themselves in a 403.
-        read_answer(&bytes).map(|response| response.refused_by(&host.name)).map_err(|error| {
+        let mut response = read_answer(&bytes).map_err(|error| {
             Failure::Final(StoreError::Unknown(format!(
                 "cannot decode the response from the store host: {error}"
             )))
-        })
+        })?;
+        if response.status == REFERRAL {
+            response = Box::pin(self.download(host, &request.http)).await?;
+        }
+        // Releases up to 0.2.0 do not name themselves in a 403.
+        Ok(response.refused_by(&host.name))
+    }
+
+    /// Follows a referral. A blocking query has already waited.
+    async fn download(&self, host: &StoreHost, request: &Request) -> Result<Response, Failure> {
+        let permit = download::permit(&self.0.downloads)
+            .await
+            .inspect_err(|error| self.0.conditions.on_refusal(&error.to_string()))
+            .map_err(Failure::Final)?;
+        let params = request.params.clone().without(&[STORE_ID, "pretty", "index", "wait"]);
+        let params = params.with(STORE_ID, &host.store_id).with(DOWNLOAD, "");
+        let credentials = self.credentials_for(&host.name, request)?.unwrap_or_default();
+        let (body, sent) = (write_request_as(request, &params, credentials), Instant::now());
+        let opened = download::open(self.0.catalog.node(), &host.name, body, permit).await;
+        opened.map_err(|error| Failure::of(&error, Kind::Read, sent))
     }
 
     /// Asks the replicas who leads, unless a search is running. The result goes to the tracker.
@@ -141,10 +164,11 @@ impl Forwarder {
     ) -> Reply {
         let http = &*request.http;
         let replaced: &[&str] = match request.wait {
-            Some(_) => &[STORE_ID, "pretty", "index", "wait"],
-            None => &[STORE_ID, "pretty"],
+            Some(_) => &[STORE_ID, INLINE, DOWNLOAD, "pretty", "index", "wait"],
+            None => &[STORE_ID, INLINE, DOWNLOAD, "pretty"],
         };
         let params = http.params.clone().without(replaced).with(STORE_ID, &host.store_id);
+        let params = download::with_limit(params, request, stale::cache_key(request).is_some());
         let outgoing = |params: &Params, credentials, kind, progress: &Progress| {
             Outgoing::new(host, request, write_request_as(http, params, credentials), kind, progress)
         };

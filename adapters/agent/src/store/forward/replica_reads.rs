@@ -7,6 +7,7 @@ use http::StatusCode;
 use tidings_tokio::Handle;
 use tokio::time::timeout;
 
+use super::download::{DOWNLOAD, INLINE};
 use super::message::{STORE_ID, read_answer, write_request_as};
 use crate::access::Credentials;
 use crate::store::request::SNAPSHOT;
@@ -42,8 +43,16 @@ pub(super) async fn ask(
     index: u64,
     credentials_for: impl Fn(&str) -> Option<Credentials>,
 ) -> Option<(Response, u64)> {
-    let params =
-        request.params.clone().without(&[STORE_ID, OWN_COPY, "pretty", "index", "wait", "max_stale"]);
+    let params = request.params.clone().without(&[
+        STORE_ID,
+        OWN_COPY,
+        INLINE,
+        DOWNLOAD,
+        "pretty",
+        "index",
+        "wait",
+        "max_stale",
+    ]);
     let params = params.with(STORE_ID, id?).with(OWN_COPY, "");
     for replica in replication?.live_first(node) {
         let Some(credentials) = credentials_for(&replica) else { continue };

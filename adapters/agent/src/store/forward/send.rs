@@ -1,14 +1,15 @@
 //! Sends an encoded request to the store host once, and decides whether a failure allows another attempt.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::requests::RequestError;
+use tidings_core::requests::{RequestError, SILENCE_MAX};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use super::frames::CHUNK;
-use super::limits::{Permits, watch_weight};
+use super::limits::{Permits, watch_weight, write_weight};
 use super::link::{replaced, request_error};
 use super::shared::JoinWindow;
 use super::{Forwarder, Reply, StoreHost};
@@ -47,7 +48,12 @@ impl Forwarder {
     /// Waits for a permit, closes the request to further clients, and sends it.
     pub(super) async fn send(&self, request: Outgoing, joinable: Option<JoinWindow<Reply>>) -> Reply {
         let Outgoing { host: StoreHost { name, store_id }, body, kind, needs_stream, deadline } = request;
-        let _permit = self.permit(&self.0.permits, kind, watch_weight(&body), deadline).await?;
+        let weight = match kind {
+            Kind::Watch => watch_weight(&body),
+            Kind::Write => write_weight(&body),
+            Kind::Read | Kind::Renewal => 1,
+        };
+        let _permit = self.permit(&self.0.permits, kind, weight, deadline).await?;
         // Clients can join a blocking query for as long as it waits.
         let (_joinable, until_sent) = if kind == Kind::Watch { (joinable, None) } else { (None, joinable) };
         let (started, left) = (Instant::now(), || deadline.saturating_duration_since(Instant::now()));
@@ -69,17 +75,28 @@ impl Forwarder {
         }
     }
 
-    /// A blocking query takes `weight` permits or fails at once. Other requests wait for one permit.
+    /// A blocking query takes `weight` permits or fails at once. Other requests wait for theirs.
     async fn permit<'a>(
         &self,
         permits: &'a Permits,
         kind: Kind,
         weight: u32,
-        until: Instant,
+        mut until: Instant,
     ) -> Result<SemaphorePermit<'a>, Failure> {
         if kind != Kind::Watch {
-            let permit = timeout_at(until, permits.of(kind).acquire()).await.ok().and_then(Result::ok);
-            return permit.ok_or(Failure::Retry(StoreError::NoLeader));
+            let mut permit = pin!(permits.of(kind).acquire_many(weight));
+            // A store host that responds is only busy, for example with a large delete.
+            let is_responding = || {
+                let contact = self.0.link.contact();
+                !contact.is_lost && contact.span.is_some_and(|span| span.heard.elapsed() < SILENCE_MAX / 2)
+            };
+            loop {
+                match timeout_at(until, &mut permit).await {
+                    Ok(Ok(permit)) => return Ok(permit),
+                    Err(_) if is_responding() => until += SILENCE_MAX / 2,
+                    _ => return Err(Failure::Retry(StoreError::NoLeader)),
+                }
+            }
         }
         permits.of(kind).try_acquire_many(weight).map_err(|_| {
             let reason = format!(

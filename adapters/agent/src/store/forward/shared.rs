@@ -64,6 +64,10 @@ impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
         F: Future<Output = T> + Send + 'static,
     {
         let mut open = lock(&self.0);
+        // Another thread may have begun it since the caller tried to join.
+        if let Some(read) = open.reads.get(&request).and_then(|(_, read)| read.upgrade()) {
+            return ReadHandle { read, is_first: false };
+        }
         let number = open.next;
         open.next += 1;
         let reading = read(JoinWindow { reads: self.clone(), request: request.clone(), number });

@@ -9,6 +9,7 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::download::REFERRAL;
 use super::last_known::Known;
 use super::message::{read_answer, write_request_as};
 use super::replica_reads::{self, FAILOVER_TIME, lasting_outage};
@@ -18,6 +19,7 @@ use crate::access::{Caller, Credentials, Level, Resource};
 use crate::store::request::{KEYS, Kind, StoreRequest};
 use crate::store::tracker::StoreState;
 use crate::store::types::{StoreError, WaitOptions};
+use crate::util::bulk;
 use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::response::{Body, INDEX, Response};
@@ -156,8 +158,9 @@ impl Forwarder {
     /// Caches the response to a successful read, and returns its index.
     fn keep(&self, host: &StoreHost, key: &Bytes, bytes: &Bytes, sent: Instant) -> Option<u64> {
         let response = read_answer(bytes).ok()?;
-        if response.status == StatusCode::FORBIDDEN {
+        if matches!(response.status, StatusCode::FORBIDDEN | REFERRAL) {
             self.0.last_known.remove(key);
+            return response.number(INDEX).filter(|_| response.status == REFERRAL);
         }
         let index = response
             .number(INDEX)
@@ -200,7 +203,9 @@ impl Forwarder {
         let age = known.confirmed.elapsed();
         let response = read_answer(&known.response).ok()?;
         let caller = self.0.gate.identify(request.credentials);
-        if request.params.max_stale().is_some_and(|max| age > max) || !may_read(&caller, request, &response) {
+        let check = || may_read(&caller, request, &response);
+        let is_allowed = if response.body.exceeds(bulk::BYTES) { bulk::run_now(check) } else { check() };
+        if !is_allowed || request.params.max_stale().is_some_and(|max| age > max) {
             return None;
         }
         caller.record(

@@ -91,7 +91,7 @@ impl UploadSlot {
         if let Some(id) = request.params.get("upload") {
             return self.add_part(id, request);
         }
-        // One large copy would delay the heartbeats of a replica for long enough to cause an election.
+        // One large copy would delay other requests.
         let mut body = Vec::with_capacity(request.body.len());
         for part in request.body.chunks(PART_BYTES) {
             body.extend_from_slice(part);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use tidings_core::store::{Change, Entry, SessionId, Store};
 
-use crate::store::holders::{Holder, Holders, Since};
+use crate::store::holders::{Holder, Since};
 use crate::util::env;
 
 /// Has at most one entry for each locked key and each session of the store.
@@ -21,14 +21,8 @@ pub(super) struct HolderIndex {
 impl HolderIndex {
     pub(super) fn of(store: &Store) -> HolderIndex {
         let since = Since::Before(env::now());
-        let locks =
-            store.with_prefix(b"").filter_map(|entry| Some((entry.key.clone(), (entry.session?, since))));
+        let locks = store.locked().filter_map(|entry| Some((entry.key.clone(), (entry.session?, since))));
         HolderIndex { locks: locks.collect(), agents: HashMap::new() }
-    }
-
-    /// The locked keys, in byte order.
-    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.locks.keys()
     }
 
     pub(super) fn follow(&mut self, changes: &[Change], since: fn(DateTime<Utc>) -> Since) {
@@ -51,9 +45,9 @@ impl HolderIndex {
         }
     }
 
-    pub(super) fn all(&self) -> Holders {
-        let holder = |id, since| Holder { agent: self.agents.get(id).cloned(), since };
-        self.locks.iter().map(|(key, (id, since))| ((*id, key.clone()), holder(id, *since))).collect()
+    pub(super) fn get(&self, key: &Bytes) -> Option<((SessionId, Bytes), Holder)> {
+        let (id, since) = *self.locks.get(key)?;
+        Some(((id, key.clone()), Holder { agent: self.agents.get(&id).cloned(), since }))
     }
 
     pub(super) fn record_agent(&mut self, session: SessionId, agent: &str) {

@@ -1,23 +1,24 @@
-//! What the backends that keep a [`Store`] in memory derive from it, and how they read it.
+//! What the backends that keep a [`Store`] in memory derive from it.
 
 mod holders;
 mod watchers;
 
-use std::sync::Arc;
+use std::sync::Mutex;
 
+use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Change, SessionId, Store};
-use tokio::sync::Notify;
 
 use self::holders::HolderIndex;
 use self::watchers::Watchers;
 use super::crash_grace::Liveness;
-use super::holders::{Holders, Since};
+use super::holders::{Holder, Since};
 use super::nodes::Nodes;
-use super::types::{PAGE_BYTES, ReadResult, ReadTarget, page_size};
+use super::types::ReadTarget;
 use crate::counters::family::{Family, Reading};
 use crate::counters::histogram::Histogram;
+use crate::util::mutex::lock;
 
 /// Follows the copy of the store that readers see.
 #[derive(Default)]
@@ -46,22 +47,11 @@ impl Indexes {
         (self.nodes, self.holders) = (new.nodes, new.holders);
     }
 
-    /// Takes changes that become visible, and wakes their watchers. `since` relates them to the current time.
+    /// Takes changes that have become visible, and wakes their watchers. `since` relates them to the current time.
     pub(super) fn follow(&mut self, changes: &[Change], since: fn(DateTime<Utc>) -> Since) {
         self.watchers.wake(changes);
         self.nodes.follow(changes);
         self.holders.follow(changes, since);
-    }
-
-    /// Registers a blocking query. The caller drops the result before it calls [`unwatch`](Self::unwatch).
-    pub(super) fn watch(&mut self, target: &ReadTarget) -> Arc<Notify> {
-        self.waiting += 1;
-        self.watchers.watch(target)
-    }
-
-    pub(super) fn unwatch(&mut self, target: &ReadTarget) {
-        self.waiting -= 1;
-        self.watchers.leave(target);
     }
 
     /// The nodes that have sessions.
@@ -83,8 +73,8 @@ impl Indexes {
         self.nodes.invalid_sessions(catalog, node, liveness)
     }
 
-    pub(super) fn holders(&self) -> Holders {
-        self.holders.all()
+    pub(super) fn holder(&self, key: &Bytes) -> Option<((SessionId, Bytes), Holder)> {
+        self.holders.get(key)
     }
 
     pub(super) fn record_agent(&mut self, store: &Store, session: SessionId, agent: &str) {
@@ -94,40 +84,12 @@ impl Indexes {
         }
     }
 
-    pub(super) fn read(&self, store: &Store, target: &ReadTarget) -> ReadResult {
-        let (mut entries, mut sessions) = (Vec::new(), Vec::new());
-        match target {
-            ReadTarget::Key(key) => entries.extend(store.get(key).cloned()),
-            ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) => {
-                entries.extend(store.with_prefix(prefix).cloned())
-            }
-            ReadTarget::Page { prefix, from } => {
-                let (mut rest, mut size) =
-                    (store.with_prefix(prefix).skip_while(|entry| entry.key < *from), 0);
-                while size < PAGE_BYTES
-                    && let Some(entry) = rest.next()
-                {
-                    size += page_size(entry);
-                    entries.push(entry.clone());
-                }
-            }
-            ReadTarget::Locks => {
-                entries.extend(self.holders.keys().filter_map(|key| store.get(key)).cloned())
-            }
-            ReadTarget::Session(id) => sessions.extend(store.session(*id).cloned()),
-            ReadTarget::Sessions => sessions.extend(store.sessions().cloned()),
-        }
-        ReadResult { index: index_of(store, target), entries, sessions }
-    }
-
-    /// Runs in time proportional to the number of keys and sessions.
     pub(super) fn metrics(&self, store: &Store, disk: &DiskStats) -> Vec<Family> {
-        let bytes: usize = store.with_prefix(b"").map(|entry| entry.key.len() + entry.value.len()).sum();
         vec![
             Family::gauge(("store.keys", store.len() as u64)),
-            Family::gauge(("store.sessions", store.sessions().count() as u64)),
+            Family::gauge(("store.sessions", store.session_count() as u64)),
             Family::gauge(("store.blocking_queries", self.waiting as u64)),
-            Family::gauge(("store.data.bytes", bytes as u64)),
+            Family::gauge(("store.data.bytes", store.data_bytes())),
             Family::gauge(("store.size.bytes", store.size())),
             Family::gauge(("store.log.bytes", disk.log_bytes)),
             Family::single("store.disk_write.seconds", Reading::Histogram(disk.writes)),
@@ -148,11 +110,35 @@ pub(super) fn index_of(store: &Store, target: &ReadTarget) -> u64 {
     }
 }
 
-/// Calls a function that unregisters a blocking query, when the query finishes or is canceled.
-pub(super) struct WatchGuard<F: Fn()>(pub(super) F);
+/// Waits until `has_changed` holds. It is called again after each change of the target.
+pub(super) async fn wait_until(
+    indexes: &Mutex<Indexes>,
+    target: &ReadTarget,
+    has_changed: impl Fn() -> bool,
+) {
+    let _guard = WatchGuard(indexes, target);
+    let notifier = {
+        let mut indexes = lock(indexes);
+        indexes.waiting += 1;
+        indexes.watchers.watch(target)
+    };
+    loop {
+        // Before the check, because another thread may commit in between.
+        let changed = notifier.notified();
+        if has_changed() {
+            return;
+        }
+        changed.await;
+    }
+}
 
-impl<F: Fn()> Drop for WatchGuard<F> {
+/// Unregisters a blocking query when it finishes or is canceled.
+struct WatchGuard<'a>(&'a Mutex<Indexes>, &'a ReadTarget);
+
+impl Drop for WatchGuard<'_> {
     fn drop(&mut self) {
-        (self.0)();
+        let mut indexes = lock(self.0);
+        indexes.waiting -= 1;
+        indexes.watchers.leave(self.1);
     }
 }

@@ -1,12 +1,15 @@
 //! Keys and sessions on this machine.
 //!
 //! With a disk there are two copies of the store. Writes go to the `working` copy, and are answered once they are on disk;
-//! readers see the `durable` copy. A failed write rolls the working copy back. Without a disk there is one copy.
+//! readers see the `durable` copy, which is an earlier snapshot of it. A failed write rolls the working copy back. Without a
+//! disk there is one copy.
 
-mod backup;
 mod pending;
+#[cfg(test)]
+mod tests;
 mod writer;
 
+use std::collections::HashMap;
 use std::fs::File;
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -16,20 +19,21 @@ use std::time::Duration;
 use nix::fcntl::Flock;
 use tidings_core::Time;
 use tidings_core::store::{Commit, Session, SessionId, Store};
-use tidings_replica::{Room, Space};
-use tokio::sync::Notify;
+use tidings_replica::{Room, Space, holds_many_locks, written_bytes};
+use tokio::sync::{Notify, RwLock};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::pending::{CommitWait, NextWrite};
 use super::disk::{Disk, LogError, OpenedLog};
 use super::holders::Since;
-use super::indexes::{DiskStats, Indexes, WatchGuard, index_of};
-use super::quota::{Admitted, Quota, split};
-use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index};
+use super::indexes::{DiskStats, Indexes, index_of, wait_until};
+use super::quota::Quota;
+use super::types::{ReadTarget, StoreError, WaitOptions, empty, first_index, offload};
 use crate::counters::family::Family;
 use crate::log::Log;
-use crate::util::task;
+use crate::util::mutex::lock;
+use crate::util::{bulk, task};
 
 /// Pause between attempts to expire sessions while writes fail.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -45,7 +49,12 @@ pub(crate) struct Local {
 struct Shared {
     /// Zero on the store's clock.
     origin: Instant,
+    /// Locked only briefly, and before `indexes`.
     state: Mutex<State>,
+    indexes: Mutex<Indexes>,
+    /// A large write runs against a clone of the working copy, and holds this lock exclusively. Other writes share it, and
+    /// renewals do not need it.
+    writing: Arc<RwLock<()>>,
     /// Wakes the timer: a session may expire earlier.
     sooner: Notify,
     /// Wakes the writer.
@@ -56,10 +65,11 @@ struct State {
     working: Store,
     /// The state on disk; `None` without a disk.
     durable: Option<Store>,
+    /// The last renewal of each session, for a rollback that brings the session back.
+    renewed: HashMap<SessionId, Time>,
     /// Indexes that were skipped at start-up or by `raise`.
     skipped: RangeInclusive<u64>,
     pending: NextWrite,
-    indexes: Indexes,
     disk: DiskStats,
     /// See [`Space::capacity`]. `None` without a disk, or if it cannot be measured.
     capacity: Option<u64>,
@@ -93,67 +103,49 @@ impl Local {
     fn start(origin: Instant, working: Store, durable: Option<Store>) -> Local {
         let (indexes, pending, disk) = (Indexes::of(&working), NextWrite::default(), DiskStats::default());
         // No blocking query uses index 0.
-        let state = State { working, durable, skipped: 0..=0, pending, indexes, disk, capacity: None };
-        let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
+        let state = State {
+            working,
+            durable,
+            renewed: HashMap::new(),
+            skipped: 0..=0,
+            pending,
+            disk,
+            capacity: None,
+        };
+        let shared = Shared {
+            origin,
+            state: Mutex::new(state),
+            indexes: Mutex::new(indexes),
+            writing: Arc::default(),
+            sooner: Notify::new(),
+            work: Notify::new(),
+        };
         let shared = Arc::new(shared);
         let timer = task::spawn(expire_sessions(Arc::clone(&shared)));
         Local { shared, quota: Arc::default(), timer, writer: Mutex::new(None) }
     }
 
-    pub(super) async fn read(
-        &self,
-        target: ReadTarget,
-        since: Option<WaitOptions>,
-    ) -> Result<ReadResult, StoreError> {
-        if let Some(since) = since {
-            self.wait(&target, since).await;
-        }
-        let state = self.shared.lock();
-        Ok(state.indexes.read(state.visible(), &target))
+    pub(super) fn read<T>(&self, read: impl FnOnce(&Store) -> T) -> T {
+        read(self.shared.lock().visible())
     }
 
     /// Waits until a target has changed, or the deadline has passed.
     pub(super) async fn wait(&self, target: &ReadTarget, since: WaitOptions) {
-        loop {
-            let (guard, changed) = {
-                let mut state = self.shared.lock();
-                let is_over = since.end <= Instant::now() || state.is_foreign_index(since.index);
-                if is_over || index_of(state.visible(), target) > since.index {
-                    return;
-                }
-                let notifier = state.indexes.watch(target);
-                // The future receives notifications from now on, not only once it is polled.
-                (WatchGuard(|| self.shared.lock().indexes.unwatch(target)), notifier.notified_owned())
-            };
-            let _ = tokio::time::timeout_at(since.end, changed).await;
-            drop(guard);
-        }
+        let changed = wait_until(&self.shared.indexes, target, || {
+            let state = self.shared.lock();
+            state.is_foreign_index(since.index) || index_of(state.visible(), target) > since.index
+        });
+        let _ = tokio::time::timeout_at(since.end, changed).await;
     }
 
     /// Runs a request, and returns its result once its commit is durable.
-    pub(super) async fn write<T>(
+    pub(super) async fn write<T: Send + 'static>(
         &self,
-        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
+        is_large: bool,
+        request: impl FnOnce(&mut Store, Time, Room) -> (T, Option<Commit>) + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (result, wait) = {
-            let mut state = self.shared.lock();
-            let expiry = state.working.next_expiry();
-            let (result, commit) = request(&mut state.working, self.shared.now());
-            if state.working.next_expiry() != expiry {
-                self.shared.sooner.notify_one();
-            }
-            (result, self.shared.settle(&mut state, commit))
-        };
+        let (result, wait) = self.shared.execute(is_large, request).await?;
         wait.durable().await.map(|()| result)
-    }
-
-    /// As [`write`](Self::write), for a request that may need space.
-    pub(super) async fn grow<T>(
-        &self,
-        request: impl FnOnce(&mut Store, Time, &Quota, Room) -> Admitted<T>,
-    ) -> Result<T, StoreError> {
-        let room = self.room();
-        self.write(|store, now| split(request(store, now, &self.quota, room))).await?
     }
 
     pub(super) fn room(&self) -> Room {
@@ -173,13 +165,15 @@ impl Local {
     }
 
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
-        let now = self.shared.now();
-        let state = &mut *self.shared.lock();
-        let renewed = state.working.renew_session(now, id).cloned();
-        if let (Some(_), Some(durable)) = (&renewed, &mut state.durable) {
-            durable.renew_session(now, id);
+        {
+            let (mut state, now) = (self.shared.lock(), self.shared.now());
+            if !state.working.is_overdue(now, id) {
+                return Ok(state.renew(now, id));
+            }
         }
-        Ok(renewed)
+        // A large write may be expiring the session right now.
+        let _writing = self.shared.writing.read().await;
+        Ok(self.shared.lock().renew(self.shared.now(), id))
     }
 
     pub(super) fn write_error(&self) -> Option<String> {
@@ -187,17 +181,16 @@ impl Local {
     }
 
     pub(super) fn with_indexes<T>(&self, read: impl FnOnce(&Indexes) -> T) -> T {
-        read(&self.shared.lock().indexes)
+        read(&lock(&self.shared.indexes))
     }
 
     pub(super) fn record_agent(&self, session: SessionId, agent: &str) {
-        let State { working, durable, indexes, .. } = &mut *self.shared.lock();
-        indexes.record_agent(durable.as_ref().unwrap_or(working), session, agent);
+        self.read(|store| lock(&self.shared.indexes).record_agent(store, session, agent));
     }
 
     pub(super) fn metrics(&self) -> Vec<Family> {
         let state = self.shared.lock();
-        state.indexes.metrics(state.visible(), &state.disk)
+        lock(&self.shared.indexes).metrics(state.visible(), &state.disk)
     }
 
     /// Flushes pending commits, refuses further ones, and releases the directory.
@@ -229,17 +222,76 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a commit for the disk. A request without changes also waits until the state that it read is durable.
-    fn settle(&self, state: &mut State, commit: Option<Commit>) -> CommitWait {
-        let Some(durable) = &state.durable else {
-            commit.iter().for_each(|commit| state.indexes.follow(&commit.changes, Since::At));
-            return CommitWait::default();
+    async fn execute<T: Send + 'static>(
+        self: &Arc<Self>,
+        is_large: bool,
+        request: impl FnOnce(&mut Store, Time, Room) -> (T, Option<Commit>) + Send + 'static,
+    ) -> Result<(T, CommitWait), StoreError> {
+        if is_large {
+            let (writing, shared, now) =
+                (Arc::clone(&self.writing).write_owned().await, Arc::clone(self), self.now());
+            return offload(move || {
+                let _writing = writing;
+                shared.execute_large(now, request)
+            })
+            .await?;
+        }
+        let _writing = self.writing.read().await;
+        let mut state = self.lock();
+        state.pending.check_open()?;
+        let (expiry, room) = (state.working.next_expiry(), state.room());
+        let (result, mut commit) = request(&mut state.working, self.now(), room);
+        if state.working.next_expiry() != expiry {
+            self.sooner.notify_one();
+        }
+        let wait = self.enqueue(&mut state, commit.as_ref().map_or(0, written_bytes), &mut commit);
+        self.follow(commit);
+        Ok((result, wait))
+    }
+
+    /// The request must not create a session.
+    fn execute_large<T>(
+        &self,
+        now: Time,
+        request: impl FnOnce(&mut Store, Time, Room) -> (T, Option<Commit>),
+    ) -> Result<(T, CommitWait), StoreError> {
+        let (mut store, room) = {
+            let state = self.lock();
+            (state.working.clone(), state.room())
         };
-        if commit.is_none() && durable.index() == state.working.index() {
+        let base = store.index();
+        let (result, mut commit) = request(&mut store, now, room);
+        let (bytes, mut state) = (commit.as_ref().map_or(0, written_bytes), self.lock());
+        state.pending.check_open()?;
+        // The request has seen commits that were rolled back in the meantime.
+        if state.working.index() != base {
+            return Err(StoreError::Disk(state.pending.failure().unwrap_or_default().to_owned()));
+        }
+        store.adopt_renewals(&state.working, &commit);
+        std::mem::swap(&mut state.working, &mut store);
+        let wait = self.enqueue(&mut state, bytes, &mut commit);
+        drop(state);
+        self.follow(commit);
+        Ok((result, wait))
+    }
+
+    /// Takes a commit for the disk, if there is one. A request without changes also waits until the state that it read is
+    /// durable.
+    fn enqueue(&self, state: &mut State, bytes: u64, commit: &mut Option<Commit>) -> CommitWait {
+        if state.visible().index() == state.working.index() {
             return CommitWait::default();
         }
         self.work.notify_one();
-        state.pending.add(commit)
+        state.pending.add(bytes, commit.take())
+    }
+
+    /// Updates the indexes for commits that have become visible.
+    fn follow(&self, commits: impl IntoIterator<Item = Commit>) {
+        let mut changes = commits.into_iter().flat_map(|commit| commit.changes).peekable();
+        while changes.peek().is_some() {
+            let some = Vec::from_iter(changes.by_ref().take(bulk::ITEMS));
+            lock(&self.indexes).follow(&some, Since::At);
+        }
     }
 }
 
@@ -249,14 +301,21 @@ async fn expire_sessions(shared: Arc<Shared>) {
         if shared.lock().pending.failure().is_some() {
             tokio::time::sleep(PAUSE).await;
         }
-        let next = {
-            let mut state = shared.lock();
-            while let Some(commit) = state.working.expire(shared.now()) {
-                // No client waits for this commit.
-                drop(shared.settle(&mut state, Some(commit)));
-            }
-            state.working.next_expiry().map(|end| shared.origin + end.since(Time::ZERO))
+        let now = shared.now();
+        let is_next_large = || {
+            let working = &shared.lock().working;
+            working.overdue(now).map(|id| holds_many_locks(working, id))
         };
+        // No client waits for these commits. The count ends the loop if they are rolled back as fast as they are made.
+        let count = shared.lock().working.session_count();
+        for is_large in std::iter::from_fn(is_next_large).take(count) {
+            if let Err(StoreError::NoLeader) =
+                shared.execute(is_large, |store, now, _| ((), store.expire(now))).await
+            {
+                return;
+            }
+        }
+        let next = shared.lock().working.next_expiry().map(|end| shared.origin + end.since(Time::ZERO));
         let end = async {
             match next {
                 Some(end) => tokio::time::sleep_until(end).await,
@@ -271,6 +330,14 @@ async fn expire_sessions(shared: Arc<Shared>) {
 }
 
 impl State {
+    fn renew(&mut self, now: Time, id: SessionId) -> Option<Session> {
+        let session = self.working.renew_session(now, id)?;
+        if self.durable.is_some() {
+            self.renewed.insert(id, now);
+        }
+        Some(session.clone())
+    }
+
     fn room(&self) -> Room {
         self.capacity.map_or(Room::UNLIMITED, |capacity| Room {
             size_max: Space::size_max(capacity, 0),

@@ -1,6 +1,6 @@
 //! Commits that wait for the disk, and the requests that wait for them.
 
-use tidings_core::store::{Commit, log};
+use tidings_core::store::{Change, Commit, SessionId};
 use tokio::sync::oneshot;
 
 use crate::store::types::StoreError;
@@ -10,12 +10,20 @@ type CommitResult = Result<(), StoreError>;
 /// Commits that go to the disk together.
 #[derive(Default)]
 pub(super) struct Batch {
-    pub(super) bytes: Vec<u8>,
+    /// The size of the entries that are written.
+    pub(super) bytes: u64,
     pub(super) commits: Vec<Commit>,
     waiting: Vec<oneshot::Sender<CommitResult>>,
 }
 
 impl Batch {
+    pub(super) fn ended_sessions(&self) -> impl Iterator<Item = SessionId> {
+        self.commits.iter().filter_map(|commit| match commit.changes.first() {
+            Some(Change::End(id)) => Some(*id),
+            _ => None,
+        })
+    }
+
     pub(super) fn notify_all(self, result: &CommitResult) {
         for waiting in self.waiting {
             // The request may have been cancelled.
@@ -34,23 +42,21 @@ pub(super) struct NextWrite {
 }
 
 impl NextWrite {
+    pub(super) const fn check_open(&self) -> Result<(), StoreError> {
+        if self.closed { Err(StoreError::NoLeader) } else { Ok(()) }
+    }
+
     /// Adds a commit. Without one, the result only waits for earlier commits.
-    pub(super) fn add(&mut self, commit: Option<Commit>) -> CommitWait {
+    pub(super) fn add(&mut self, bytes: u64, commit: Option<Commit>) -> CommitWait {
         let (sender, receiver) = oneshot::channel();
-        if self.closed {
-            // The dropped sender makes the wait fail.
-            return CommitWait(Some(receiver));
-        }
-        if let Some(commit) = commit {
-            log::append(&mut self.next.bytes, &commit);
-            self.next.commits.push(commit);
-        }
+        self.next.bytes += bytes;
+        self.next.commits.extend(commit);
         self.next.waiting.push(sender);
         CommitWait(Some(receiver))
     }
 
     pub(super) const fn bytes(&self) -> u64 {
-        self.next.bytes.len() as u64
+        self.next.bytes
     }
 
     pub(super) fn take(&mut self) -> Batch {

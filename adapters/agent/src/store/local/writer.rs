@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidings_core::store::{self, Store};
 use tidings_replica::Space;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -11,10 +12,9 @@ use super::Shared;
 use super::pending::Batch;
 use crate::log::Log;
 use crate::store::disk::{Compaction, Disk, GROWTH_MIN, LOG, WriteError};
-use crate::store::holders::Since;
 use crate::store::types::StoreError;
 use crate::util::errors::FileError;
-use crate::util::{env, task};
+use crate::util::{bulk, env, task};
 
 /// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;
@@ -86,28 +86,36 @@ fn space(shared: &Shared, disk: &Disk) -> Space {
 }
 
 /// Writes the pending batch, and returns whether that succeeded. `None`: the runtime is shutting down.
-async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool)> {
-    let mut batch = shared.lock().pending.take();
-    let bytes = std::mem::take(&mut batch.bytes);
-    shared.lock().disk.log_bytes += bytes.len() as u64;
-    let written = if bytes.is_empty() {
-        Ok(())
-    } else {
-        // A disk may be slow, and the agent must not wait for it.
-        let (log, start) = (log.clone(), Instant::now());
-        let task = env::spawn_blocking(move || {
-            let written = restore(&mut disk, &log).and_then(|()| disk.append(&bytes));
-            (disk, written)
-        });
-        let written;
-        (disk, written) = task.await.ok()?;
-        shared.lock().disk.writes.record(start.elapsed());
-        written
+async fn write(shared: &Arc<Shared>, mut disk: Disk, log: &Log) -> Option<(Disk, bool)> {
+    let (batch, store) = {
+        let mut state = shared.lock();
+        state.disk.log_bytes += state.pending.bytes();
+        (state.pending.take(), state.working.clone())
     };
-    let is_written = written.is_ok();
-    match written {
-        Ok(()) => publish(shared, batch, log),
-        Err(error) => roll_back(shared, batch, error, log),
+    if batch.commits.is_empty() {
+        batch.notify_all(&Ok(()));
+        return Some((disk, true));
+    }
+    let is_large = batch.commits.iter().map(|commit| commit.changes.len()).sum::<usize>() > bulk::ITEMS;
+    // A disk may be slow, and the agent must not wait for it.
+    let (disk_log, start) = (log.clone(), Instant::now());
+    let task = env::spawn_blocking(move || {
+        let mut bytes = Vec::new();
+        batch.commits.iter().for_each(|commit| store::log::append(&mut bytes, commit));
+        let written = restore(&mut disk, &disk_log).and_then(|()| disk.append(&bytes));
+        (disk, batch, written)
+    });
+    let (disk, batch, written) = task.await.ok()?;
+    shared.lock().disk.writes.record(start.elapsed());
+    let (is_written, shared, log) = (written.is_ok(), Arc::clone(shared), log.clone());
+    let finish = move || match written {
+        Ok(()) => publish(&shared, batch, store, &log),
+        Err(error) => roll_back(&shared, batch, error, &log),
+    };
+    if is_large || !is_written {
+        env::spawn_blocking(finish).await.ok()?
+    } else {
+        finish()
     }
     Some((disk, is_written))
 }
@@ -120,21 +128,16 @@ fn restore(disk: &mut Disk, log: &Log) -> Result<(), WriteError> {
     Ok(())
 }
 
-/// Makes a written batch visible to readers.
-fn publish(shared: &Shared, mut batch: Batch, log: &Log) {
-    let now = shared.now();
+/// Makes a written batch visible to readers. `store` was the working copy when the batch was taken.
+fn publish(shared: &Shared, mut batch: Batch, store: Store, log: &Log) {
     let mut state = shared.lock();
-    let commits = std::mem::take(&mut batch.commits);
-    if !commits.is_empty() && state.pending.note(None) {
+    if state.pending.note(None) {
         log.info("store", format_args!("The store is writable again"));
     }
-    let state = &mut *state;
-    for commit in commits {
-        state.indexes.follow(&commit.changes, Since::At);
-        if let Some(durable) = &mut state.durable {
-            durable.apply(now, commit);
-        }
-    }
+    batch.ended_sessions().for_each(|id| _ = state.renewed.remove(&id));
+    let _old = state.durable.replace(store);
+    drop(state);
+    shared.follow(std::mem::take(&mut batch.commits));
     batch.notify_all(&Ok(()));
 }
 
@@ -142,11 +145,12 @@ fn publish(shared: &Shared, mut batch: Batch, log: &Log) {
 fn roll_back(shared: &Shared, batch: Batch, error: WriteError, log: &Log) {
     let mut state = shared.lock();
     let later = state.pending.take();
-    let state = &mut *state;
-    if let Some(durable) = &state.durable {
-        let commits: Vec<_> = batch.commits.iter().chain(&later.commits).cloned().collect();
-        state.working.roll_back(durable, &commits);
+    let mut store = state.visible().clone();
+    store.adopt_renewals(&state.working, batch.commits.iter().chain(&later.commits));
+    for id in batch.ended_sessions().chain(later.ended_sessions()) {
+        state.renewed.get(&id).and_then(|time| store.renew_session(*time, id));
     }
+    std::mem::swap(&mut state.working, &mut store);
     let (reason, error) = match error {
         WriteError::Refused(reason) => (reason.clone(), StoreError::Disk(reason)),
         WriteError::Unknown(reason) => (reason.clone(), StoreError::Unknown(reason)),
@@ -154,6 +158,7 @@ fn roll_back(shared: &Shared, batch: Batch, error: WriteError, log: &Log) {
     if state.pending.note(Some(reason.clone())) {
         log.error("store", format_args!("The store is read-only because a write failed: {reason}"));
     }
+    drop(state);
     batch.notify_all(&Err(error.clone()));
     later.notify_all(&Err(error));
     // The rollback may have restored expired sessions.

@@ -33,7 +33,7 @@ pub(super) struct AgentHost {
     pub(super) files: ReplicaFiles,
     pub(super) transport: Transport,
     pub(super) advert: watch::Sender<Advert>,
-    /// Changed only while the replica's contents are locked for writing, or before they exist.
+    /// Follows the replica's contents with a short delay.
     pub(super) indexes: Mutex<Indexes>,
     pub(super) disk_writes: Mutex<Histogram>,
     /// Set before the replica runs.

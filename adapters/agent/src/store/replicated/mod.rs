@@ -8,7 +8,7 @@
 //! | `host` | connects the replica to this agent |
 //! | `files` | its files in the data directory |
 //! | `transport`, `seal` | messages between replicas, and their encryption with `store_key` |
-//! | `backup` | backup and restore |
+//! | `backup` | a backup from the files |
 //! | `status` | asks all replicas about their state |
 
 mod backup;
@@ -19,28 +19,29 @@ mod seal;
 pub(crate) mod status;
 pub(crate) mod transport;
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tidings_core::Time;
 use tidings_core::store::{Commit, Session, SessionId, Store};
 use tidings_replica::{Advert, Departed, Error, LeaveError, Replica, Room, Settings, Status};
-use tokio::sync::{OwnedRwLockReadGuard, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout, timeout_at};
 
 pub use self::config::ReplicaConfig;
 use self::files::ReplicaFiles;
 use self::host::AgentHost;
-use super::indexes::{DiskStats, Indexes, WatchGuard, index_of};
-use super::quota::{Admitted, Quota, split};
+use super::indexes::{DiskStats, Indexes, index_of, wait_until};
+use super::quota::Quota;
 use super::tracker::StoreTracker;
-use super::types::{ReadResult, ReadTarget, StoreError, WaitOptions};
+use super::types::{ReadTarget, StoreError, WaitOptions};
 use crate::access::Gate;
 use crate::catalog::LiveCatalog;
 use crate::counters::family::{Family, Reading};
 use crate::log::Log;
 use crate::util::mutex::lock;
+use crate::util::threads::NodeThread;
 use crate::util::{env, task};
 
 /// Time for a replica to stop. It is longer only if its disk hangs.
@@ -48,14 +49,13 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a handover, the time for the last responses and refusals to reach the other agents.
 const LINGER: Duration = Duration::from_millis(150);
 
-type Contents = OwnedRwLockReadGuard<tidings_replica::Contents>;
-
 pub(crate) struct Replicated {
     replica: Replica,
     host: Arc<AgentHost>,
     pub(super) quota: Arc<Quota>,
     /// `None` before the start and after the stop.
     running: Mutex<Option<JoinHandle<()>>>,
+    thread: OnceLock<NodeThread>,
 }
 
 impl From<Error> for StoreError {
@@ -89,19 +89,26 @@ impl Replicated {
             host,
             quota: Arc::default(),
             running: Mutex::default(),
+            thread: OnceLock::new(),
         }
     }
 
     /// Starts the replica. The returned future publishes its state, until it is dropped.
     pub(crate) fn start(
         &self,
+        thread: &NodeThread,
         catalog: LiveCatalog,
         tracker: StoreTracker,
         gate: Gate,
     ) -> impl Future<Output = ()> + use<> {
         let (publishing, replica) = (self.host.attach(catalog, tracker, gate), self.replica.clone());
-        *lock(&self.running) = Some(task::spawn(async move { replica.run().await }));
+        let thread = self.thread.get_or_init(|| thread.clone());
+        *lock(&self.running) = Some(thread.spawn(async move { replica.run().await }));
         publishing
+    }
+
+    fn thread(&self) -> NodeThread {
+        self.thread.get().cloned().unwrap_or_default()
     }
 
     /// Stops the replica. A leader first hands over its leadership, so the node must still be running.
@@ -119,7 +126,8 @@ impl Replicated {
 
     /// See [`Replica::prepare_leave`].
     pub(crate) async fn prepare_leave(&self) -> Result<Departed, LeaveError> {
-        self.replica.prepare_leave().await
+        let replica = self.replica.clone();
+        self.thread().run(async move { replica.prepare_leave().await }).await
     }
 
     pub(super) async fn close(&self) {
@@ -159,62 +167,44 @@ impl Replicated {
     }
 
     /// With `stale`, reads this replica's copy without asking a quorum.
-    pub(super) async fn read(
-        &self,
-        target: ReadTarget,
-        since: Option<WaitOptions>,
-        stale: bool,
-    ) -> Result<ReadResult, StoreError> {
-        if let Some(since) = since {
-            self.wait(&target, since).await;
-            // The wait has ended early, and must continue at the next leader.
-            if !self.is_leading() {
-                return Err(StoreError::NotLeader);
-            }
-        }
-        let read = |contents: Contents| lock(&self.host.indexes).read(contents.store(), &target);
+    pub(super) async fn read<T>(&self, stale: bool, read: impl FnOnce(&Store) -> T) -> Result<T, StoreError> {
         if stale {
-            let contents = self.replica.contents().await.filter(|_| self.staleness().is_some());
-            return contents.map(read).ok_or(StoreError::NotLeader);
+            return self.staleness().and_then(|_| self.peek(read)).ok_or(StoreError::NotLeader);
         }
-        Ok(self.replica.read(|contents| std::future::ready(read(contents))).await?)
+        Ok(self.replica.read(read).await?)
+    }
+
+    pub(super) fn peek<T>(&self, read: impl FnOnce(&Store) -> T) -> Option<T> {
+        Some(read(self.replica.contents()?.store()))
     }
 
     /// Waits until a target has changed, the deadline has passed, or this replica no longer leads.
     pub(super) async fn wait(&self, target: &ReadTarget, since: WaitOptions) {
-        let changed = async {
-            while let Some(contents) = self.replica.contents().await {
+        let changed = wait_until(&self.host.indexes, target, || {
+            self.replica.contents().is_none_or(|contents| {
                 // The client's index is from another store, or from a state that was lost in a recovery.
                 let is_foreign = since.index > contents.store().index() || contents.has_skipped(since.index);
-                if is_foreign || index_of(contents.store(), target) > since.index {
-                    return;
-                }
-                let _guard = WatchGuard(|| lock(&self.host.indexes).unwatch(target));
-                // The future receives notifications from now on, not only once it is polled.
-                let changed = lock(&self.host.indexes).watch(target).notified_owned();
-                drop(contents);
-                changed.await;
-            }
-        };
+                is_foreign || index_of(contents.store(), target) > since.index
+            })
+        });
         task::select! {
             _ = timeout_at(since.end, changed) => {}
             () = self.deposed() => {}
         }
     }
 
-    pub(super) async fn write<T>(
+    pub(super) async fn write<T: Send + 'static>(
         &self,
-        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
+        is_large: bool,
+        request: impl FnOnce(&mut Store, Time, Room) -> (T, Option<Commit>) + Send + 'static,
     ) -> Result<T, StoreError> {
-        Ok(self.replica.write(request).await?)
-    }
-
-    /// As [`write`](Self::write), for a request that may need space.
-    pub(super) async fn grow<T>(
-        &self,
-        request: impl FnOnce(&mut Store, Time, &Quota, Room) -> Admitted<T>,
-    ) -> Result<T, StoreError> {
-        self.write(|store, now| split(request(store, now, &self.quota, self.room()))).await?
+        let replica = self.replica.clone();
+        let request = move |store: &mut Store, now| request(store, now, replica.room());
+        Ok(if is_large {
+            self.replica.write_large(request).await?
+        } else {
+            self.replica.write(request).await?
+        })
     }
 
     pub(super) fn room(&self) -> Room {
@@ -222,7 +212,7 @@ impl Replicated {
     }
 
     pub(super) fn shortage(&self) -> Option<StoreError> {
-        self.quota.shortage(self.replica.try_contents()?.store().size(), self.room())
+        self.quota.shortage(self.replica.contents()?.store().size(), self.room())
     }
 
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
@@ -234,16 +224,14 @@ impl Replicated {
     }
 
     pub(super) fn record_agent(&self, session: SessionId, agent: &str) {
-        // Otherwise the next renewal records it.
-        if let Some(contents) = self.replica.try_contents() {
-            lock(&self.host.indexes).record_agent(contents.store(), session, agent);
-        }
+        let mut indexes = lock(&self.host.indexes);
+        self.peek(|store| indexes.record_agent(store, session, agent));
     }
 
     pub(super) fn metrics(&self) -> Vec<Family> {
         let status = self.replica.status();
         let disk = DiskStats { log_bytes: status.disk_bytes, writes: *lock(&self.host.disk_writes) };
-        let sizes = self.replica.try_contents().map(|it| lock(&self.host.indexes).metrics(it.store(), &disk));
+        let sizes = self.replica.contents().map(|it| lock(&self.host.indexes).metrics(it.store(), &disk));
         let rejected = Reading::counter(self.host.transport.rejected());
         sizes
             .into_iter()

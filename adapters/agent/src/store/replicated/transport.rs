@@ -150,14 +150,21 @@ impl Replicated {
         let Ok(_permit) = transport.streams.try_acquire() else {
             return reply.refuse("it has too many streams from other replicas");
         };
+        let (host, replica) = (Arc::clone(&self.host), self.replica.clone());
         if request.path == CHANNEL_PATH {
             return match transport.seal.open(Purpose::Request, request.body.into()) {
-                Ok(_) => serve_channel(&self.host, &self.replica, from, reply.upgrade()).await,
+                Ok(_) => {
+                    self.thread()
+                        .run(async move { serve_channel(&host, &replica, from, reply.upgrade()).await })
+                        .await
+                }
                 Err(error) => reply.refuse(transport.reject(&from, &error)),
             };
         }
+        let handle = async move { host.transport.handle(&replica, &from, request.body.into()).await };
+        let thread = self.thread();
         task::select! {
-            handled = transport.handle(&self.replica, &from, request.body.into()) => match handled {
+            handled = thread.run(handle) => match handled {
                 Ok(response) => reply.answer(response),
                 Err(reason) => reply.refuse(reason),
             },

@@ -15,7 +15,7 @@ use super::StoreServer;
 use crate::store::api::kv;
 use crate::store::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::store::forward::limits::{IN_FLIGHT_MAX, watch_weight};
-use crate::store::forward::{read_request, write_answer};
+use crate::store::forward::{download, read_request, write_answer};
 use crate::store::request::{StoreRequest, Subject};
 use crate::store::{ReadTarget, StoreError, WaitOptions};
 use crate::util::task;
@@ -222,9 +222,10 @@ impl Peer {
             Some(permits) => Arc::clone(permits).acquire_owned().await.ok(),
             None => None,
         };
+        let limit = download::limit(params);
         // Boxed: a watch needs this large future only for a moment.
         let message = match Box::pin(self.store.execute(request)).await {
-            Ok(response) => Message::Body(id, write_answer(response)),
+            Ok(response) => Message::Body(id, Box::pin(download::encode(response, limit)).await),
             Err(refusal) => Message::Refused(id, refusal.to_string()),
         };
         Done { id, message, priority, permits: [permit, watch] }

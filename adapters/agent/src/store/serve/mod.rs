@@ -12,7 +12,7 @@ use tidings_tokio::MemberReply;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use crate::log::{ConditionLog, Log};
-use crate::store::backup::offload;
+use crate::store::forward::download::{self, DOWNLOAD};
 use crate::store::forward::limits::{CHANNELS_MAX, waiting_max, watches_max};
 use crate::store::forward::replica_reads::OWN_COPY;
 use crate::store::forward::{STORE_ID, leader_search, write_answer};
@@ -68,16 +68,11 @@ impl StoreServer {
             Ok(permit) => permit,
             Err(error) => return reply.answer(write_answer(error.into())),
         };
-        let is_backup = request.is_snapshot() && request.kind.is_read();
-        let encoded = async {
-            let response = self.execute(request).await?;
-            // Encoding copies the file, which would delay the heartbeats of a replica.
-            Ok::<_, Refusal>(if is_backup {
-                offload(move || write_answer(response)).await?
-            } else {
-                write_answer(response)
-            })
-        };
+        if request.http.params.has(DOWNLOAD) {
+            return Box::pin(self.serve_download(request, reply)).await;
+        }
+        let limit = download::limit(&request.http.params);
+        let encoded = async { Ok::<_, Refusal>(download::encode(self.execute(request).await?, limit).await) };
         task::select! {
             encoded = encoded => match encoded {
                 Ok(bytes) => reply.answer(bytes),
@@ -85,6 +80,23 @@ impl StoreServer {
             },
             // The client has hung up, or its agent is unavailable.
             () = reply.withdrawn() => {}
+        }
+    }
+
+    async fn serve_download(&self, request: StoreRequest<'_>, mut reply: MemberReply) {
+        let permit = self.limits.downloads.try_acquire();
+        let busy = "the store host is serving too many large reads; try again when some have finished";
+        let result = match permit {
+            Ok(_) => task::select! {
+                result = self.execute(request) => result,
+                () = reply.withdrawn() => return,
+            },
+            Err(_) => Ok(StoreError::Busy(busy.to_owned()).into()),
+        };
+        match result {
+            // After a failure, the channel closes before the response is complete.
+            Ok(response) => _ = download::send(response, reply).await,
+            Err(refusal) => reply.refuse(refusal.to_string()),
         }
     }
 
@@ -179,6 +191,7 @@ struct WaitLimits {
     /// Blocking queries on channels.
     watches: (usize, Arc<Semaphore>),
     channels: Semaphore,
+    downloads: Semaphore,
     conditions: ConditionLog,
 }
 
@@ -189,6 +202,7 @@ impl WaitLimits {
             store: limit(waiting_max(open_max)),
             watches: (watches_max(open_max), Arc::new(Semaphore::new(watches_max(open_max)))),
             channels: Semaphore::new(listen::member_connections_max(CHANNELS_MAX)),
+            downloads: Semaphore::new(download::SERVED_MAX.into()),
             conditions: ConditionLog::new(log, "store"),
         }
     }

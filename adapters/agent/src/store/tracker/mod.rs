@@ -281,6 +281,7 @@ impl StoreTracker {
         let updates = async {
             context.catalog.synced().await;
             loop {
+                context.catalog.catch_up().await;
                 let begun = Instant::now();
                 let has_claim = self.update(context);
                 tokio::time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
@@ -294,6 +295,8 @@ impl StoreTracker {
         };
         let notices = async {
             while let Some(notice) = events.next().await {
+                // The catalog must include the event.
+                context.catalog.catch_up().await;
                 let is_relevant = match notice {
                     Notice::Event(event) => self.on_event(context, &event),
                     Notice::Missed(_) => true,

@@ -33,7 +33,9 @@ impl Reply {
             Body::Json(value) => value.to_string().into(),
             Body::Written(json) => json.plain().clone(),
             Body::Other(_, bytes) => bytes,
-            Body::Lines(_) | Body::Log { .. } => panic!("simulated clients read no streams"),
+            Body::Chunked(..) | Body::Lines(_) | Body::Log { .. } => {
+                panic!("simulated clients read no streams")
+            }
         };
         Reply { status: response.status.as_u16(), headers: response.headers.into_iter().collect(), body }
     }
@@ -71,9 +73,18 @@ pub(super) async fn serve(api: Arc<impl Api>, mut exchanges: mpsc::UnboundedRece
     while let Some((request, mut client)) = exchanges.recv().await {
         let api = Arc::clone(&api);
         task::spawn(async move {
+            // With this parameter, the client waits for so many seconds before it reads a chunked body.
+            let stall = request.params.get("stall").map(|text| secs(text.parse().unwrap()));
+            let read = async {
+                let response = api.answer(request).await;
+                if let Some(time) = stall {
+                    tokio::time::sleep(time).await;
+                }
+                response.buffered(usize::MAX).await
+            };
             tokio::select! {
                 biased;
-                response = api.answer(request) => drop(client.send(Reply::of(response))),
+                response = read => drop(client.send(Reply::of(response))),
                 () = client.closed() => {}
             }
         });

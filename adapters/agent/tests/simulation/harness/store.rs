@@ -45,15 +45,14 @@ impl World {
 
     pub(crate) fn read(&mut self, node: usize, key: &'static str) -> Result<Option<String>, Error> {
         self.call(node, move |replica| async move {
-            let entry =
-                replica.read(|contents| async move { contents.store().get(key.as_bytes()).cloned() }).await?;
+            let entry = replica.read(|store| store.get(key.as_bytes()).cloned()).await?;
             Ok(entry.map(|entry| String::from_utf8_lossy(&entry.value).into_owned()))
         })
     }
 
     pub(crate) fn dump(&mut self, node: usize) -> Option<Dump> {
         let dump = self.call(node, |replica| async move {
-            let contents = replica.contents().await.ok_or(Error::NotLeader)?;
+            let contents = replica.contents().ok_or(Error::NotLeader)?;
             let store = contents.store();
             Ok((
                 store.index(),

@@ -111,7 +111,7 @@ fn a_converted_store_serves_alone_and_grows_only_by_two() {
     world.start(2);
     converted(&world.converge(secs(5)).unwrap()).unwrap();
     let skipped = world.call(2, |replica| async move {
-        let contents = replica.contents().await.unwrap();
+        let contents = replica.contents().unwrap();
         Ok([2, 3, EPOCH_MILLIS].map(|index| contents.has_skipped(index)))
     });
     assert_eq!(skipped, Ok([false, true, true]));

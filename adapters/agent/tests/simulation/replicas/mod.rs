@@ -4,6 +4,7 @@ mod bugs;
 mod clients;
 mod crashes;
 mod damage;
+mod large;
 mod leaving;
 mod lifecycle;
 mod margins;
@@ -108,8 +109,7 @@ fn session_id(number: u32) -> SessionId {
 
 /// Creates a session and takes the lock `leader` with it, if that is free. Returns the fencing token.
 async fn acquire(replica: Replica, id: SessionId, ttl: Duration) -> Result<Option<u64>, Error> {
-    let is_held =
-        replica.read(|it| async move { it.store().get(b"leader").is_some_and(|it| it.session.is_some()) });
+    let is_held = replica.read(|store| store.get(b"leader").is_some_and(|it| it.session.is_some()));
     if is_held.await? {
         return Ok(None);
     }

@@ -39,8 +39,16 @@ async fn more_watches_than_streams_share_one_connection() {
     let other = Agent::start(dir.path(), "other", &["-config-file=limits.json"], &[&holder]);
     finds_the_store(&other).await;
     let (first, before) = (write_keys(other.http, 1).await, sockets(&holder));
-    let clients: Vec<_> = (0..KEYS).map(|key| wait_for(other.http, &format!("many/{key}"), &first)).collect();
-    until_async("all wait", async || blocking_queries(&holder).await > KEYS).await;
+    let mut clients: Vec<_> =
+        (0..KEYS).map(|key| wait_for(other.http, &format!("many/{key}"), &first)).collect();
+    until_async("all wait", async || {
+        if let Some(early) = clients.iter_mut().find(|client| client.is_finished()) {
+            let response = early.await.unwrap();
+            panic!("a query returned early: {} {}", response.status, response.text());
+        }
+        blocking_queries(&holder).await > KEYS
+    })
+    .await;
     assert!(sockets(&holder) < before + 10, "{} connections after {before}", sockets(&holder));
     for keys in Vec::from_iter(0..KEYS).chunks(100) {
         let set = |key| json!({"KV": {"Verb": "set", "Key": format!("many/{key}"), "Value": "bmV3"}});
@@ -114,5 +122,9 @@ async fn the_last_release_works_as_store_host_and_as_client() {
         assert_eq!(put(other.http, "/v1/kv/x", &"2".repeat(100_000)).await.json(), json!(true));
         assert_eq!(waiting.await.unwrap().body.len(), 100_000);
         assert_eq!(get(other.http, "/v1/snapshot").await.status, 200);
+        for key in 0..4 {
+            put(other.http, &format!("/v1/kv/big/{key}"), &"x".repeat(500_000)).await;
+        }
+        assert_eq!(get(other.http, "/v1/kv/big/?recurse").await.json().as_array().unwrap().len(), 4);
     }
 }

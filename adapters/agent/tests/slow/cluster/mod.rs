@@ -5,4 +5,5 @@ pub(crate) mod agents;
 mod channel;
 mod early;
 mod elsewhere;
+mod large;
 mod recorded;

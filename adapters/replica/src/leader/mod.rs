@@ -4,6 +4,8 @@
 //! writes that arrive meanwhile share the next. Reads use the applied copy. A response without a commit is valid only after
 //! a quorum has confirmed that this replica still leads, so no guarantee depends on clocks.
 
+pub(crate) mod work;
+
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
@@ -13,9 +15,10 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Session, SessionId, Store, log};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, RwLock, oneshot};
 use tokio::time::sleep;
 
+use self::work::{holds_many_locks, written_bytes};
 use crate::host::{Host, bug, lock, offload};
 use crate::machine::Machine;
 use crate::member::Member;
@@ -24,8 +27,9 @@ use crate::types::{PIECE_BYTES_MAX, Piece, Proposal, Types};
 
 /// Pieces that are proposed but not yet applied. This keeps a large restore from filling the queue of the disk.
 const PIECES_IN_FLIGHT_MAX: usize = 16;
-/// A commit with more changes is encoded on another thread. A transaction has at most this many operations.
-const INLINE_CHANGES_MAX: usize = 64;
+/// A batch with more changes or bytes is encoded on another thread.
+const INLINE_CHANGES_MAX: usize = 512;
+const INLINE_BYTES_MAX: u64 = 256 << 10;
 /// Sessions that expire before other tasks get a turn.
 const EXPIRIES_PER_TURN: usize = 256;
 
@@ -39,7 +43,10 @@ pub(crate) struct Leader {
     host: Arc<dyn Host>,
     machine: Machine,
     /// The applied copy, plus the commits that are queued or in flight.
-    working: Arc<tokio::sync::Mutex<Store>>,
+    working: Mutex<Store>,
+    /// A large write runs against a clone of `working`, and holds this lock exclusively. Other writes share it, and
+    /// renewals do not need it.
+    writing: Arc<RwLock<()>>,
     queue: Mutex<Queue>,
     /// While the disk is crowded, writes take turns.
     pub(crate) turn: tokio::sync::Mutex<()>,
@@ -80,12 +87,12 @@ enum Wait {
 }
 
 impl Leader {
-    /// Commits a takeover, and copies the store. Returns `None` if this replica does not lead a quorum.
+    /// Commits a takeover. Returns `None` if this replica does not lead a quorum.
     pub(crate) async fn take_over(member: &Member) -> Option<Leader> {
         member.confirm_leadership().await?;
         let takeover = member.raft.client_write(Proposal::Takeover).await.ok()?.log_id;
         let (host, machine) = (Arc::clone(&member.shared.host), member.machine.clone());
-        let (contents, now) = (Arc::clone(machine.contents()).read_owned().await, machine.now());
+        let (contents, now) = (machine.contents(), machine.now());
         let keeps_ttls = bug!(host, KeepsTtls);
         let copy = move || {
             let mut store = contents.store.clone();
@@ -95,7 +102,7 @@ impl Leader {
             }
             store
         };
-        let working = Arc::new(tokio::sync::Mutex::new(offload(&*host, copy).await.ok()?));
+        let working = Mutex::new(offload(&*host, copy).await.ok()?);
         let [has_batch, has_unconfirmed, has_new_session, drained] = [(); 4].map(|()| Notify::new());
         let (term, epoch, queue) = (takeover.leader_id.term, takeover.index, Mutex::default());
         Some(Leader {
@@ -105,6 +112,7 @@ impl Leader {
             machine,
             working,
             queue,
+            writing: Arc::default(),
             turn: tokio::sync::Mutex::default(),
             has_batch,
             has_unconfirmed,
@@ -118,7 +126,7 @@ impl Leader {
     }
 
     /// Runs until a proposal or a confirmation fails.
-    pub(crate) async fn run(&self, member: &Member) {
+    pub(crate) async fn run(self: &Arc<Self>, member: &Member) {
         tokio::select! {
             biased;
             _ = self.propose_batches(member) => {}
@@ -147,10 +155,8 @@ impl Leader {
         let queue = std::mem::replace(&mut *lock(&self.queue), Queue { is_closed: true, ..Queue::default() });
         queue.waiting.into_iter().for_each(|waiting| _ = waiting.send(Err(Error::NotLeader)));
         self.drained.notify_waiters();
-        if let Ok(mut working) = self.working.try_lock() {
-            let store = std::mem::take(&mut *working);
-            self.host.offload(Box::new(move || drop(store)));
-        }
+        let garbage = (std::mem::take(&mut *lock(&self.working)), queue.commits);
+        self.host.offload(Box::new(move || drop(garbage)));
     }
 
     /// Gives a bootstrapped store its first index.
@@ -169,25 +175,34 @@ impl Leader {
         &self,
         request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
     ) -> Result<T, Error> {
-        let (value, wait) = self.execute(&mut *self.working.lock().await, self.machine.now(), request)?;
+        let (value, wait) = {
+            let _writing = self.writing.read().await;
+            self.execute(request)?
+        };
         self.settle(wait).await.map(|()| value)
     }
 
     /// As [`write`](Self::write), on another thread.
     pub(crate) async fn write_large<T: Send + 'static>(
-        self: Arc<Self>,
+        self: &Arc<Self>,
         request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>) + Send + 'static,
     ) -> Result<T, Error> {
-        let mut working = Arc::clone(&self.working).lock_owned().await;
-        let (leader, now) = (Arc::clone(&self), self.machine.now());
-        let executed = offload(&*self.host, move || leader.execute(&mut working, now, request)).await;
-        let (value, wait) = executed.map_err(|_| Error::Unknown)??;
+        let (value, wait) = self.execute_large(request).await?;
         self.settle(wait).await.map(|()| value)
     }
 
     pub(crate) async fn renew(&self, id: SessionId) -> Result<Option<Session>, Error> {
-        let renew = |store: &mut Store, now| (store.renew_session(now, id).cloned(), None);
-        let (session, wait) = self.execute(&mut *self.working.lock().await, self.machine.now(), renew)?;
+        let renew_in_time = |store: &mut Store, now| {
+            ((!store.is_overdue(now, id)).then(|| store.renew_session(now, id).cloned()), None)
+        };
+        let (session, wait) = match self.execute(renew_in_time)? {
+            (Some(session), wait) => (session, wait),
+            // A large write may be expiring the session right now.
+            (None, _) => {
+                let _writing = self.writing.read().await;
+                self.execute(|store, now| (store.renew_session(now, id).cloned(), None))?
+            }
+        };
         match session {
             Some(_) if bug!(self.host, UnconfirmedRenewal) => {}
             // It does not wait for earlier commits, so that a large restore cannot make a lease run out.
@@ -197,36 +212,56 @@ impl Leader {
         Ok(session)
     }
 
-    /// Runs a request and queues its commit, while the caller holds the working copy.
+    /// Runs a request and queues its commit. Unless it is a renewal, the caller holds `writing`.
     fn execute<T>(
         &self,
-        working: &mut Store,
-        now: Time,
         request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>),
     ) -> Result<(T, Wait), Error> {
+        let mut working = lock(&self.working);
         let next_expiry = working.next_expiry();
-        let (value, commit) = request(working, now);
+        let (value, commit) = request(&mut working, self.machine.now());
         if working.next_expiry().is_some_and(|next| next_expiry.is_none_or(|before| next < before)) {
             self.has_new_session.notify_one();
         }
+        Ok((value, self.enqueue(commit.as_ref().map_or(0, written_bytes), commit)?))
+    }
+
+    /// The request must not create a session.
+    async fn execute_large<T: Send + 'static>(
+        self: &Arc<Self>,
+        request: impl FnOnce(&mut Store, Time) -> (T, Option<Commit>) + Send + 'static,
+    ) -> Result<(T, Wait), Error> {
+        let writing = Arc::clone(&self.writing).write_owned().await;
+        let (leader, now) = (Arc::clone(self), self.machine.now());
+        let execute = move || {
+            let mut store = lock(&leader.working).clone();
+            let (value, commit) = request(&mut store, now);
+            let (bytes, mut working) = (commit.as_ref().map_or(0, written_bytes), lock(&leader.working));
+            store.adopt_renewals(&working, &commit);
+            let wait = leader.enqueue(bytes, commit)?;
+            std::mem::swap(&mut *working, &mut store);
+            drop((working, writing));
+            Ok((value, wait))
+        };
+        offload(&*self.host, execute).await.map_err(|_| Error::Unknown)?
+    }
+
+    /// The caller holds `working`, so that commits are queued in order.
+    fn enqueue(&self, bytes: u64, commit: Option<Commit>) -> Result<Wait, Error> {
         let mut queue = lock(&self.queue);
         if queue.is_closed {
             return Err(Error::NotLeader);
         }
         if commit.is_none() && queue.is_idle() {
-            return Ok((value, Wait::Observed(None)));
+            return Ok(Wait::Observed(None));
         }
         let (sender, receiver) = oneshot::channel();
         let wait = if commit.is_some() { Wait::Commit(receiver) } else { Wait::Observed(Some(receiver)) };
-        for change in commit.iter().flat_map(|commit| &commit.changes) {
-            if let Change::Put(entry) = change {
-                queue.bytes += Store::entry_size(&entry.key, &entry.value);
-            }
-        }
+        queue.bytes += bytes;
         queue.commits.extend(commit);
         queue.waiting.push(sender);
         self.has_batch.notify_one();
-        Ok((value, wait))
+        Ok(wait)
     }
 
     async fn settle(&self, wait: Wait) -> Outcome {
@@ -288,7 +323,7 @@ impl Leader {
                 queue.is_batch_in_flight = true;
                 (std::mem::take(&mut queue.commits), std::mem::take(&mut queue.waiting), queue.bytes)
             };
-            let (mut bytes, mut in_flight) = (self.encode(commits).await?, VecDeque::new());
+            let (mut bytes, mut in_flight) = (self.encode(commits, size).await?, VecDeque::new());
             while !bytes.is_empty() || !in_flight.is_empty() {
                 if bytes.is_empty() || in_flight.len() == PIECES_IN_FLIGHT_MAX {
                     let applied: Applied = in_flight.pop_front()?;
@@ -307,15 +342,19 @@ impl Leader {
         }
     }
 
-    async fn encode(&self, commits: Vec<Commit>) -> Option<Bytes> {
-        let changes = commits.iter().map(|commit| commit.changes.len()).max().unwrap_or(0);
+    async fn encode(&self, commits: Vec<Commit>, size: u64) -> Option<Bytes> {
+        let changes: usize = commits.iter().map(|commit| commit.changes.len()).sum();
         let encode = move || {
             let mut bytes = Vec::new();
             commits.iter().for_each(|commit| log::append(&mut bytes, commit));
             bytes.shrink_to_fit();
             Bytes::from(bytes)
         };
-        if changes > INLINE_CHANGES_MAX { offload(&*self.host, encode).await.ok() } else { Some(encode()) }
+        if changes > INLINE_CHANGES_MAX || size > INLINE_BYTES_MAX {
+            offload(&*self.host, encode).await.ok()
+        } else {
+            Some(encode())
+        }
     }
 
     async fn propose(&self, member: &Member, proposal: Proposal) -> Option<Applied> {
@@ -337,18 +376,25 @@ impl Leader {
         Some(receiver)
     }
 
-    async fn expire_sessions(&self) -> Infallible {
+    async fn expire_sessions(self: &Arc<Self>) -> Infallible {
+        let expire = |store: &mut Store, now| ((), store.expire(now));
         loop {
-            let next = {
-                let (mut working, now) = (self.working.lock().await, self.machine.now());
-                for _ in 0..EXPIRIES_PER_TURN {
-                    if working.next_expiry().is_some_and(|end| end <= now) {
-                        // No client waits for this commit.
-                        drop(self.execute(&mut working, now, |store, now| ((), store.expire(now))));
+            for _ in 0..EXPIRIES_PER_TURN {
+                let is_large = {
+                    let working = lock(&self.working);
+                    working.overdue(self.machine.now()).map(|id| holds_many_locks(&working, id))
+                };
+                // No client waits for these commits.
+                match is_large {
+                    None => break,
+                    Some(true) => drop(self.execute_large(expire).await),
+                    Some(false) => {
+                        let _writing = self.writing.read().await;
+                        drop(self.execute(expire));
                     }
                 }
-                working.next_expiry().map(|end| end.since(now))
-            };
+            }
+            let next = lock(&self.working).next_expiry().map(|end| end.since(self.machine.now()));
             tokio::task::yield_now().await;
             tokio::select! {
                 biased;

@@ -1,5 +1,7 @@
 //! Applies the log to the copy of the store that serves reads, and takes and installs snapshots.
 
+pub(crate) mod contents;
+
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,140 +14,16 @@ use openraft::EntryPayload;
 use openraft::errors::Fatal;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
-use tidings_core::store::{self, Change, Commit, Store};
-use tidings_core::{Malformed, Time, log};
-use tokio::sync::RwLock;
+use tidings_core::{Time, log};
 use tokio::time::Instant;
 
+use self::contents::{Contents, Effect, Unchecked};
 use crate::host::{File, Host, bug, lock, offload};
-use crate::snapshot::{self, Identity, Progress, SKIPPED_MAX, Snapshot};
+use crate::snapshot::{self, Identity, Snapshot};
 use crate::types::{Entry, LogId, Proposal, SnapshotMeta, StoredMembership, Types, entry_size};
 
-/// Changes that are reported to the host at a time, so that it never holds its locks for long.
-const CHANGES_PER_REPORT: usize = 1024;
-
-/// The store as far as the log has been applied.
-#[derive(Default)]
-pub struct Contents {
-    pub(crate) store: Store,
-    pub(crate) progress: Progress,
-    /// The pieces of a batch whose last piece has not arrived yet.
-    incomplete: Vec<Bytes>,
-}
-
-/// What an entry means for the store.
-pub(crate) enum Effect {
-    None,
-    /// The piece belongs to an earlier epoch, or follows a hole.
-    Skipped,
-    /// These pieces form a complete batch.
-    Batch(Vec<Bytes>),
-}
-
-/// The checks of a piece that a deliberate bug disables.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Unchecked {
-    epoch: bool,
-    sequence: bool,
-}
-
-impl Contents {
-    pub(crate) const fn new(store: Store, progress: Progress) -> Contents {
-        Contents { store, progress, incomplete: Vec::new() }
-    }
-
-    #[must_use]
-    pub const fn store(&self) -> &Store {
-        &self.store
-    }
-
-    /// Whether a commit has skipped this index, so that a client must have it from another store.
-    #[must_use]
-    pub fn has_skipped(&self, index: u64) -> bool {
-        self.progress.skipped.iter().any(|range| range.contains(&index))
-    }
-
-    /// Takes the next entry. The caller passes a complete batch to [`apply_batch`](Self::apply_batch).
-    ///
-    /// # Errors
-    /// The entry does not come after the previous one.
-    pub(crate) fn accept(&mut self, entry: Entry, unchecked: Unchecked) -> io::Result<Effect> {
-        let (progress, id) = (&mut self.progress, entry.log_id);
-        if progress.meta.last_log_id.is_some_and(|last| last.index >= id.index) {
-            return Err(io::Error::other(format!("log entry {} is out of order", id.index)));
-        }
-        progress.meta.last_log_id = Some(id);
-        match entry.payload {
-            EntryPayload::Blank => {}
-            EntryPayload::Membership(it) => {
-                progress.meta.last_membership = StoredMembership::new(Some(id), it)
-            }
-            EntryPayload::Normal(Proposal::Takeover) => {
-                (progress.epoch, progress.sequence) = (id.index, 0);
-                self.incomplete.clear();
-            }
-            EntryPayload::Normal(Proposal::Piece(piece)) => {
-                let is_next = (piece.epoch == progress.epoch || unchecked.epoch)
-                    && (piece.sequence == progress.sequence || unchecked.sequence);
-                if !is_next {
-                    return Ok(Effect::Skipped);
-                }
-                progress.sequence += 1;
-                self.incomplete.push(piece.bytes);
-                if piece.is_last {
-                    return Ok(Effect::Batch(std::mem::take(&mut self.incomplete)));
-                }
-            }
-        }
-        Ok(Effect::None)
-    }
-
-    /// # Errors
-    /// The batch cannot be decoded. Nothing has changed.
-    pub(crate) fn apply_batch(
-        &mut self,
-        pieces: &[Bytes],
-        now: Time,
-        mut report: impl FnMut(&[Change]),
-    ) -> io::Result<()> {
-        let commits = decode_batch(pieces).map_err(|error| {
-            io::Error::other(format!(
-                "cannot decode a commit, which a newer version may have written: {error}"
-            ))
-        })?;
-        for Commit { index, changes } in commits {
-            self.raise(index - u64::from(!changes.is_empty() && index > 0));
-            let mut changes = changes.into_iter().peekable();
-            while changes.peek().is_some() {
-                let changes: Vec<Change> = changes.by_ref().take(CHANGES_PER_REPORT).collect();
-                report(&changes);
-                self.store.apply(now, Commit { index, changes });
-            }
-        }
-        Ok(())
-    }
-
-    /// Skips all indexes up to this one.
-    pub(crate) fn raise(&mut self, index: u64) {
-        if index > self.store.index() {
-            let skipped = &mut self.progress.skipped;
-            skipped.push(self.store.index() + 1..=index);
-            skipped.drain(..skipped.len().saturating_sub(SKIPPED_MAX));
-            self.store.apply(Time::ZERO, Commit { index, changes: Vec::new() });
-        }
-    }
-}
-
-fn decode_batch(pieces: &[Bytes]) -> Result<Vec<Commit>, Malformed> {
-    let mut bytes = Vec::with_capacity(log::HEADER.len() + pieces.iter().map(Bytes::len).sum::<usize>());
-    log::start(&mut bytes);
-    pieces.iter().for_each(|piece| bytes.extend_from_slice(piece));
-    let replay = log::replay(&bytes);
-    if replay.fault().is_some() {
-        return Err(Malformed::Truncated);
-    }
-    store::log::decode_commits(replay.entries())
-}
+/// A larger batch is applied on another thread.
+const INLINE_BYTES_MAX: usize = 32 << 10;
 
 /// A snapshot as the library passes it around.
 pub(crate) enum SnapshotData {
@@ -163,8 +41,10 @@ struct Inner {
     identity: Identity,
     /// Zero on the store's clock.
     origin: Instant,
-    /// An async lock, because other threads hold it for work that grows with the store.
-    contents: Arc<RwLock<Contents>>,
+    /// Locked only briefly. A large batch is applied to a clone, which then replaces it.
+    contents: Mutex<Arc<Contents>>,
+    /// Held until a change of `contents` has been reported to the host.
+    applying: Arc<tokio::sync::Mutex<()>>,
     /// What `store.log` holds, and its length.
     saved: Mutex<(SnapshotMeta, usize)>,
     saving: tokio::sync::Mutex<()>,
@@ -203,7 +83,8 @@ impl Machine {
             recent: Mutex::new(Instant::now()..Instant::now()),
             is_new: AtomicBool::new(store.index() == 0),
             is_closed: AtomicBool::new(false),
-            contents: Arc::new(RwLock::new(Contents::new(store, progress))),
+            contents: Mutex::new(Arc::new(Contents::new(store, progress))),
+            applying: Arc::default(),
         }))
     }
 
@@ -211,8 +92,13 @@ impl Machine {
         &self.0.identity
     }
 
-    pub(crate) fn contents(&self) -> &Arc<RwLock<Contents>> {
-        &self.0.contents
+    pub(crate) fn contents(&self) -> Arc<Contents> {
+        Arc::clone(&lock(&self.0.contents))
+    }
+
+    /// Returns the previous contents, which may take long to drop.
+    fn publish(&self, contents: Contents) -> Arc<Contents> {
+        std::mem::replace(&mut lock(&self.0.contents), Arc::new(contents))
     }
 
     pub(crate) fn now(&self) -> Time {
@@ -260,7 +146,7 @@ impl Machine {
     /// After this returns, the machine starts no write and reports no change.
     pub(crate) async fn close(&self) {
         self.0.is_closed.store(true, Ordering::Relaxed);
-        drop(self.0.contents.write().await);
+        drop(self.0.applying.lock().await);
     }
 
     fn check_open(&self) -> io::Result<()> {
@@ -290,11 +176,13 @@ impl Machine {
 
     /// Writes the applied copy to `store.log`. Does nothing in the middle of a batch.
     pub(crate) async fn take_snapshot(&self) -> io::Result<()> {
-        let (contents, now) = (Arc::clone(&self.0.contents).read_owned().await, self.now());
+        let applying = self.0.applying.lock().await;
+        let (contents, now) = (self.contents(), self.now());
         if !contents.incomplete.is_empty() {
             return Ok(());
         }
         let (unsaved, size) = (self.0.unsaved_bytes.load(Ordering::Relaxed), contents.store.size());
+        drop(applying);
         let encode = move || {
             let (progress, dump) = (contents.progress.clone(), contents.store.to_commit(now));
             drop(contents);
@@ -335,26 +223,36 @@ impl Machine {
     /// Returns whether the entry took effect.
     async fn apply_entry(&self, entry: Entry) -> io::Result<bool> {
         let (host, now) = (&self.0.host, self.now());
-        let mut contents = Arc::clone(&self.0.contents).write_owned().await;
+        let applying = Arc::clone(&self.0.applying).lock_owned().await;
         self.check_open()?;
         self.0.unsaved_bytes.fetch_add(entry_size(&entry) as u64, Ordering::Relaxed);
         let unchecked = Unchecked { epoch: bug!(host, NoEpochCheck), sequence: bug!(host, NoSequenceCheck) };
-        let pieces = match contents.accept(entry, unchecked)? {
-            Effect::None => return Ok(true),
-            Effect::Skipped => return Ok(false),
-            Effect::Batch(pieces) => pieces,
+        let is_large = matches!(&entry.payload, EntryPayload::Normal(Proposal::Piece(piece))
+            if piece.is_last && (piece.bytes.len() > INLINE_BYTES_MAX || !self.contents().incomplete.is_empty()));
+        let (machine, is_recent) = (self.clone(), lock(&self.0.recent).contains(&Instant::now()));
+        let apply = move || {
+            let (mut reports, mut old) = (Vec::new(), None);
+            let step = |contents: &mut Contents| match contents.accept(entry, unchecked)? {
+                Effect::None => Ok(true),
+                Effect::Skipped => Ok(false),
+                Effect::Batch(pieces) => {
+                    contents.apply_batch(&pieces, now, |it| reports.push(it.to_vec())).map(|()| true)
+                }
+            };
+            let took_effect = if is_large {
+                let mut contents = Contents::clone(&machine.contents());
+                step(&mut contents).inspect(|_| old = Some(machine.publish(contents)))
+            } else {
+                step(Arc::make_mut(&mut lock(&machine.0.contents)))
+            }?;
+            let store = &machine.contents().store;
+            machine.0.size.store(store.size(), Ordering::Relaxed);
+            machine.0.is_new.store(store.index() == 0, Ordering::Relaxed);
+            reports.into_iter().for_each(|changes| machine.0.host.on_changes(&changes, is_recent));
+            drop(applying);
+            Ok(took_effect)
         };
-        let (is_small, observer) = (pieces.len() == 1, Arc::clone(host));
-        let is_recent = lock(&self.0.recent).contains(&Instant::now());
-        let mut apply = move || {
-            contents
-                .apply_batch(&pieces, now, |it| observer.on_changes(it, is_recent))
-                .map(|()| contents.store.size())
-        };
-        let size = if is_small { apply() } else { offload(&**host, apply).await? }?;
-        self.0.size.store(size, Ordering::Relaxed);
-        self.0.is_new.store(false, Ordering::Relaxed);
-        Ok(true)
+        if is_large { offload(&**host, apply).await? } else { apply() }
     }
 }
 
@@ -363,7 +261,7 @@ impl RaftStateMachine<Types> for Machine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        let meta = self.0.contents.read().await.progress.meta.clone();
+        let meta = self.contents().progress.meta.clone();
         Ok((meta.last_log_id, meta.last_membership))
     }
 
@@ -394,16 +292,16 @@ impl RaftStateMachine<Types> for Machine {
         self.save(meta, body)
             .await
             .inspect_err(|error| *lock(&self.0.install_error) = Some(error.to_string()))?;
-        let (mut contents, host) =
-            (Arc::clone(&self.0.contents).write_owned().await, Arc::clone(&self.0.host));
+        let (applying, machine) = (Arc::clone(&self.0.applying).lock_owned().await, self.clone());
         self.check_open()?;
         self.0.unsaved_bytes.store(0, Ordering::Relaxed);
         self.0.size.store(snapshot.store.size(), Ordering::Relaxed);
         self.0.saved_size.store(snapshot.store.size(), Ordering::Relaxed);
         self.0.is_new.store(snapshot.store.index() == 0, Ordering::Relaxed);
         offload(&*self.0.host, move || {
-            *contents = Contents::new(snapshot.store, snapshot.progress);
-            host.on_loaded(&contents.store);
+            let _old = machine.publish(Contents::new(snapshot.store, snapshot.progress));
+            machine.0.host.on_loaded(&machine.contents().store);
+            drop(applying);
         })
         .await
     }

@@ -1,0 +1,134 @@
+//! Keeps work that grows with the data from delaying small requests.
+//!
+//! A thread that starts such work first hands its other tasks to a spare thread, so the work can borrow from its request.
+//! On a current-thread runtime, such as that of the simulation, the work simply runs in place.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::{Context, Poll};
+
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
+
+use crate::util::env;
+
+/// The threads that serve clients, and the large jobs that run at a time. It does not depend on the host, because each
+/// thread adds to an idle agent's memory.
+pub(crate) const THREADS: usize = 2;
+/// Work on more items, such as keys or instances, counts as large. This many take about a millisecond.
+pub(crate) const ITEMS: usize = 512;
+/// Encoding more bytes counts as large.
+pub(crate) const BYTES: usize = 256 << 10;
+
+static JOBS: Semaphore = Semaphore::const_new(THREADS);
+/// Separate, or a streamed response would wait for all queued jobs before each of its chunks.
+static STEPS: Semaphore = Semaphore::const_new(THREADS);
+
+thread_local! {
+    static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
+}
+
+pub(super) fn has_pool() -> bool {
+    Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
+/// Whether the caller runs as large work.
+pub(crate) fn is_running() -> bool {
+    IS_RUNNING.get()
+}
+
+/// Runs large work at once. The caller must bound how many such calls run at a time.
+///
+/// This panics in a `LocalSet`, so only the agent's own tasks may call it, and no function of the embedding API.
+pub(crate) fn run_now<T>(work: impl FnOnce() -> T) -> T {
+    let (mut work, mut result) = (Some(work), None);
+    run_erased(&mut || result = work.take().map(|work| work()));
+    result.expect("the work has run")
+}
+
+fn run_erased(work: &mut dyn FnMut()) {
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            IS_RUNNING.set(self.0);
+        }
+    }
+    let _restore = Restore(IS_RUNNING.replace(true));
+    if has_pool() { tokio::task::block_in_place(work) } else { work() }
+}
+
+async fn run_in<T>(queue: &Semaphore, work: impl FnOnce() -> T) -> T {
+    let _permit = if has_pool() && !is_running() { queue.acquire().await.ok() } else { None };
+    run_now(work)
+}
+
+/// Waits for its turn among all large work, and runs.
+pub(crate) async fn run<T>(work: impl FnOnce() -> T) -> T {
+    run_in(&JOBS, work).await
+}
+
+pub(crate) async fn run_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
+    if is_large { run(work).await } else { work() }
+}
+
+/// Runs one step of a streamed response, which handles about [`BYTES`].
+pub(crate) async fn step<T>(work: impl FnOnce() -> T) -> T {
+    tokio::task::yield_now().await;
+    run_in(&STEPS, work).await
+}
+
+/// Runs each poll of a large future as large work. While the future waits, it holds neither a thread nor a turn.
+pub(crate) async fn poll_if<F: Future>(is_large: bool, future: F) -> F::Output {
+    let mut future = pin!(future);
+    if !is_large {
+        return future.await;
+    }
+    loop {
+        let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+        if let Poll::Ready(output) = run(|| future.as_mut().poll(&mut Context::from_waker(&waker))).await {
+            return output;
+        }
+        // The future has the waker.
+        let mut state = Poll::Pending;
+        poll_fn(|_| std::mem::replace(&mut state, Poll::Ready(()))).await;
+    }
+}
+
+/// Polls a future whose size is not known in advance. It neither delays other requests, nor waits for a turn.
+pub(crate) async fn poll_now_if<F: Future>(may_be_large: bool, future: F) -> F::Output {
+    let mut future = pin!(future);
+    if may_be_large { poll_fn(|cx| run_now(|| future.as_mut().poll(cx))).await } else { future.await }
+}
+
+/// Frees a large value on another thread.
+pub(crate) fn discard(garbage: impl Send + 'static) {
+    env::simulated!(_ => drop(garbage));
+    if let Ok(runtime) = Handle::try_current() {
+        runtime.spawn_blocking(move || drop(garbage));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::util::task::spawn;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn large_work_leaves_the_pool_to_other_tasks() {
+        let ((started, has_started), (finish, finished)) = (oneshot::channel(), mpsc::channel());
+        let large = spawn(poll_if(true, async move {
+            tokio::task::yield_now().await;
+            started.send(()).unwrap();
+            finished.recv_timeout(Duration::from_secs(60))
+        }));
+        has_started.await.unwrap();
+        spawn(step(move || finish.send(())));
+        assert_eq!(large.await.unwrap(), Ok(()));
+    }
+}

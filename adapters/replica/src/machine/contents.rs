@@ -1,0 +1,137 @@
+//! Turns log entries into changes of the store.
+
+use std::io;
+
+use bytes::Bytes;
+use openraft::EntryPayload;
+use tidings_core::store::{self, Change, Commit, Store};
+use tidings_core::{Malformed, Time, log};
+
+use crate::snapshot::{Progress, SKIPPED_MAX};
+use crate::types::{Entry, Proposal, StoredMembership};
+
+/// Changes that are reported to the host at a time, so that it never holds its locks for long.
+const CHANGES_PER_REPORT: usize = 1024;
+
+/// The store as far as the log has been applied.
+#[derive(Clone, Default)]
+pub struct Contents {
+    pub(crate) store: Store,
+    pub(crate) progress: Progress,
+    /// The pieces of a batch whose last piece has not arrived yet.
+    pub(crate) incomplete: Vec<Bytes>,
+}
+
+/// What an entry means for the store.
+pub(crate) enum Effect {
+    None,
+    /// The piece belongs to an earlier epoch, or follows a hole.
+    Skipped,
+    /// These pieces form a complete batch.
+    Batch(Vec<Bytes>),
+}
+
+/// The checks of a piece that a deliberate bug disables.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Unchecked {
+    pub(crate) epoch: bool,
+    pub(crate) sequence: bool,
+}
+
+impl Contents {
+    pub(crate) const fn new(store: Store, progress: Progress) -> Contents {
+        Contents { store, progress, incomplete: Vec::new() }
+    }
+
+    #[must_use]
+    pub const fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Whether a commit has skipped this index, so that a client must have it from another store.
+    #[must_use]
+    pub fn has_skipped(&self, index: u64) -> bool {
+        self.progress.skipped.iter().any(|range| range.contains(&index))
+    }
+
+    /// Takes the next entry. The caller passes a complete batch to [`apply_batch`](Self::apply_batch).
+    ///
+    /// # Errors
+    /// The entry does not come after the previous one.
+    pub(crate) fn accept(&mut self, entry: Entry, unchecked: Unchecked) -> io::Result<Effect> {
+        let (progress, id) = (&mut self.progress, entry.log_id);
+        if progress.meta.last_log_id.is_some_and(|last| last.index >= id.index) {
+            return Err(io::Error::other(format!("log entry {} is out of order", id.index)));
+        }
+        progress.meta.last_log_id = Some(id);
+        match entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Membership(it) => {
+                progress.meta.last_membership = StoredMembership::new(Some(id), it)
+            }
+            EntryPayload::Normal(Proposal::Takeover) => {
+                (progress.epoch, progress.sequence) = (id.index, 0);
+                self.incomplete.clear();
+            }
+            EntryPayload::Normal(Proposal::Piece(piece)) => {
+                let is_next = (piece.epoch == progress.epoch || unchecked.epoch)
+                    && (piece.sequence == progress.sequence || unchecked.sequence);
+                if !is_next {
+                    return Ok(Effect::Skipped);
+                }
+                progress.sequence += 1;
+                self.incomplete.push(piece.bytes);
+                if piece.is_last {
+                    return Ok(Effect::Batch(std::mem::take(&mut self.incomplete)));
+                }
+            }
+        }
+        Ok(Effect::None)
+    }
+
+    /// # Errors
+    /// The batch cannot be decoded. Nothing has changed.
+    pub(crate) fn apply_batch(
+        &mut self,
+        pieces: &[Bytes],
+        now: Time,
+        mut report: impl FnMut(&[Change]),
+    ) -> io::Result<()> {
+        let commits = decode_batch(pieces).map_err(|error| {
+            io::Error::other(format!(
+                "cannot decode a commit, which a newer version may have written: {error}"
+            ))
+        })?;
+        for Commit { index, changes } in commits {
+            self.raise(index - u64::from(!changes.is_empty() && index > 0));
+            let mut changes = changes.into_iter().peekable();
+            while changes.peek().is_some() {
+                let changes: Vec<Change> = changes.by_ref().take(CHANGES_PER_REPORT).collect();
+                report(&changes);
+                self.store.apply(now, Commit { index, changes });
+            }
+        }
+        Ok(())
+    }
+
+    /// Skips all indexes up to this one.
+    pub(crate) fn raise(&mut self, index: u64) {
+        if index > self.store.index() {
+            let skipped = &mut self.progress.skipped;
+            skipped.push(self.store.index() + 1..=index);
+            skipped.drain(..skipped.len().saturating_sub(SKIPPED_MAX));
+            self.store.apply(Time::ZERO, Commit { index, changes: Vec::new() });
+        }
+    }
+}
+
+fn decode_batch(pieces: &[Bytes]) -> Result<Vec<Commit>, Malformed> {
+    let mut bytes = Vec::with_capacity(log::HEADER.len() + pieces.iter().map(Bytes::len).sum::<usize>());
+    log::start(&mut bytes);
+    pieces.iter().for_each(|piece| bytes.extend_from_slice(piece));
+    let replay = log::replay(&bytes);
+    if replay.fault().is_some() {
+        return Err(Malformed::Truncated);
+    }
+    store::log::decode_commits(replay.entries())
+}
