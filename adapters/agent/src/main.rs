@@ -8,6 +8,19 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// Has the allocator return large buffers to the system as soon as they are freed. By default it keeps them for a
+/// while, so a burst of large messages would take more memory than the agent's limits allow for.
+#[cfg(any(target_env = "gnu", target_env = "musl"))]
+fn release_large_buffers_promptly() {
+    use mimalloc::sys::{mi_option_arena_purge_immediate_size, mi_option_set};
+
+    const LARGE_KIB: std::ffi::c_long = 1024;
+    // SAFETY: the call takes no pointers. It is not thread-safe, and `main` makes it before starting any thread.
+    unsafe { mi_option_set(mi_option_arena_purge_immediate_size, LARGE_KIB) };
+}
+
 fn main() -> ExitCode {
+    #[cfg(any(target_env = "gnu", target_env = "musl"))]
+    release_large_buffers_promptly();
     ExitCode::from(tidings::cli::run_process())
 }
