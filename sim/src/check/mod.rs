@@ -1,9 +1,14 @@
 //! The simulator's invariants and their checkers.
 //!
-//! A [`Violation`] reports the invariant's name from this table, the members involved and the time. M, S and R
-//! (membership, the Serf layer, the registry) are checked at every event on a host. L (liveness) applies only while no
-//! fault is active and latency is low; `check/bounds.rs` computes the deadlines. L2, L5, L6 and L8 are checked after
-//! the last fault, once the cluster has converged (`check/quiescence.rs`). M17 is checked by `--twice`.
+//! An invariant is a condition that must always hold. A [`Violation`] reports the invariant's name from the table
+//! below, the members involved and the time.
+//!
+//! The M (membership), S (Serf layer) and R (registry) invariants are checked at every event on a host. The L
+//! (liveness) invariants apply only while no fault is active and latency is low. L2, L5, L6 and L8 are checked after
+//! the last fault, once the cluster has converged. M17 is checked by `tidings-sim run --twice`.
+//!
+//! In the table, a *view* is a node's member list. The *spread bound* is the time allowed for an update to reach every
+//! member, by gossip plus one push/pull. `check/bounds.rs` computes this and the other deadlines.
 //!
 //! | Invariant | Requirement |
 //! |---|---|
@@ -108,7 +113,8 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::{Watch, World};
 
-/// All checkers that observe a run event by event.
+/// A watcher that checks the [built-in invariants](crate::check) at every event of a run. Attach it with
+/// [`World::watch_from_now`].
 ///
 /// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)).
 #[derive(Clone, Debug, Default)]
@@ -143,13 +149,14 @@ struct PerHost {
 }
 
 impl Checks {
-    /// Checkers that have seen nothing yet.
+    /// Creates a watcher that reports violations of any built-in invariant.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Checkers that report only this invariant.
+    /// Creates a watcher that reports only violations of `invariant`, given by its full name, such as `"M4 no
+    /// resurrection"`.
     #[must_use]
     pub fn only(invariant: &'static str) -> Self {
         Checks { only: Some(invariant), ..Self::default() }

@@ -14,30 +14,32 @@ const STREAM: u64 = u64::MAX;
 /// The share of hosts outside the core that die under `Fate::Mixed`.
 const DEAD_SHARE: f64 = 0.3;
 
-/// The hosts that are healed when the fault phase ends, and what happens to the others.
+/// The part of a cluster (the *core*) that recovers when a script's faults end. The other hosts stay down or cut off,
+/// which tests that the core converges without them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Core {
-    /// The hosts that can communicate without faults from then on.
+    /// The hosts in the core. After the script's faults end, these hosts can communicate normally with each other.
     pub members: Pick,
-    /// What happens to the other hosts.
+    /// What happens to the hosts outside the core. Default: [`Fate::Mixed`].
     #[serde(default)]
     pub others: Fate,
 }
 
-/// The permanent fault of the hosts outside the core.
+/// The permanent fault of the hosts outside the [`Core`], the part of the cluster that recovers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// They lose power.
+    /// The hosts outside the core lose power and never restart.
     Dead,
-    /// Nothing passes between them and the core.
+    /// All traffic between the core and the other hosts is blocked.
     CutOff,
-    /// They can send to the core, but receive nothing from it.
+    /// The hosts outside the core can send to the core, but receive nothing from it.
     Deaf,
-    /// They receive from the core, but cannot send to it.
+    /// The hosts outside the core receive from the core, but cannot send to it.
     Mute,
-    /// Some die. The rest are all cut off, all deaf or all mute.
+    /// Each host outside the core loses power with a probability of 30%. The remaining ones all get the same fault,
+    /// chosen at random from `CutOff`, `Deaf` and `Mute`.
     #[default]
     Mixed,
 }

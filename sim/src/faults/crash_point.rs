@@ -9,13 +9,13 @@ use crate::net::HostId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CrashPoint {
-    /// It has begun to send its full state, as in a join.
+    /// The process has begun to send its full state, as in a join.
     State,
-    /// It has just refuted an accusation.
+    /// The process has just refuted a claim that it is suspect or dead.
     Refutation,
-    /// It has sent its leave intent, but not yet the message that it has left.
+    /// The process has sent its leave intent, but not yet the message that it has left.
     Leave,
-    /// It is receiving a user event, which acts as a poison message.
+    /// The process is receiving a user event. This simulates an event that crashes or hangs its receivers.
     Event,
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{CrashPoint, FaultKind, LinkPick, Pick, RestartMode, Shape};
 use crate::rng::SeededRng;
 
-/// A category of faults.
+/// A category of faults. Scripts use groups to choose which kinds of faults are generated at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Group {
@@ -15,7 +15,7 @@ pub enum Group {
     Packets,
     /// High-latency, low-bandwidth and small-MTU links.
     Delay,
-    /// Links that are clogged or carry only streams or only datagrams; streams that are slow or reset.
+    /// Links that hold back or block traffic, firewalls that reject connections, and streams that are slow or reset.
     Links,
     /// Network partitions.
     Partitions,
@@ -48,7 +48,7 @@ impl Group {
         Self::Hostile,
     ];
 
-    /// The group's name in scripts.
+    /// Returns the group's name in scripts.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -65,7 +65,7 @@ impl Group {
         }
     }
 
-    /// Whether this group's faults can produce packets with claims that no node made.
+    /// Returns whether this group's faults corrupt or forge packets, which is true for `Damage` and `Hostile`.
     #[must_use]
     pub const fn lies(self) -> bool {
         matches!(self, Self::Damage | Self::Hostile)
@@ -89,7 +89,7 @@ impl Group {
 }
 
 impl FaultKind {
-    /// The group that this fault belongs to.
+    /// Returns the group that this fault belongs to.
     #[must_use]
     pub const fn group(&self) -> Group {
         match self {

@@ -2,31 +2,31 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a hostile host claims.
+/// A kind of forged message that a [`FaultKind::Hostile`](crate::FaultKind::Hostile) fault sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ForgedMessage {
-    /// A member is alive: at a higher incarnation, at another address, with other tags.
+    /// A claim that a member is alive, possibly with a false incarnation, address or tags.
     Alive,
-    /// A member that never existed is alive.
+    /// A claim that a nonexistent member is alive.
     Phantom,
-    /// A member is suspect.
+    /// A claim that a member is suspected of having failed.
     Suspect,
-    /// A member is dead.
+    /// A claim that a member is dead.
     Dead,
-    /// A member has announced that it left.
+    /// A claim that a member has left the cluster.
     Left,
-    /// A member intends to join, or to leave.
+    /// A claim that a member intends to join or leave (a Serf intent).
     Intent,
-    /// An event that no member sent.
+    /// A user event that no member sent.
     Event,
-    /// An ack of a ping sent to another member.
+    /// A ping acknowledgment with a random sequence number.
     Ack,
-    /// A full state with false entries.
+    /// A push/pull (full state exchange) with false member entries.
     State,
-    /// A full state whose header claims an impossible number of members or bytes.
+    /// A push/pull (full state exchange) whose header claims an impossible number of members or bytes.
     Counts,
-    /// A member is dead. The packet uses an unknown gossip key or label.
+    /// A claim that a member is dead, sent with a gossip key or label that the cluster does not use.
     Foreign,
     /// Random bytes.
     Garbage,

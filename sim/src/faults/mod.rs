@@ -39,17 +39,18 @@ pub use self::shape::Shape;
 pub(crate) use self::sort::{SORTS, sort};
 use crate::util::defaults::{is_default, yes};
 
-/// A fault: when, how long, and what.
+/// A scheduled fault: what goes wrong, when it begins and how long it lasts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
     /// When the fault begins, measured from the start of the run.
     #[serde(with = "crate::span")]
     pub at: Duration,
-    /// How long the fault lasts. Default: until the fault phase ends.
+    /// How long the fault lasts (`for` in scripts). Default: until the script's [`time`](crate::Script::time) is over.
     #[serde(default, rename = "for", with = "crate::span::option", skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Duration>,
-    /// The number of the fault's RNG stream. Default: derived from its kind and `at`.
+    /// The ID of the random number stream for the fault's random choices. Default: derived from the fault's kind and
+    /// `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
     /// The kind of fault, with its parameters.
@@ -58,7 +59,7 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// A fault that begins at `at`.
+    /// Creates a fault that begins `at` after the start of the run and has the duration `lasts`.
     #[must_use]
     pub const fn new(at: Duration, lasts: Duration, what: FaultKind) -> Self {
         Fault { at, lasts: Some(lasts), stream: None, what }
@@ -69,16 +70,16 @@ impl Fault {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestartMode {
-    /// With the state on its disk, if `snapshot` is configured; otherwise without state.
+    /// The process restores the state on its disk. The member list is saved only if `snapshot` is configured.
     #[default]
     WithState,
-    /// With an empty disk.
+    /// The process restarts with an empty disk.
     Afresh,
-    /// With stale state: the first half of the snapshot and logs that it had when it crashed.
+    /// The process restarts with stale state: the first half of the snapshot and logs that it had when it crashed.
     OldState,
-    /// Without state, at another address.
+    /// The process restarts with an empty disk, under the same name but on another port.
     NewAddress,
-    /// Without state, at the same address under another name.
+    /// The process restarts with an empty disk, at the same address but under another name.
     NewName,
     /// The process does not restart.
     Never,
@@ -95,20 +96,23 @@ fn a_tenth() -> f64 {
     0.1
 }
 
-/// What can go wrong.
+/// A kind of fault, with its parameters.
+///
+/// In every variant, `members` selects the affected hosts, `links` selects the affected network links (default: all),
+/// and `rate` is a probability from 0.0 to 1.0. `comes_back` says how a crashed process restarts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
 #[non_exhaustive]
 pub enum FaultKind {
-    /// A share of the packets is lost.
+    /// Each packet is lost with probability `rate`.
     Loss {
         rate: f64,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Packets are lost in bursts. `enter` and `leave` are the probabilities of starting and ending a burst, and `rate`
-    /// is the share lost during one.
+    /// Packets are lost in bursts. At each datagram on a link, a burst starts with probability `enter` or ends with
+    /// probability `leave`. During a burst, datagrams are lost with probability `rate` (default: 1.0).
     Burst {
         enter: f64,
         leave: f64,
@@ -117,7 +121,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams arrives twice. The copy arrives up to `later` after the original.
+    /// Each datagram is duplicated with probability `rate`. The copy arrives up to `later` after the original.
     Duplicate {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -125,7 +129,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams is delayed by up to `later`, so that other datagrams overtake them.
+    /// With probability `rate`, a datagram is delayed by up to `later`, so that other datagrams overtake it.
     Reorder {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -133,7 +137,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams is delivered again, between `after` and `until` later.
+    /// With probability `rate`, a datagram is delivered a second time, with a delay between `after` and `until`.
     Replay {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -143,20 +147,21 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams has a bit flipped.
+    /// With probability `rate`, one bit of a datagram is flipped.
     Corrupt {
         rate: f64,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams is truncated.
+    /// Each datagram is truncated with probability `rate`.
     Truncate {
         rate: f64,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Datagrams that carry a message of one type are lost: `ping`, `indirect-ping`, `ack`, `nack`, `suspect`, `alive`,
-    /// `dead`, `compound`, `user`, `compress` or `digest`. `gossip` selects packets that are not part of a probe.
+    /// Datagrams that carry a message of the type named by `message` are lost: `ping`, `indirect-ping`, `ack`, `nack`,
+    /// `suspect`, `alive`, `dead`, `compound`, `user`, `compress` or `digest`. `gossip` selects packets that are not
+    /// part of a probe.
     DropType {
         message: String,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -168,7 +173,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// All traffic is delayed by an exponentially distributed time with this mean and minimum.
+    /// All traffic is delayed by `min` plus an exponentially distributed time whose mean is `mean`.
     Delay {
         #[serde(with = "crate::span")]
         min: Duration,
@@ -184,7 +189,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Datagrams above this size, headers included, are lost.
+    /// Datagrams larger than `bytes`, including 28 bytes of IP and UDP headers, are lost.
     Mtu {
         bytes: usize,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -199,32 +204,32 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Limits streams to this many bytes a second on each link. Datagrams are unaffected.
+    /// Limits streams to `bytes_per_second` on each link. Datagrams are unaffected.
     SlowStreams {
         bytes_per_second: u64,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Traffic is held back, then delivered in order.
+    /// Traffic is held back until the fault ends, and then delivered in order.
     Clog {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// The links of these members are clogged one by one over `over`, and released one by one in
-    /// another order.
+    /// The traffic of `members` is held back as in [`Clog`](Self::Clog), starting with one member after another. The
+    /// members are then released one by one in random order. `over` is the duration of the whole sequence.
     SwizzleClog {
         members: Pick,
         #[serde(with = "crate::span")]
         over: Duration,
     },
-    /// The streams of these members are reset. Open streams are reset immediately. On later streams, each part sent
-    /// causes a reset with probability `rate`.
+    /// The open streams of `members` are reset immediately. On streams opened later, each segment sent causes a reset
+    /// with probability `rate` (default: 0.1).
     ResetStreams {
         members: Pick,
         #[serde(default = "a_tenth")]
         rate: f64,
     },
-    /// The network is partitioned.
+    /// The network is partitioned as `shape` describes.
     Partition { shape: Shape },
     /// A partition that alternately appears and heals at the interval `every`.
     Flap {
@@ -244,14 +249,15 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         rolling: bool,
     },
-    /// Each of these processes ends at the crash point, and restarts when the fault ends.
+    /// Each selected process crashes when it reaches the protocol step `moment`, and restarts when the fault ends.
     CrashAt {
         members: Pick,
         moment: CrashPoint,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
         comes_back: RestartMode,
     },
-    /// Machines lose power: unflushed writes tear, and their streams are not reset.
+    /// Machines lose power until the fault ends. Unflushed writes may be partly lost, and peers get no connection
+    /// reset.
     PowerLoss {
         members: Pick,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
@@ -269,7 +275,8 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         off: Duration,
     },
-    /// Like `Pauses`, but independent for each process, with random durations that have these means.
+    /// Like [`Pauses`](Self::Pauses), but each process freezes independently for random durations. `on` is the mean
+    /// time frozen, and `off` is the mean time running.
     Naps {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -277,9 +284,10 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         off: Duration,
     },
-    /// Each of these processes freezes at the crash point, until the fault ends.
+    /// Each selected process freezes when it reaches the protocol step `moment`, and resumes when the fault ends.
     FreezeAt { members: Pick, moment: CrashPoint },
-    /// Each input takes `service` to handle. Received data beyond `queue_bytes` of backlog is dropped.
+    /// Processes are slow: handling each input takes the extra time `service`. If `queue_bytes` is set, it limits the
+    /// backlog of received datagrams, and datagrams that do not fit are dropped.
     SlowCpu {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -287,7 +295,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         queue_bytes: Option<usize>,
     },
-    /// Clocks jump forward.
+    /// The monotonic clocks of `members` jump forward by the duration `by`.
     ClockJump {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -316,10 +324,10 @@ pub enum FaultKind {
     },
     /// Processes freeze together with their clocks, like a suspended virtual machine.
     Suspend { members: Pick },
-    /// Disks are full.
+    /// The disks of `members` are full, so all writes fail.
     FullDisk { members: Pick },
-    /// Each of these hosts sends a forged message to another host at the interval `every`, in addition to its
-    /// node's genuine traffic.
+    /// Each of these hosts sends a forged message to another host at the interval `every`, in addition to its node's
+    /// genuine traffic. `lies` lists the kinds of messages to forge (default: all).
     Hostile {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -340,8 +348,8 @@ pub enum FaultKind {
         #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
         retry: Option<Duration>,
     },
-    /// Processes crash, and `after` this time a node of another cluster starts at each one's address. When the fault
-    /// ends, the members restart without state.
+    /// Processes crash. After the delay `after`, a node of another cluster starts at each crashed member's address.
+    /// When the fault ends, the original members restart without state.
     ReuseAddress {
         members: Pick,
         #[serde(with = "crate::span")]

@@ -10,7 +10,7 @@ use crate::net::{HostId, Links, Net};
 use crate::rng::SeededRng;
 use crate::util::defaults::{is_default, is_yes};
 
-/// Some of the cluster's hosts.
+/// A selection of hosts, such as the targets of a fault.
 ///
 /// As text: `"all"`, `[0, 3]`, `"random 2"`, `"share 0.5"`, `"zone 1"`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,16 +20,16 @@ pub enum Pick {
     All,
     /// The listed hosts.
     These(Vec<HostId>),
-    /// This many hosts, at random.
+    /// The given number of hosts, chosen at random.
     Random(usize),
-    /// This share of all hosts (at least one), at random.
+    /// The given fraction of the hosts (0.0 to 1.0), chosen at random. At least one host is chosen.
     Share(f64),
     /// The hosts in one zone.
     Zone(u32),
 }
 
 impl Pick {
-    /// The hosts picked among `n`.
+    /// Returns the selected hosts in a cluster of `n` hosts. `net` supplies the zones, and `draw` the random choices.
     #[must_use]
     pub fn of(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Vec<HostId> {
         match self {
@@ -93,17 +93,17 @@ impl Serialize for Pick {
     }
 }
 
-/// The links from some hosts to others; by default in both directions.
+/// A selection of network links, by sender and receiver. The default is all links, in both directions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LinkPick {
-    /// The senders.
+    /// The sending hosts. Default: all.
     #[serde(default, skip_serializing_if = "is_default")]
     pub from: Pick,
-    /// The receivers.
+    /// The receiving hosts. Default: all.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to: Pick,
-    /// The reverse direction is affected too.
+    /// Whether traffic in the reverse direction is affected too. Default: `true`.
     #[serde(default = "super::yes", skip_serializing_if = "is_yes")]
     pub both: bool,
 }
@@ -115,7 +115,7 @@ impl Default for LinkPick {
 }
 
 impl LinkPick {
-    /// The links picked.
+    /// Returns the selected links in a cluster of `n` hosts. `net` supplies the zones, and `draw` the random choices.
     #[must_use]
     pub fn of(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Links {
         let set = |hosts: Vec<HostId>| hosts.into_iter().collect::<BTreeSet<_>>();

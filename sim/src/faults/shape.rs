@@ -8,27 +8,28 @@ use super::Pick;
 use crate::net::{HostId, Links, Net};
 use crate::rng::SeededRng;
 
-/// The shape of a partition.
+/// How a network partition divides the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Shape {
-    /// Two random halves.
+    /// The members are split at random into two halves.
     Halves,
-    /// Three random thirds.
+    /// The members are split at random into three groups of about equal size.
     Thirds,
-    /// One random member alone.
+    /// One random member is cut off from all others.
     IsolateOne,
-    /// Two sides. The size of one side is uniformly distributed between 1 and `n - 1`.
+    /// The members are split into two sides. Every size of a side, from one member to all but one, is equally likely.
     UniformSize,
     /// Two sides, with each member assigned by a coin flip.
     UniformAssignment,
-    /// These members are separated from the rest.
+    /// The selected members are separated from the rest.
     Apart(Pick),
-    /// These members receive nothing from the rest, but can still send to them.
+    /// The selected members receive nothing from the rest, but can still send to them.
     OneWay(Pick),
     /// Two random halves, and one member that can reach both.
     Bridge,
-    /// Members are arranged in a ring, and each can reach only the nearest majority.
+    /// Members are arranged in a ring, and each can reach only those within a quarter of the ring in either direction.
+    /// Each member therefore sees a different majority.
     Ring,
     /// One member can reach all others, and the others can reach only that member.
     Star,
@@ -37,7 +38,8 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// The links that are cut.
+    /// Returns the links that this partition cuts in a cluster of `n` hosts. `net` supplies the zones, and `draw` the
+    /// random choices.
     #[must_use]
     pub fn links(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Links {
         let all: Vec<HostId> = draw.choose(n, n);

@@ -59,7 +59,8 @@ impl FaultKind {
         }
     }
 
-    /// The affected members, once targets are resolved; empty means all.
+    /// Returns the hosts that this fault lists by ID, with [`Pick::These`]. The result is empty if the fault uses any
+    /// other kind of selection, and for partitions and `Hostile`, which can affect every host.
     #[must_use]
     pub fn members(&self) -> Vec<HostId> {
         // A partition affects both sides, and a forgery any receiver.

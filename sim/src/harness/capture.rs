@@ -15,18 +15,18 @@ use crate::world::World;
 /// A datagram as sent. The network may drop, corrupt or duplicate it afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
-    /// The virtual time at which it was sent.
+    /// The virtual time at which the datagram was sent.
     pub at: Time,
     /// The sender.
     pub from: HostId,
     /// The destination, which need not belong to a host.
     pub to: SocketAddr,
-    /// Its bytes.
+    /// The contents of the datagram.
     pub payload: Bytes,
 }
 
 impl<R: Rider> World<R> {
-    /// Captures every datagram that nodes send from now on.
+    /// Captures every datagram that nodes send from now on. Returns a shared list that grows as the cluster runs.
     ///
     /// ```
     /// use std::time::Duration;
@@ -44,7 +44,8 @@ impl<R: Rider> World<R> {
         })
     }
 
-    /// Calls `pick` with the time, the host and each output from now on, and collects its results.
+    /// Calls `pick` with the time, the host and the output whenever a node produces an output from now on. Returns a
+    /// shared list that collects the `Some` results.
     pub fn collect<T: 'static>(
         &mut self,
         pick: impl Fn(Time, HostId, &Output) -> Option<T> + Clone + 'static,

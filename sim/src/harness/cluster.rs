@@ -18,7 +18,7 @@ use crate::world::{Start, World};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A cluster in virtual time.
+/// A simulated cluster that a test can run, inspect and inject faults into.
 ///
 /// ```
 /// use std::time::Duration;
@@ -105,7 +105,7 @@ impl<R: Rider> Cluster<R> {
         }
     }
 
-    /// Advances virtual time.
+    /// Runs the cluster for the given amount of virtual time.
     ///
     /// # Panics
     /// If a watcher or an invariant finds a violation. The message describes it.
@@ -117,8 +117,8 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Advances virtual time, and stops at a violation. The invariants of [`Cluster::invariant`] are checked
-    /// after each input of a node or a rider.
+    /// Like [`run`](Self::run), but returns an invariant violation instead of panicking. The invariants of
+    /// [`Cluster::invariant`] are checked after each input of a node or a rider.
     ///
     /// # Errors
     /// Returns the first violation.
@@ -144,7 +144,8 @@ impl<R: Rider> Cluster<R> {
         }
     }
 
-    /// Adds a predicate that is checked at every event from now on. It returns a description of any violation.
+    /// Adds an invariant that is checked after each input to a node or a rider from now on. `check` returns `None` if
+    /// the invariant holds, or else a description of the violation.
     pub fn invariant(
         &mut self,
         name: impl Into<String>,
@@ -169,17 +170,17 @@ impl<R: Rider> Cluster<R> {
     /// Asserts a condition on the current state.
     ///
     /// # Panics
-    /// If it does not hold.
+    /// If `holds` returns `false`.
     #[track_caller]
     pub fn assert(&mut self, holds: impl FnOnce(&Cluster<R>) -> bool) -> &mut Self {
         assert!(holds(self), "{}", self.failure_now("assertion failed"));
         self
     }
 
-    /// Runs until a condition holds, polling every 10 ms; returns how long it took.
+    /// Runs the cluster until `holds` returns `true`, polling every 10 ms. Returns the virtual time that passed.
     ///
     /// # Panics
-    /// If it does not hold in time.
+    /// If the condition is still false after the time limit `within`, or an invariant is violated.
     #[track_caller]
     pub fn eventually(&mut self, within: Duration, mut holds: impl FnMut(&Cluster<R>) -> bool) -> Duration {
         let start = self.now();
@@ -201,7 +202,10 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Restarts a crashed host without state; it joins through all running hosts.
+    /// Restarts a crashed host, which restores any state on its disk and joins through up to four running hosts.
+    ///
+    /// # Panics
+    /// If the host's process is already running.
     pub fn restart(&mut self, host: HostId) -> &mut Self {
         let remembers = self.host(host).disk.remembers();
         let only_snapshot = remembers && self.host(host).disk.registrations().is_empty();
@@ -219,12 +223,12 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Pauses a host's process; its inputs queue up until it resumes.
+    /// Pauses a host's process until [`thaw`](Self::thaw) is called. Inputs are queued in the meantime.
     pub fn freeze(&mut self, host: HostId) -> &mut Self {
         self.hold(host, FaultKind::Freeze { members: Pick::These(vec![host]) })
     }
 
-    /// Blocks a host's network I/O while its timers run.
+    /// Blocks a host's network I/O until [`thaw`](Self::thaw) is called. The host's timers keep running.
     pub fn block_io(&mut self, host: HostId) -> &mut Self {
         self.hold(host, FaultKind::BlockIo { members: Pick::These(vec![host]) })
     }
@@ -278,21 +282,22 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// From now on, partitions and cuts refuse new connections instead of dropping them, like a firewall's reject rule.
+    /// Makes partitioned and blocked links refuse new connections from now on, like a firewall's reject rule. By
+    /// default, connection attempts are silently dropped.
     pub fn reject_connections(&mut self) -> &mut Self {
         self.action_log.beyond.insert("partitions and cut links that refuse connections");
         self.world.net_mut().rejects = true;
         self
     }
 
-    /// Drops this fraction of all packets from now on.
+    /// Drops each packet with probability `rate` (0.0 to 1.0), until [`heal`](Self::heal) is called.
     pub fn loss(&mut self, rate: f64) -> &mut Self {
         let cut = self.world.begin(FaultKind::Loss { rate, links: LinkPick::default() });
         self.cuts.push(cut);
         self
     }
 
-    /// Ends every partition, cut and packet loss that the test started.
+    /// Ends all faults started by [`partition`](Self::partition), [`cut`](Self::cut) and [`loss`](Self::loss).
     pub fn heal(&mut self) -> &mut Self {
         for fault in std::mem::take(&mut self.cuts) {
             self.world.end_fault(fault);
@@ -313,13 +318,13 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Makes a host leave the cluster.
+    /// Makes a host leave the cluster. Returns a token for looking up the [reply](World::reply).
     pub fn leave(&mut self, host: HostId) -> Token {
         self.action_log.does(self.script_time(), Task::Leave { members: Pick::These(vec![host]) });
         self.world.command(host, Command::Leave)
     }
 
-    /// Sends a user event from a host.
+    /// Sends a user event from a host. Returns a token for looking up the [reply](World::reply).
     pub fn event(&mut self, host: HostId, name: &str, payload: &[u8]) -> Token {
         let (members, bytes) = (Pick::These(vec![host]), payload.len());
         self.action_log.does(self.script_time(), Task::Event { members, name: name.into(), bytes });
@@ -327,14 +332,15 @@ impl<R: Rider> Cluster<R> {
         self.world.command(host, Command::UserEvent { name: name.into(), payload, coalesce: false })
     }
 
-    /// Sends a query from a host.
+    /// Sends a query from a host. Returns a token for looking up the [reply](World::reply).
     pub fn query(&mut self, host: HostId, params: QueryParams) -> Token {
         let (members, name, relay) = (Pick::These(vec![host]), params.name.clone(), params.relay_factor);
         self.action_log.does(self.script_time(), Task::Query { members, name, relay, to: None });
         self.world.command(host, Command::Query(Box::new(params)))
     }
 
-    /// Sets tags on a host.
+    /// Adds or updates tags on a host, keeping its other tags. Returns a token for looking up the
+    /// [reply](World::reply).
     pub fn set_tags(&mut self, host: HostId, tags: &[(&str, &str)]) -> Token {
         for (key, _) in tags {
             let members = Pick::These(vec![host]);
@@ -344,7 +350,7 @@ impl<R: Rider> Cluster<R> {
         self.world.command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
     }
 
-    /// Crashes a host, and schedules its restart in the given mode.
+    /// Crashes a host, and restarts it after `time` in the mode `comes_back`.
     pub fn crash_for(&mut self, host: HostId, time: Duration, comes_back: RestartMode) -> &mut Self {
         let members = Pick::These(vec![host]);
         self.trouble(time, FaultKind::Crash { members, comes_back, rolling: false })
@@ -352,7 +358,7 @@ impl<R: Rider> Cluster<R> {
 }
 
 impl<R: Rider + Clone> Cluster<R> {
-    /// An independent copy of the cluster in its current state.
+    /// Returns an independent copy of the cluster in its current state.
     ///
     /// Given the same calls, both behave the same, byte for byte; given different ones, they show the effect
     /// of the difference. Everything is copied: nodes, packets in flight, clocks, disks, faults, riders,

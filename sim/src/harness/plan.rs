@@ -15,7 +15,8 @@ use crate::world::{Start, World};
 /// Above this many hosts, events are stored only on request.
 const KEEP_EVENTS_MAX: usize = 2000;
 
-/// Describes a cluster; [`Plan::start`] creates it.
+/// A builder for a simulated cluster. Get one from [`Cluster::lan`] or [`Cluster::wan`], and call [`Plan::start`] to
+/// create the cluster.
 ///
 /// By default the nodes start converged, as if they had joined long ago.
 #[must_use = "a plan does nothing until it is started"]
@@ -38,7 +39,7 @@ pub struct Plan<R: Rider = ()> {
 const KNOWN_STREAM: u64 = u64::MAX - 1;
 
 impl Cluster<()> {
-    /// `n` hosts named `n0`, `n1`, ... with the LAN profile.
+    /// Returns a builder for a cluster of `n` hosts, named `n0`, `n1` and so on, with the default LAN configuration.
     pub fn lan(n: usize) -> Plan {
         Plan::new((0..n).map(|host| Config::lan(format!("n{host}"), address(host))).collect())
     }
@@ -69,7 +70,8 @@ impl Plan<()> {
         }
     }
 
-    /// Puts your own state machine on each host; `make` is called at each start of its process.
+    /// Runs a [`Rider`], your own state machine, on each host. `make` creates the rider each time a host's process
+    /// starts.
     ///
     /// # Panics
     /// If the plan has an [invariant](Plan::invariant) already.
@@ -100,13 +102,14 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// The nodes start alone and have to join.
+    /// Starts each node without any knowledge of the others, so the test has to make the nodes join.
     pub fn alone(mut self) -> Self {
         self.alone = true;
         self
     }
 
-    /// Edits the configuration of each host, given its number. The hash seed is overwritten with a cluster-wide one.
+    /// Calls `edit` with each host's ID and configuration. Changes to `hash_seed` have no effect, because the simulator
+    /// sets one value for the whole cluster.
     pub fn configure(mut self, mut edit: impl FnMut(HostId, &mut Config)) -> Self {
         for (host, config) in self.configs.iter_mut().enumerate() {
             edit(host, config);
@@ -114,13 +117,13 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Sets the network's one-way latency.
+    /// Sets the network's one-way latency. Default: 0.2 to 0.7 ms, or 20 to 80 ms with [`Cluster::wan`].
     pub fn latency(mut self, latency: Latency) -> Self {
         self.latency = Some(latency);
         self
     }
 
-    /// Assigns each host to a zone, given its number.
+    /// Assigns hosts to network zones. `zone` returns the zone for a host ID. By default, all hosts are in zone 0.
     pub fn zones(mut self, zone: impl FnMut(HostId) -> u32) -> Self {
         self.zone_of = (0..self.configs.len()).map(zone).collect();
         self
@@ -144,12 +147,13 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Makes nodes trace their decisions, for watchers.
+    /// Makes nodes emit a trace of their protocol decisions, which [`Checks`](crate::Checks) and
+    /// [`Recorder`](crate::Recorder) require.
     pub fn traced(self) -> Self {
         self.configure(|_, config| config.trace = true)
     }
 
-    /// Enables the registry on all hosts. Registrations are durable before they are confirmed.
+    /// Enables the service registry on all hosts. Registrations are written to disk before they are confirmed.
     pub fn registry(self) -> Self {
         self.configure(|_, config| RegistrySettings::default().apply(config))
     }

@@ -14,7 +14,8 @@ use crate::workload::Work;
 use crate::world::World;
 
 impl<R: Rider> Cluster<R> {
-    /// The test so far as a script for the command line, and a list of what the script omits.
+    /// Exports the test so far as a script that `tidings-sim` can replay. Also returns a list of the parts of the test
+    /// that the script cannot express.
     ///
     /// The script contains the cluster, every fault, and the application actions made through [`Cluster`], each with
     /// its time. An action that followed a host's step at the same instant is moved one nanosecond later to preserve

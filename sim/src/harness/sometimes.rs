@@ -56,7 +56,7 @@ impl Sometimes {
         self.0.hits.fetch_add(is_true.into(), Ordering::Relaxed);
     }
 
-    /// How often the condition has been true so far.
+    /// Returns how many times [`record`](Self::record) has been called with `true`.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.0.hits.load(Ordering::Relaxed)

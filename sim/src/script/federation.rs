@@ -18,7 +18,8 @@ const TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Shortest mean time for which a flapping link is up or down.
 const FLAP_MIN: Duration = Duration::from_secs(1);
 
-/// A run of several clusters with a WAN between them. [`federation::run`](crate::federation::run) runs it.
+/// A script that describes several datacenters connected by a WAN. Run it with
+/// [`federation::run`](crate::federation::run).
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FederationScript {

@@ -1,4 +1,4 @@
-//! Scripts: a run as text, to be written by hand, recorded, edited and replayed.
+//! Scripts, which describe a simulation in TOML. You can write a script by hand or record one, then edit and replay it.
 
 mod demand;
 mod edit;
@@ -27,7 +27,7 @@ use crate::streams;
 use crate::util::defaults::{is_default, is_yes, yes};
 use crate::workload::{Task, Work};
 
-/// A run of a cluster: its members, faults and workload.
+/// The description of a simulation: the cluster's members, faults and workload.
 ///
 /// ```
 /// use tidings_sim::Script;
@@ -65,57 +65,60 @@ pub struct Script {
     /// Duration of the fault phase, in which faults occur and the workload runs.
     #[serde(with = "crate::span")]
     pub time: Duration,
-    /// Time allowed for the cluster to converge after the last fault.
+    /// Maximum time that the cluster may take to converge after the faults have ended. Default: 10 minutes.
     #[serde(default = "ten_minutes", with = "crate::span", skip_serializing_if = "is_ten_minutes")]
     pub quiet: Duration,
-    /// Whether the hosts know each other from the start, instead of joining through `n0`.
+    /// Whether the hosts know each other from the start, instead of joining through `n0`. Default: `true`.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub converged: bool,
-    /// The random share of the others that each host initially knows, so that they disagree on the cluster
-    /// size; default: all.
+    /// The fraction of the other hosts, chosen at random, that each host knows at the start. Use it to make hosts
+    /// disagree on the cluster size. Default: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known: Option<f64>,
-    /// Number of seed hosts through which an unconverged cluster joins, round robin. The seeds do not know
-    /// each other until the faults end.
+    /// Number of seed hosts that the other hosts join through, round robin, if `converged` is `false`. The seed hosts
+    /// do not know each other until the faults end. Default: 1.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub seeds: usize,
-    /// Whether simultaneous events are handled in random order.
+    /// Whether simultaneous events are handled in random order. Default: `false`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shuffle_ties: bool,
-    /// Faults and work drawn from the seed, in addition to those listed in the script.
+    /// Settings for generating random faults and workloads, in addition to those listed in the script. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub random: Option<Random>,
-    /// The members that are healed when the fault phase ends. Default: all.
+    /// The part of the cluster that recovers when the faults end, while the other hosts stay down or cut off. Default:
+    /// all hosts recover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub core: Option<Core>,
     /// The nodes' configuration.
     #[serde(default, skip_serializing_if = "is_default")]
     pub config: Settings,
-    /// The members with a service registry; default: none.
+    /// The service registry settings. Default: no member runs a registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry: Option<RegistrySettings>,
-    /// Members with a different configuration.
+    /// Groups of members whose settings override `config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variant: Vec<Variant>,
-    /// The network.
+    /// The network's latency and zones.
     #[serde(default, skip_serializing_if = "is_default")]
     pub net: NetSettings,
-    /// The faults.
+    /// The scheduled faults, one per `[[fault]]` section.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault: Vec<Fault>,
-    /// The workload.
+    /// The scheduled application tasks, one per `[[work]]` section.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub work: Vec<Work>,
 }
 
-/// The parts of a script that are drawn from the seed.
+/// A script's `[random]` section, which generates faults, workloads and settings from the run's seed. Counts and
+/// probabilities default to 0.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Random {
-    /// Minimum cluster size; the size is log-uniform from here to the script's `members`. Default: always `members`.
+    /// Minimum cluster size. Each seed picks a size between this value and the script's `members`, log-uniformly.
+    /// Default: the size is always `members`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members_min: Option<usize>,
-    /// Maximum number of faults. Every seed gets at least one, unless this is 0.
+    /// Maximum number of random faults per run. Every run gets at least one, unless this is 0 (the default).
     #[serde(default, skip_serializing_if = "is_default")]
     pub faults: usize,
     /// The groups that faults are drawn from. Default: all. Each seed omits some groups, since faults can mask each
@@ -126,10 +129,10 @@ pub struct Random {
     /// `lost-disk` stands for every fault after which a disk is empty or outdated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exclude: Vec<String>,
-    /// Number of random jobs.
+    /// Number of random application tasks to schedule, such as user events, queries and leaves. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub work: usize,
-    /// Number of random service registry jobs.
+    /// Number of random service registry tasks to schedule, such as registrations. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub registry: usize,
     /// The chance, 0.0 to 1.0, that only part of the cluster is healed at the end.
@@ -141,8 +144,8 @@ pub struct Random {
     /// The chance, 0.0 to 1.0, that the hosts are divided into zones with delays between them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: f64,
-    /// The chance, 0.0 to 1.0, of one accident on top of the other faults: a firewall that rejects connections, a seed
-    /// that restarts without state, or an address that another cluster takes over.
+    /// The chance, 0.0 to 1.0, of adding one of these scenarios to the other faults: a firewall that rejects
+    /// connections, a seed that restarts without state, or an address that another cluster takes over.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accidents: f64,
 }
@@ -151,9 +154,9 @@ pub struct Random {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Variant {
-    /// The members that differ.
+    /// The members that use this variant's settings.
     pub members: Pick,
-    /// Their overrides of the common settings.
+    /// The settings that override the script's `config` on the selected members.
     pub config: Settings,
     /// The number of the RNG stream that picks the members. Default: the variant's index in the script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -164,16 +167,16 @@ pub struct Variant {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NetSettings {
-    /// One-way delays.
+    /// The one-way latency between hosts, unless `between_zones` or `routes` applies. Default: 0.2 to 0.7 ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
-    /// Number of zones; hosts are assigned round robin.
+    /// Number of network zones. Hosts are assigned to them round robin. Default: one zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<u32>,
-    /// One-way delays between different zones.
+    /// The one-way latency between hosts in different zones. Default: the same as `latency`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub between_zones: Option<Latency>,
-    /// One-way delays for specific pairs of zones.
+    /// One-way latencies for specific pairs of zones, which override `latency` and `between_zones`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
 }
@@ -223,14 +226,14 @@ impl Script {
         ]
     }
 
-    /// Whether packets may be corrupted or forged.
+    /// Returns whether any fault listed in `fault` corrupts or forges packets.
     #[must_use]
     pub fn has_lies(&self) -> bool {
         self.fault.iter().any(|fault| fault.what.group().lies())
     }
 }
 
-/// A general-purpose script: `members` hosts, with a mix of faults and work drawn from the seed.
+/// Returns a general-purpose script with `members` hosts and two minutes of random faults and workloads.
 #[must_use]
 pub fn mixed(members: usize) -> Script {
     Script {

@@ -47,7 +47,8 @@ impl Random {
 }
 
 impl Script {
-    /// The script with its random parts written out for `seed`, to be saved, edited and replayed.
+    /// Returns a copy of the script with its `[random]` section replaced by the faults, workloads and settings that
+    /// `seed` generates. You can save, edit and replay the copy.
     #[must_use]
     pub fn expand(&self, seed: u64) -> Script {
         let mut script = self.clone();

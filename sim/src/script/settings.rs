@@ -48,7 +48,8 @@ pub struct Settings {
     pub packet_size: Option<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_depth_max: Option<usize>,
-    /// Gossip keys by number; the first is the primary key. Default: no encryption.
+    /// The gossip keys, primary key first. Each number stands for a 32-byte key filled with that byte. Default: no
+    /// encryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<u8>>,
     /// The Serf protocol version.

@@ -39,8 +39,8 @@ impl Script {
         self.net.zones.filter(|zones| *zones > 0).map_or(0, |zones| host as u32 % zones)
     }
 
-    /// Creates the cluster, with all faults and work scheduled and all checkers attached. A script with
-    /// [`Script::random`] must be expanded first.
+    /// Creates the cluster, schedules the script's faults and workloads, and attaches the built-in invariant checks.
+    /// [`Script::random`] is ignored, so call [`expand`](Self::expand) first if the script uses it.
     #[must_use]
     pub fn start(&self, seed: u64) -> Cluster {
         self.start_planned(seed, |plan| plan)
