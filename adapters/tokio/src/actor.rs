@@ -20,7 +20,7 @@ use crate::task::Request;
 /// From this number of unanswered calls on, those whose callers have cancelled are forgotten.
 const PRUNE_MIN: usize = 256;
 
-/// A running node with an actor. It dereferences to the node's [`Handle`], and is as cheap to clone.
+/// A handle to a running node and its [`Actor`]. It dereferences to the node's [`Handle`], and is cheap to clone.
 #[must_use = "the node stops when its last handle is dropped"]
 pub struct ActorHandle<A: Actor> {
     handle: Handle,
@@ -33,15 +33,15 @@ impl<A: Actor> ActorHandle<A> {
         ActorHandle { handle, actor: PhantomData }
     }
 
-    /// Calls [`Actor::on_call`], and waits for the reply, without a time-out. The reply arrives after everything that the
-    /// actor persisted before it is on disk.
+    /// Passes `call` to [`Actor::on_call`] and waits for the reply, with no timeout. The reply is delivered only after
+    /// everything that the actor persisted before replying is on disk.
     ///
-    /// Up to 256 calls and commands wait in the node's queue; further callers wait for room. A call in the queue is carried
-    /// out even if its future is dropped.
+    /// The node queues up to 256 calls and commands. When the queue is full, callers wait. A queued call runs even if
+    /// you drop its future.
     ///
     /// # Errors
-    /// The node ended first, and the call may have been carried out: [`Error::Stopped`], [`Error::Storage`] or
-    /// [`Error::Panicked`].
+    /// [`Error::Stopped`], [`Error::Storage`] or [`Error::Panicked`] if the node stopped before the reply was
+    /// delivered. The call may still have run.
     pub async fn call(&self, call: A::Call) -> Result<A::CallReply, Error> {
         let (caller, reply) = oneshot::channel();
         self.handle.send(Request::Call(Box::new(Call::<A> { call, caller })), reply).await

@@ -8,17 +8,19 @@ use tokio::sync::mpsc;
 
 use crate::completion::Completion;
 
-/// A probe to run, handed to the receiver of [`Options::checks`](crate::Options::checks).
+/// A health check that the node asks your application to run, through [`Options::checks`](crate::Options::checks).
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct CheckRequest {
-    /// What to do: its [`Probe::Run`](tidings_core::registry::check::Probe::Run).
+    /// The check's definition. Its [`Probe::Run`](tidings_core::registry::check::Probe::Run) has the action to perform
+    /// and the timeout.
     pub spec: Arc<CheckSpec>,
-    /// Where the result goes.
+    /// The handle for reporting the check's result to the node.
     pub reply: CheckReply,
 }
 
-/// Reports the result of a health probe to the node. Dropping it unused fails the check.
+/// Reports the result of a health probe to the node. Dropping it without calling [`done`](Self::done) reports the
+/// status as critical.
 #[derive(Debug)]
 pub struct CheckReply {
     id: CheckId,

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use thiserror::Error;
 use tidings_core::{CommandError, ConfigError};
 
-/// Why a node was not started. Nothing is left behind: no socket, no task.
+/// The reason a node failed to start. A failed start leaves no open sockets or running tasks.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SpawnError {
-    /// The configuration cannot work.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A socket could not be opened.
@@ -20,9 +20,9 @@ pub enum SpawnError {
         kind = .network.to_uppercase(), ip = .addr.ip(), port = .addr.port(), reason = os_text(.error)
     )]
     Bind {
-        /// `tcp` or `udp`.
+        /// The socket's protocol: `tcp` or `udp`.
         network: &'static str,
-        /// The requested address.
+        /// The address that could not be bound.
         addr: SocketAddr,
         /// The OS error.
         error: io::Error,
@@ -30,34 +30,39 @@ pub enum SpawnError {
     /// The sockets could not be set up.
     #[error("cannot set up the sockets: {0}")]
     Socket(io::Error),
-    /// There is nothing to advertise: the node listens on every address, and this host has none that
-    /// others could reach.
+    /// The node listens on a wildcard address such as `0.0.0.0`, and found no IP address on this host to advertise to
+    /// other members. Set one in [`Config::advertise`](tidings_core::Config::advertise).
     #[error("No private IP address found, and explicit IP not provided")]
     NoPrivateAddress,
-    /// A fixed RNG seed was given to a node that encrypts.
+    /// [`Options::seed`](crate::Options::seed) is set together with gossip keys. A fixed seed is unsafe with
+    /// encryption, because the node would reuse nonces.
     #[error(
         "a fixed RNG seed must not be used with gossip encryption: nonces are generated from the seed, and reusing a \
          nonce exposes the encrypted data; leave `Options::seed` unset"
     )]
     SeedWithKeys,
-    /// The configuration needs persistence, but no writer is set.
+    /// A setting requires persistence, but [`Options::persist`](crate::Options::persist) is not set. Contains the name
+    /// of the setting.
     #[error("{0} is enabled, but `Options::persist` is not set, so nothing would be saved")]
     NoPersist(&'static str),
-    /// The system has no random bytes to give.
+    /// The operating system could not provide a random seed.
     #[error("cannot get a random seed from the operating system: {0}")]
     Random(io::Error),
-    /// Not called from within a tokio runtime.
+    /// The node was spawned outside a tokio runtime.
     #[error("a node must be spawned within a tokio runtime")]
     NoRuntime,
-    /// The file of [`Options::actor_storage`](crate::Options::actor_storage) cannot be used. It is unchanged.
+    /// The [`Options::actor_storage`](crate::Options::actor_storage) file could not be opened or read. The file was not
+    /// modified.
     #[error("cannot open the actor's storage {}: {}", .path.display(), os_text(.error))]
     Storage {
-        /// The file.
+        /// The path of the storage file.
         path: PathBuf,
-        /// The OS error. Of the kind `ResourceBusy` if another node uses the file, and `InvalidData` if it is damaged.
+        /// The I/O error. Its kind is `ResourceBusy` if another node is using the file, or `InvalidData` if the file is
+        /// corrupt.
         error: io::Error,
     },
-    /// A node with an actor was given another handler of requests.
+    /// [`Options::requests`](crate::Options::requests) is set for a node with an actor. Leave it unset, because the
+    /// actor handles all requests from other members.
     #[error("the actor already handles all requests from other members: leave `Options::requests` unset")]
     TwoResponders,
 }
@@ -66,16 +71,17 @@ pub enum SpawnError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The node refused the command.
+    /// The node rejected the command, or the command failed.
     #[error(transparent)]
     Command(#[from] CommandError),
     /// The node has been shut down.
     #[error("the node has been shut down")]
     Stopped,
-    /// The node's task panicked: a bug, here or in its actor. The node has stopped.
+    /// The node has stopped because its task panicked. This indicates a bug in Tidings or in your actor.
     #[error("the node's task panicked: {0}")]
     Panicked(String),
-    /// A write to the actor's storage failed, and the node has stopped. All that the actor had confirmed is on disk.
+    /// The node has stopped because a write to the actor's storage failed. Data that the actor had already acknowledged
+    /// is on disk.
     #[error("the actor's storage failed, and the node has stopped: {0}")]
     Storage(String),
 }

@@ -9,28 +9,29 @@ use bytes::Bytes;
 use tidings_core::{AnswerKind, Event, QueryId, Trace};
 use tokio::sync::{broadcast, mpsc};
 
-/// What a subscriber reads.
+/// An item in an [`Events`] subscription: a cluster event, or a notification about the node or the subscription.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Notice {
-    /// An event, shared by all subscribers.
+    /// A cluster event, such as a membership change, a user event or a query.
     Event(Arc<Event>),
-    /// The node decided something; only when [`Config::trace`](tidings_core::Config::trace) is set.
+    /// A record of a protocol decision, for debugging. Sent only if [`Config::trace`](tidings_core::Config::trace) is
+    /// set.
     Decision(Arc<Trace>),
-    /// This many events were dropped because they were not read in time. What follows is newer;
-    /// [`Handle::view`](crate::Handle::view) has the current state.
+    /// The subscriber fell behind, and this many of its oldest unread notices were dropped. Call
+    /// [`Handle::view`](crate::Handle::view) to get the current member list.
     Missed(u64),
-    /// The host no longer has this address, which the node listens on or advertises, and the node cannot move to
-    /// another one. Other members cannot reach it.
+    /// The host has lost the IP address that the node listens on or advertises, and the node cannot switch to another
+    /// address. Other members cannot reach the node.
     AddressLost(IpAddr),
-    /// The address that was lost is back.
+    /// The host has regained the IP address that was reported in [`Notice::AddressLost`].
     AddressRestored(IpAddr),
 }
 
-/// A subscription to a node's events, in their order, from the moment of subscribing.
+/// A subscription that yields a node's events in order, starting from when you subscribed.
 ///
-/// At most [`Options::events_max`](crate::Options::events_max) events wait; then the oldest are dropped, and the reader
-/// gets their number. A subscription does not keep its node running.
+/// If you fall further behind than [`Options::events_max`](crate::Options::events_max) allows, the oldest events are
+/// dropped and you receive [`Notice::Missed`]. A subscription does not keep its node running.
 ///
 /// To use it, or a [`QueryStream`], as a `Stream`:
 ///
@@ -65,7 +66,7 @@ impl Events {
         Events { receiver: broadcast::channel(1).1 }
     }
 
-    /// Waits for the next notice; `None`: the node has stopped and everything was read.
+    /// Waits for the next notice. Returns `None` once the node has stopped and all notices have been read.
     ///
     /// Cancel safe: nothing is lost when the future is dropped.
     pub async fn next(&mut self) -> Option<Notice> {
@@ -77,35 +78,36 @@ impl Events {
     }
 }
 
-/// What comes back for a query.
+/// An item in a [`QueryStream`], such as a member's acknowledgment or response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum QueryItem {
-    /// A member has the query.
+    /// A member acknowledged that it received the query.
     Ack {
-        /// The member.
+        /// The name of the member that sent the acknowledgment.
         from: Arc<str>,
     },
-    /// A member's answer.
+    /// A member responded to the query.
     Response {
-        /// The member.
+        /// The name of the member that responded.
         from: Arc<str>,
-        /// The response.
+        /// The response payload.
         payload: Bytes,
     },
     /// This many acks and responses were dropped because they were not read in time.
     Missed(u64),
-    /// The query has ended; the last item.
+    /// The query has ended. This is the last item in the stream.
     Done {
-        /// How long it was open.
+        /// How long the query was open.
         after: Duration,
     },
 }
 
-/// The answers to a query, as they come.
+/// A stream of the acknowledgments and responses to a query, returned by [`Handle::query`](crate::Handle::query).
 ///
-/// It buffers two items per member, or [`Options::events_max`](crate::Options::events_max) if that is more; further ones
-/// are dropped, and the reader gets their number. Dropping it is fine at any time.
+/// The stream buffers up to two items per member or [`Options::events_max`](crate::Options::events_max) items,
+/// whichever is greater. When the buffer is full, new items are dropped and you receive [`QueryItem::Missed`]. You can
+/// drop the stream at any time.
 #[derive(Debug)]
 pub struct QueryStream {
     id: QueryId,
@@ -119,19 +121,19 @@ impl QueryStream {
         QueryStream { id, timeout, items: queue.items, state: queue.state }
     }
 
-    /// The query's identity in the cluster.
+    /// Returns the ID that identifies the query in the cluster.
     #[must_use]
     pub fn id(&self) -> QueryId {
         self.id
     }
 
-    /// How long answers are awaited, counted from the start of the query.
+    /// Returns the maximum time that the node waits for responses, measured from the start of the query.
     #[must_use]
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// Waits for the next item; `None` after [`QueryItem::Done`], or when the node has stopped.
+    /// Waits for the next item. Returns `None` after [`QueryItem::Done`], or if the node has stopped.
     ///
     /// Cancel safe: nothing is lost when the future is dropped.
     pub async fn next(&mut self) -> Option<QueryItem> {

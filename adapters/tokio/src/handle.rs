@@ -26,21 +26,22 @@ use crate::task::{CommandWaiter, EndWatcher, Request, Shared};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Joined {
-    /// Addresses that answered and whose state was merged; at least one, unless none was given.
+    /// Number of addresses that responded and whose cluster state was merged. At least 1, unless the address list was
+    /// empty.
     pub contacted: usize,
-    /// Addresses that did not.
+    /// The addresses that could not be joined, each with the reason.
     pub failures: Vec<JoinFailure>,
 }
 
-/// A running node, as its application holds it: cheap to clone, usable from any task.
+/// A handle for controlling a running node. It is cheap to clone, and you can use it from any task.
 ///
-/// The node runs until [`Handle::shutdown`] or until the last handle is dropped; both stop it at once, without leaving:
-/// other members detect it as failed. Call [`Handle::leave`] first to leave gracefully.
+/// The node runs until you call [`Handle::shutdown`] or drop the last handle. In both cases it stops without leaving
+/// the cluster, so other members mark it as failed. Call [`Handle::leave`] first to leave gracefully.
 ///
-/// In an address conflict the other members vote, and the node that loses emits
-/// [`Event::NameLost`](tidings_core::Event::NameLost): shut it down then, without leaving.
+/// If two nodes use the same name, the other members vote on which one keeps it. The losing node emits
+/// [`Event::NameLost`](tidings_core::Event::NameLost). Shut that node down without calling `leave`.
 ///
-/// Any call may be cancelled. A command that was already sent is still executed.
+/// You can cancel any call by dropping its future. A command that was already sent to the node still runs.
 #[derive(Clone, Debug)]
 #[must_use = "the node stops when its last handle is dropped"]
 pub struct Handle {
@@ -54,29 +55,35 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Joins a cluster through any of these addresses (`[node-name/]host[:port]`; the default port is this node's). All
-    /// are tried. With `replay`, user events older than the join are delivered.
+    /// Joins a cluster by contacting all of the given addresses.
+    ///
+    /// Each address has the form `[node-name/]host[:port]`, and the port defaults to this node's port. If `replay` is
+    /// true, the node also delivers user events that were sent before it joined.
     ///
     /// # Errors
-    /// [`CommandError::Join`] if none worked, and [`CommandError::OnlyItself`] if no other member answered; the node is as it
-    /// was. [`CommandError::NameTaken`]: a living member has the name of this one.
+    /// - [`CommandError::Join`] if no address could be joined. The node is unchanged.
+    /// - [`CommandError::OnlyItself`] if the node reached only itself. The node is unchanged.
+    /// - [`CommandError::NameTaken`] if a live member already has this node's name.
     pub async fn join(&self, addresses: Vec<String>, replay: bool) -> Result<Joined, Error> {
         self.joined(Command::Join { addresses, replay }).await
     }
 
-    /// Sets the seed addresses, at which the node looks for its cluster until it stops or gets others: nodes and networks
-    /// may come up in any order, at any time. [`Event::SeedsTried`](tidings_core::Event::SeedsTried) reports each round.
+    /// Sets the seed addresses that the node keeps trying to join in the background, replacing any earlier seeds.
+    ///
+    /// Because the node retries, members can start in any order. The node emits
+    /// [`Event::SeedsTried`](tidings_core::Event::SeedsTried) after each round of attempts.
     ///
     /// # Errors
-    /// The node has left.
+    /// Fails if the node has left the cluster.
     pub async fn seek(&self, seeds: Seeds) -> Result<(), Error> {
         self.done(Command::Seek(seeds)).await
     }
 
-    /// Rejoins through members known earlier (`name/address`), one by one until one answers.
+    /// Rejoins the cluster through previously known members, trying each `name/address` entry in order until one
+    /// responds.
     ///
     /// # Errors
-    /// As for [`Handle::join`].
+    /// The same errors as [`Handle::join`].
     pub async fn rejoin(&self, addresses: Vec<String>) -> Result<Joined, Error> {
         self.joined(Command::Rejoin { addresses }).await
     }
@@ -88,35 +95,42 @@ impl Handle {
         }
     }
 
-    /// Leaves gracefully: returns when the leave has been broadcast, or has timed out. The node keeps running, with the
-    /// status left, until it is shut down.
+    /// Leaves the cluster gracefully, and waits until the leave has been broadcast or the broadcast has timed out. The
+    /// node keeps running, with the status `Left`, until you shut it down.
     ///
     /// # Errors
-    /// [`CommandError::LeaveInProgress`] and the like.
+    /// [`CommandError::LeaveInProgress`] if the node is already leaving, or [`Error::Stopped`] if it has been shut
+    /// down.
     pub async fn leave(&self) -> Result<(), Error> {
         self.done(Command::Leave).await
     }
 
-    /// Announces that this process is about to end, and that another one will replace it. Call it before
-    /// [`shutdown`](Self::shutdown): members then wait 10 s for the next process, instead of declaring this one failed
-    /// within 3 s.
+    /// Tells the other members that this node is about to restart. Call it before [`shutdown`](Self::shutdown).
+    ///
+    /// Members then wait for [`Suspicion::restart`](tidings_core::config::Suspicion::restart) (10 s by default) before
+    /// they mark the node as failed, instead of doing so within 3 s. The call has no effect unless the cluster uses
+    /// [fast failure detection](View::has_fast_detection).
     ///
     /// # Errors
-    /// [`Error::Stopped`].
+    /// [`Error::Stopped`] if the node has been shut down.
     pub async fn announce_restart(&self) -> Result<(), Error> {
         self.done(Command::AnnounceRestart).await
     }
 
-    /// Marks a failed member as left; with `prune` it is forgotten everywhere at once.
+    /// Marks a failed member as left. If `prune` is true, also deletes the member from every member list immediately.
     ///
     /// # Errors
-    /// [`CommandError::UnknownMember`], or [`CommandError::RemovalTimedOut`] if the broadcast timed out.
+    /// [`CommandError::UnknownMember`] if this node does not know the name, or [`CommandError::RemovalTimedOut`] if the
+    /// broadcast timed out.
     pub async fn force_leave(&self, node: impl Into<String>, prune: bool) -> Result<(), Error> {
         self.done(Command::ForceLeave { node: node.into(), prune }).await
     }
 
-    /// Removes a member, or with `prune` forgets it, on all members, and reports their final view of it. That takes a
-    /// second or two; for a member that has just died, until its failure is detected. A live member refutes, and stays.
+    /// Marks a member as left throughout the cluster, and returns a report of how the other members see it afterward.
+    /// If `prune` is true, also deletes the member from every member list.
+    ///
+    /// The call usually takes a second or two. If the member has just crashed, the call waits until the failure is
+    /// detected. A member that is still alive refutes the removal and stays in the cluster.
     ///
     /// # Errors
     /// [`CommandError::UnknownMember`]: no member knows the name.
@@ -127,13 +141,15 @@ impl Handle {
         }
     }
 
-    /// Sends a user event to all members. With `coalesce`, receivers may merge events of one name into the newest.
+    /// Sends a user event to all members. If `coalesce` is true, a receiver may deliver only the newest of several
+    /// events with the same name.
     ///
-    /// When this returns, the event has been sent to the first members, which gossip it, so the program may exit. (An
-    /// event larger than a packet is fetched from this node, which must then run a moment longer.)
+    /// When the call returns, the event has been sent to a few members, which gossip it to the rest, so your program
+    /// can exit. If the event is larger than one packet, keep the node running a little longer so that members can
+    /// fetch the event from it.
     ///
     /// # Errors
-    /// It is too large, or the node has left.
+    /// Fails if the event is too large or the node has left the cluster.
     pub async fn user_event(
         &self,
         name: impl Into<String>,
@@ -144,10 +160,11 @@ impl Handle {
         self.done(Command::UserEvent { name, payload, coalesce }).await
     }
 
-    /// Sends a query; the stream yields acks and responses as they arrive.
+    /// Sends a query to the cluster, and returns a stream of acknowledgments and responses.
     ///
-    /// It ends when every live member that matches has answered. With an explicit [time-out](QueryParams::timeout) it
-    /// lasts that long, since members not yet known here may answer; the caller may stop reading earlier.
+    /// By default, the stream ends when every live member that matches the query's filters has responded. If you set a
+    /// [timeout](QueryParams::timeout), the stream stays open for that long, because members that this node does not
+    /// know yet may also respond. You can stop reading at any time.
     ///
     /// ```
     /// use tidings_core::{Config, Event, QueryParams};
@@ -175,7 +192,7 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// It is too large, its name is reserved, or too many queries are open.
+    /// Fails if the query is too large, its name is reserved, or this node has too many open queries.
     pub async fn query(&self, params: QueryParams) -> Result<QueryStream, Error> {
         // As in Serf, there is room for an ack and a response from every member.
         let (sender, receiver) = answers(self.shared.events_max.max(2 * self.view().len()));
@@ -185,10 +202,10 @@ impl Handle {
         }
     }
 
-    /// Answers a query that came as [`Event::Query`](tidings_core::Event::Query).
+    /// Responds to a query that this node received as an [`Event::Query`](tidings_core::Event::Query).
     ///
     /// # Errors
-    /// The query has expired, it was answered already, or the answer is too large.
+    /// Fails if the query has expired, this node has already responded, or the response is too large.
     pub async fn respond(&self, id: QueryId, payload: impl Into<Bytes>) -> Result<(), Error> {
         self.done(Command::Respond { id, payload: payload.into() }).await
     }
@@ -196,15 +213,16 @@ impl Handle {
     /// [Declines](tidings_core::Command::Decline) a query, so that its originator does not wait for this member.
     ///
     /// # Errors
-    /// The query has expired, or it was answered already.
+    /// Fails if the query has expired or this node has already responded.
     pub async fn decline(&self, id: QueryId) -> Result<(), Error> {
         self.done(Command::Decline { id }).await
     }
 
-    /// Sends a request to the application of another member, which reads its requests from
-    /// [`Options::requests`](crate::Options::requests). Both need
-    /// [`requests.enabled`](tidings_core::config::Requests::enabled). The body is opaque. The member must accept the
-    /// request `within` this time; its answer may take longer.
+    /// Sends a request to the application on another member, and returns a stream for reading the response.
+    ///
+    /// The other application receives `body`, unchanged, through [`Options::requests`](crate::Options::requests). Both
+    /// members must set [`requests.enabled`](tidings_core::config::Requests::enabled). `within` is the timeout for the
+    /// member to accept the request. The response itself may take longer.
     ///
     /// ```
     /// use std::time::Duration;
@@ -236,7 +254,7 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// [`CommandError::Request`]: it was not sent.
+    /// [`CommandError::Request`] if the request could not be sent.
     pub async fn ask_member(
         &self,
         member: impl Into<String>,
@@ -269,8 +287,8 @@ impl Handle {
         }
     }
 
-    /// How long it is until a moment that an event names, as a query does with its
-    /// [`deadline`](tidings_core::Query::deadline); zero: it has passed.
+    /// Returns the time remaining until `moment` on the node's clock, or zero if `moment` has passed. Use it for times
+    /// in events, such as a query's [`deadline`](tidings_core::Query::deadline).
     #[must_use]
     pub fn time_until(&self, moment: Time) -> Duration {
         moment.since(self.shared.clock.now())
@@ -280,7 +298,8 @@ impl Handle {
     /// is not in `set` is removed.
     ///
     /// # Errors
-    /// They are too large; or the broadcast timed out, in which case they are still changed.
+    /// Fails if the encoded tags exceed 512 bytes, or if the broadcast times out. After a timeout, the new tags remain
+    /// in effect.
     pub async fn update_tags(
         &self,
         delete: Vec<String>,
@@ -293,7 +312,7 @@ impl Handle {
     /// Changes or lists the encryption keys of all members.
     ///
     /// # Errors
-    /// [`CommandError::Keys`] with the report, if not every member did it.
+    /// [`CommandError::Keys`] if the operation did not succeed on every member. The error contains the report.
     pub async fn keys(&self, command: KeyCommand) -> Result<KeyReport, Error> {
         match self.command(Command::Keys(command)).await? {
             Reply::Keys(report) => Ok(*report),
@@ -301,11 +320,12 @@ impl Handle {
         }
     }
 
-    /// Any command. The answers of a query sent this way come as [`Event::Answer`](tidings_core::Event::Answer) to all
-    /// subscribers.
+    /// Sends a raw [`Command`] to the node and returns the reply. If the command is a query, its responses go to all
+    /// subscribers as [`Event::Answer`](tidings_core::Event::Answer).
     ///
     /// # Errors
-    /// The node rejects the command, or has stopped.
+    /// Fails if the node rejects the command or has stopped. [`Command::Request`] is always rejected: use
+    /// [`ask_member`](Self::ask_member) instead.
     pub async fn command(&self, command: Command) -> Result<Reply, Error> {
         if let Command::Request(_) = command {
             let words =
@@ -315,13 +335,14 @@ impl Handle {
         self.request(command, None, None).await
     }
 
-    /// The members as they are now. Never waits, takes no lock; the copy never changes.
+    /// Returns an immutable snapshot of the current member list, without blocking or locking.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.shared.views.load().0)
     }
 
-    /// What the registry knows now. Never waits, takes no lock; the copy never changes.
+    /// Returns an immutable snapshot of the registry (the members' services, health checks and properties), without
+    /// blocking or locking.
     #[must_use]
     pub fn registry(&self) -> Arc<RegistryView> {
         Arc::clone(&self.shared.views.load().1)
@@ -334,7 +355,8 @@ impl Handle {
         self.shared.views.load_full()
     }
 
-    /// Signals each later change of [`view`](Self::view) or [`registry`](Self::registry), until the node ends.
+    /// Returns a receiver that is notified whenever the [`view`](Self::view) or the [`registry`](Self::registry)
+    /// changes. The channel closes when the node stops.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<()> {
         let mut changed = self.changed.clone();
@@ -342,8 +364,8 @@ impl Handle {
         changed
     }
 
-    /// Estimates how many members this one reaches, itself included: see [`Node::reachable_members`]. After a partition it
-    /// falls sooner than the number of living members in the [view](Self::view).
+    /// Estimates how many members this node can reach, including itself. After a network partition, the estimate drops
+    /// sooner than the number of live members in the [view](Self::view). See [`Node::reachable_members`].
     ///
     /// # Errors
     /// The node has stopped.
@@ -352,7 +374,7 @@ impl Handle {
         self.inspect(move |node| node.reachable_members(shared.clock.now())).await
     }
 
-    /// Statistics of the node's current state.
+    /// Returns statistics about the node's current state.
     ///
     /// # Errors
     /// The node has stopped.
@@ -360,7 +382,7 @@ impl Handle {
         self.inspect(Node::stats).await
     }
 
-    /// The node's counters.
+    /// Returns a snapshot of the node's protocol metrics.
     ///
     /// # Errors
     /// The node has stopped.
@@ -368,32 +390,35 @@ impl Handle {
         self.inspect(|node| node.metrics().clone()).await
     }
 
-    /// Counters of socket errors and drops. Never waits.
+    /// Returns the node's counts of socket errors and dropped datagrams, without blocking.
     #[must_use]
     pub fn socket_metrics(&self) -> SocketMetrics {
         self.shared.counters.snapshot()
     }
 
-    /// The address that other members use now. It differs from the configured one once that of the host has changed.
+    /// Returns the address that this node currently advertises to other members. It can differ from the configured
+    /// address if the host's IP address has changed.
     #[must_use]
     pub fn advertised(&self) -> SocketAddr {
         self.view().local().map_or(self.config().advertise, |member| member.addr())
     }
 
-    /// The address listened on at the start, with the real port.
+    /// Returns the address that the node bound at startup. If you requested port 0, this has the assigned port.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.shared.local_addr
     }
 
-    /// The configuration in force, with the address really advertised.
+    /// Returns the node's configuration, with the advertised IP address and port that were chosen at startup.
     #[must_use]
     pub fn config(&self) -> &Arc<Config> {
         &self.shared.config
     }
 
-    /// Runs a closure on the node's task. The node waits for it: be brief. If it panics, the panic resumes in the caller
-    /// and the node keeps running.
+    /// Calls `inspector` with the [`Node`] in the node's task, and returns the result.
+    ///
+    /// Keep the closure short, because it blocks the node. If the closure panics, the panic resumes in the caller and
+    /// the node keeps running.
     ///
     /// # Errors
     /// The node has stopped.
@@ -408,8 +433,7 @@ impl Handle {
         self.send(Request::Inspect(inspector), receiver).await?.or_else(|panic| resume_unwind(panic))
     }
 
-    /// Subscribes to events from now on. Subscribing after the node's end gives an empty
-    /// subscription.
+    /// Subscribes to the node's future events. If the node has already stopped, the subscription yields nothing.
     #[must_use]
     pub fn subscribe(&self) -> Events {
         match self.events.upgrade() {
@@ -418,11 +442,11 @@ impl Handle {
         }
     }
 
-    /// Stops the node at once, without leaving. On return its sockets and its actor's storage are closed.
-    /// Stopping a stopped node is fine.
+    /// Stops the node immediately, without leaving the cluster, and waits until its sockets and its actor's storage are
+    /// closed. You can call this on a node that has already stopped.
     ///
     /// # Errors
-    /// [`Error::Panicked`] or [`Error::Storage`] if that had ended the node.
+    /// [`Error::Panicked`] or [`Error::Storage`] if the node had already stopped because of a panic or a failed write.
     pub async fn shutdown(&self) -> Result<(), Error> {
         // If this fails, the node has ended already.
         let _ = self.requests.send(Request::Shutdown).await;
@@ -432,11 +456,11 @@ impl Handle {
         }
     }
 
-    /// Leaves, then stops, even if the leave fails. A call during a leave waits for that leave, and returns its result.
+    /// Leaves the cluster, then stops the node even if leaving failed. If a leave is already in progress, waits for
+    /// that leave and returns its result.
     ///
     /// # Errors
-    /// Those of [`Handle::leave`]; the node is stopped all the same. [`Error::Stopped`] if it was stopped
-    /// before it had left.
+    /// The errors of [`Handle::leave`], or [`Error::Stopped`] if the node was shut down before it finished leaving.
     pub async fn leave_and_shutdown(&self) -> Result<(), Error> {
         // If this fails, the node has ended already.
         let _ = self.requests.send(Request::LeaveAndShutdown).await;
@@ -448,7 +472,7 @@ impl Handle {
 
     /// Waits until the node has stopped, for whatever reason, and returns the cause.
     ///
-    /// [`Error::Stopped`] is the normal end.
+    /// After a normal shutdown, the cause is [`Error::Stopped`].
     pub async fn ended(&self) -> Error {
         self.ended.wait().await
     }

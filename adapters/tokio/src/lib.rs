@@ -127,7 +127,8 @@ pub use crate::spawn::{actor, node};
 #[cfg(feature = "rt")]
 pub use crate::spawn::{spawn, spawn_actor, spawn_with_events};
 pub use tidings_core as core;
-/// The channels of [`Options::persist`], [`Options::checks`] and [`Options::requests`]: they need no runtime.
+/// Tokio's channels, for use with [`Options::persist`], [`Options::checks`] and [`Options::requests`]. They work on any
+/// async runtime.
 #[doc(no_inline)]
 pub use tokio::sync::mpsc;
 

@@ -2,19 +2,20 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counters of a node's socket errors and drops. Every field only grows.
+/// Counts of socket errors and dropped datagrams since the node started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SocketMetrics {
-    /// Datagrams the system refused to send.
+    /// Number of datagrams that the operating system failed to send.
     pub send_errors: u64,
-    /// Datagrams not sent because too many waited.
+    /// Number of outgoing datagrams dropped because the send queue had reached
+    /// [`Options::datagram_backlog_max`](crate::Options::datagram_backlog_max).
     pub datagrams_dropped: u64,
-    /// Failed attempts to receive a datagram.
+    /// Number of failed attempts to receive a datagram.
     pub receive_errors: u64,
-    /// Failed attempts to accept a connection, each followed by a pause.
+    /// Number of failed attempts to accept a TCP connection.
     pub accept_errors: u64,
-    /// Streams that failed because the write backlog was full.
+    /// Number of TCP connections that failed because too much data was queued for writing.
     pub streams_overflowed: u64,
 }
 

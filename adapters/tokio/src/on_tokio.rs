@@ -129,7 +129,8 @@ impl Stream for TcpStream {
     }
 }
 
-/// An alarm on tokio's clock, for a [`Runtime`] that has a transport of its own on tokio. The default is not set.
+/// An [`Alarm`] that uses tokio's timer, for a custom [`Runtime`] built on tokio. `TokioAlarm::default()` creates one
+/// with no deadline set.
 // The timer is created when it is first set; its entry in the runtime's timer wheel is then reused.
 #[derive(Debug, Default)]
 pub struct TokioAlarm(Option<Pin<Box<Sleep>>>);

@@ -12,41 +12,54 @@ use crate::persist::PersistRequest;
 use crate::requests::MemberRequest;
 use crate::resolve::CustomLookup;
 
-/// How a node runs; the protocol's own settings are in [`Config`](tidings_core::Config).
+/// Settings for a node's sockets, buffers and storage, and its channels to your application. Protocol settings are in
+/// [`Config`](tidings_core::Config).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// Address to listen on, for UDP and TCP; port 0 takes any port free for both.
-    /// `None` (default): the address in [`Config::advertise`](tidings_core::Config::advertise).
+    /// The address to listen on for UDP and TCP. Port 0 selects a port that is free for both. If `None` (the default),
+    /// the node listens on [`Config::advertise`](tidings_core::Config::advertise).
     pub bind: Option<SocketAddr>,
-    /// The interface that the address to listen on was taken from. If its address changes, the node listens on the new
-    /// one. `None` (default): the sockets stay where they are.
+    /// The name of the network interface that has the listen address, such as `eth0`. If the interface's address
+    /// changes, the node rebinds its sockets to the new address. If `None` (the default), the node never rebinds.
     pub interface: Option<String>,
-    /// The node's RNG seed. `None` (default): drawn from the system. A fixed one repeats choices for tests and is refused
-    /// together with encryption keys, whose nonces come from it.
+    /// The seed for the node's random number generator. If `None` (the default), the operating system provides one.
+    ///
+    /// Set a seed to make tests repeatable. A node with both a fixed seed and gossip keys fails to start, because
+    /// encryption nonces are derived from the seed.
     pub seed: Option<[u8; 32]>,
     /// State from the snapshot of an earlier run, so that old events are not delivered again; default: empty. To rejoin
     /// the cluster, call [`Handle::rejoin`](crate::Handle::rejoin).
     pub restored: Restored,
-    /// Events a subscriber may be behind before it misses the oldest, default 1024. One
-    /// ring serves all subscribers. Also the answers of one query that may wait to be read, if the
-    /// cluster has fewer members than half of it.
+    /// Maximum number of unread events that a subscriber can have before it loses the oldest ones. The default is 1024.
+    /// All subscribers share one buffer, whose size is rounded up to a power of two.
+    ///
+    /// A [`QueryStream`](crate::QueryStream) also buffers up to this many items, or two per member if that is more.
     pub events_max: usize,
-    /// Bytes that may wait to be written on all streams together, default 64 MiB. A stream whose
-    /// next bytes do not fit fails.
+    /// Maximum number of bytes queued for writing, across all TCP connections. The default is 64 MiB. A connection
+    /// fails if its next write would exceed the limit. The limit is raised if it is too small for the largest allowed
+    /// message.
     pub stream_backlog_max: usize,
-    /// Datagrams that may wait while the socket is full, default 1024; more are dropped.
+    /// Maximum number of outgoing datagrams to queue while the UDP socket's send buffer is full. Further datagrams are
+    /// dropped. The default is 1024.
     pub datagram_backlog_max: usize,
-    /// The writer of snapshot, keyring and registrations; required if the configuration persists any. The example
-    /// `remember` writes and restores them.
+    /// The channel on which the node asks your application to save its snapshot, keyring and registrations. The default
+    /// is `None`.
+    ///
+    /// Required if the configuration enables `snapshot`, `security.persist_keyring` or `registry.durable`. This crate's
+    /// `remember` example shows how to save and restore the data.
     pub persist: Option<mpsc::Sender<PersistRequest>>,
-    /// The runner of health probes. Without one, checks fail.
+    /// The channel on which the node asks your application to run health probes. If it is `None` (the default) or full,
+    /// the probes fail.
     pub checks: Option<mpsc::Sender<CheckRequest>>,
-    /// The handler of requests from other members, where [`requests.enabled`](tidings_core::config::Requests::enabled) is
-    /// set. Without one they are refused, as they are while the channel is full.
+    /// The channel on which your application receives requests from other members. Requires
+    /// [`requests.enabled`](tidings_core::config::Requests::enabled). If the channel is `None` (the default) or full,
+    /// the node rejects incoming requests.
     pub requests: Option<mpsc::Sender<MemberRequest>>,
-    /// The file of an actor's storage, in a directory that exists; a node without an actor ignores it. One node at a time
-    /// can use it, which locks `<file>.lock` beside it. `None` (default): the actor cannot persist anything.
+    /// The path of the file in which the node's actor persists its data. If `None` (the default), the actor cannot
+    /// persist anything. A node without an actor ignores this option.
+    ///
+    /// The directory must exist. The node locks `<file>.lock`, so that only one node at a time can use the file.
     pub actor_storage: Option<PathBuf>,
     #[doc(hidden)]
     pub custom_lookup: Option<Arc<dyn CustomLookup>>,

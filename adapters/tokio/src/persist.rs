@@ -5,17 +5,16 @@ use tokio::sync::mpsc;
 
 use crate::completion::Completion;
 
-/// Something to write, handed to the receiver of
-/// [`Options::persist`](crate::Options::persist).
+/// Data that the node asks your application to save, through [`Options::persist`](crate::Options::persist).
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct PersistRequest {
-    /// What to write, and how.
+    /// The write operation to perform, with its data.
     pub persist: Persist,
-    /// Requests lost before this one because the channel was full. Not zero: appended records are
-    /// incomplete until the next [`Persist::Replace`].
+    /// Number of requests that were dropped just before this one because the channel was full. If it is not zero, the
+    /// saved snapshot may lack records until the next [`Persist::Replace`].
     pub lost: u64,
-    /// Present if the node waits for the result.
+    /// The handle for reporting the result of the write, or `None` if the node does not need the result.
     pub reply: Option<PersistReply>,
 }
 
@@ -27,7 +26,7 @@ pub struct PersistReply {
 }
 
 impl PersistReply {
-    /// Reports the outcome; the text of an error reaches the caller that requested the change.
+    /// Reports whether the write succeeded. An error message is passed on to the caller that requested the change.
     pub fn done(mut self, result: Result<(), String>) {
         self.report(result);
     }

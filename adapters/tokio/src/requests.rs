@@ -14,20 +14,21 @@ pub use self::channel::MemberChannel;
 use crate::completion::Completion;
 use crate::error::Error;
 
-/// A request of another member, handed to the receiver of [`Options::requests`](crate::Options::requests).
+/// A request from another member, which your application receives through
+/// [`Options::requests`](crate::Options::requests).
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct MemberRequest {
-    /// The name that the sender claims.
+    /// The name of the sending member, as reported by that member.
     pub from: Arc<str>,
-    /// The request.
+    /// The request payload.
     pub body: Bytes,
-    /// Where the answer goes.
+    /// The handle for responding to the request.
     pub reply: MemberReply,
 }
 
-/// Answers another member's request. Dropping it unused notifies that member that no answer will come, and leaves the
-/// outcome unknown to it.
+/// A handle for responding to another member's request. If you drop it without responding, the requester gets an error
+/// and cannot tell whether the request was carried out.
 #[derive(Debug)]
 pub struct MemberReply {
     id: RequestId,
@@ -36,12 +37,13 @@ pub struct MemberReply {
 }
 
 impl MemberReply {
-    /// Answers, at any length.
+    /// Sends `body` as the response. There is no size limit.
     pub fn answer(mut self, body: impl Into<Bytes>) {
         self.send(RequestCommand::Answer { id: self.id, body: body.into() });
     }
 
-    /// Reports that the request was not carried out and will not be, and why.
+    /// Rejects the request with the given reason. This tells the requester that the request was not carried out and
+    /// never will be.
     pub fn refuse(mut self, reason: impl Into<String>) {
         self.send(RequestCommand::Refuse { id: self.id, reason: reason.into() });
     }
@@ -77,7 +79,8 @@ impl Drop for MemberReply {
     }
 }
 
-/// The streamed answer of another member. Dropping it cancels the request.
+/// Another member's response to [`Handle::ask_member`](crate::Handle::ask_member), streamed in chunks. Dropping it
+/// cancels the request.
 #[derive(Debug)]
 pub struct MemberAnswer {
     id: RequestId,
@@ -87,11 +90,12 @@ pub struct MemberAnswer {
 }
 
 impl MemberAnswer {
-    /// Waits for the next part; `None`: the answer is complete. No more than a few parts are sent ahead of the reader.
-    /// Cancel safe.
+    /// Waits for the next chunk of the response. Returns `None` when the response is complete. The other member sends
+    /// only a few chunks ahead of what you have read. Cancel safe.
     ///
     /// # Errors
-    /// [`CommandError::Request`]: why there is no answer, or no more of it.
+    /// [`CommandError::Request`] if the request failed or the response was cut off, or [`Error::Stopped`] if this node
+    /// has stopped.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         if self.over {
             return Ok(None);
@@ -113,10 +117,10 @@ impl MemberAnswer {
         }
     }
 
-    /// Waits for the complete answer.
+    /// Reads the rest of the response and returns it as one buffer.
     ///
     /// # Errors
-    /// As for [`next`](Self::next).
+    /// The same errors as [`next`](Self::next).
     pub async fn whole(mut self) -> Result<Bytes, Error> {
         let Some(first) = self.next().await? else { return Ok(Bytes::new()) };
         let Some(second) = self.next().await? else { return Ok(first) };

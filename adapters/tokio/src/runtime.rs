@@ -1,17 +1,20 @@
-//! What a node's driver needs of a runtime: readiness-based sockets, a timer, name resolution, and tasks.
+//! Traits for running a node on a custom async runtime or transport.
 //!
-//! [`spawn`](crate::spawn) is for tokio. Another runtime implements [`Runtime`] and drives the future
-//! that [`node`](crate::node) gives; the crate `tidings-async-std` does so. Everything else - handles,
-//! subscriptions, bounds, back-off - is here once.
+//! A node needs non-blocking sockets, a timer, name resolution and a way to spawn tasks. [`spawn`](crate::spawn) gets
+//! these from tokio. To provide your own, implement [`Runtime`], pass it to [`node`](crate::node), and run the returned
+//! future, as the `tidings-async-std` crate does. Handles, subscriptions and resource limits work the same way on every
+//! runtime.
 //!
-//! | the runtime has | it implements, besides the required methods |
-//! |---|---|
-//! | the system's sockets | [`Runtime::datagrams`], [`Runtime::listener`], [`Stream::socket`] |
-//! | a transport of its own: TLS, QUIC, a simulated network | [`Runtime::bind`]; its `Stream` can be a [`Pipe`](crate::memory::Pipe) |
-//! | a clock of its own | [`Runtime::now`] |
-//! | runs that replay from a seed | [`Runtime::wall_clock`], [`Runtime::generation`], [`Runtime::rng_seed`], and a [`Runtime::spawn_blocking`] that uses no thread |
+//! Which optional methods you implement depends on your runtime:
 //!
-//! These traits name a type of `socket2`, whose major version is therefore part of this interface.
+//! - For operating system sockets, implement [`Runtime::datagrams`], [`Runtime::listener`] and [`Stream::socket`].
+//! - For a custom transport, such as TLS, QUIC or a simulated network, implement [`Runtime::bind`]. You can use
+//!   [`Pipe`](crate::memory::Pipe) as the `Stream` type.
+//! - For a custom clock, implement [`Runtime::now`].
+//! - For deterministic simulation, implement [`Runtime::wall_clock`], [`Runtime::generation`], [`Runtime::rng_seed`],
+//!   and a [`Runtime::spawn_blocking`] that does not use a thread.
+//!
+//! [`Stream::socket`] returns a `socket2` type, so use the same major version of `socket2` as this crate.
 
 use std::future::Future;
 use std::net::{Shutdown, SocketAddr};
@@ -26,31 +29,32 @@ use crate::error::SpawnError;
 #[cfg(feature = "rt")]
 pub use crate::on_tokio::TokioAlarm;
 
-/// A runtime with sockets, time and tasks. Clones are the same runtime.
+/// Provides a node with sockets, timers and tasks. All clones must refer to the same runtime.
 pub trait Runtime: Clone + Send + Sync + 'static {
-    /// A UDP socket.
+    /// The runtime's UDP socket type.
     type Datagrams: Datagrams;
-    /// A listening TCP socket.
+    /// The runtime's TCP listener type.
     type Listener: Listener<Stream = Self::Stream>;
-    /// A TCP connection.
+    /// The runtime's TCP connection type.
     type Stream: Stream;
-    /// A timer.
+    /// The runtime's timer type.
     type Alarm: Alarm;
 
-    /// The time on the monotonic clock of its alarms. Default: the system's.
+    /// Returns the current time on the monotonic clock that this runtime's timers use. Defaults to [`Instant::now`].
     fn now(&self) -> Instant {
         Instant::now()
     }
 
-    /// The date and time, which a node reports when members compare their clocks. Default: the system's.
+    /// Returns the wall-clock time, which a node reports when members compare their clocks. Defaults to
+    /// [`SystemTime::now`].
     fn wall_clock(&self) -> SystemTime {
         SystemTime::now()
     }
 
-    /// The registry generation for a node that starts now, unless its configuration sets one. It must be greater than
-    /// the generation of any earlier run of the same member.
+    /// Returns the registry generation for a starting node: a number that distinguishes this run of the member from
+    /// earlier runs, and must increase with every restart. Not called if the configuration sets a generation.
     ///
-    /// Default: the milliseconds since 1970 on the system's clock, but never the same number twice in a process.
+    /// The default is the Unix time in milliseconds, increased if necessary to be unique within the process.
     fn generation(&self) -> u64 {
         // With tokio's clock paused, a node may restart within one millisecond of the system's clock.
         static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -59,23 +63,23 @@ pub trait Runtime: Clone + Send + Sync + 'static {
         NEXT.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// The RNG seed for a node that starts now, unless [`Options::seed`](crate::Options::seed) sets one. Default: random
-    /// bytes from the operating system.
+    /// Returns the random seed for a starting node. Not called if [`Options::seed`](crate::Options::seed) is set. The
+    /// default is random bytes from the operating system.
     ///
     /// Encryption nonces derive from the seed. Return a predictable seed only if no packet leaves the process.
     ///
     /// # Errors
-    /// The OS error.
+    /// Fails if no random bytes are available.
     fn rng_seed(&self) -> io::Result<[u8; 32]> {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed)?;
         Ok(seed)
     }
 
-    /// Listens for datagrams and connections at one address; port 0: any port that is free for both.
+    /// Binds a datagram socket and a connection listener to `addr`. Port 0 selects a port that is free for both.
     ///
-    /// The default opens the system's sockets, and passes them to [`datagrams`](Self::datagrams) and
-    /// [`listener`](Self::listener). Only with those does a node follow the addresses of the host's interfaces.
+    /// The default implementation opens operating system sockets and passes them to [`datagrams`](Self::datagrams) and
+    /// [`listener`](Self::listener). If you override it, the node does not track changes to the host's IP addresses.
     ///
     /// # Errors
     /// [`SpawnError::Bind`] or [`SpawnError::Socket`]; nothing is left open.
@@ -83,35 +87,37 @@ pub trait Runtime: Clone + Send + Sync + 'static {
         crate::bind::bind_system(self, addr)
     }
 
-    /// Takes over a socket that does not block.
+    /// Converts a non-blocking UDP socket into this runtime's socket type.
     ///
     /// # Errors
-    /// The OS error.
+    /// Fails if the runtime cannot register the socket. The default implementation always fails, so implement either
+    /// this method or [`bind`](Self::bind).
     fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<Self::Datagrams> {
         drop(socket);
         Err(io::Error::other("the runtime implements neither `bind` nor `datagrams`"))
     }
 
-    /// Takes over a listening socket that does not block.
+    /// Converts a non-blocking TCP listener into this runtime's listener type.
     ///
     /// # Errors
-    /// The OS error.
+    /// Fails if the runtime cannot register the socket. The default implementation always fails, so implement either
+    /// this method or [`bind`](Self::bind).
     fn listener(&self, listener: std::net::TcpListener) -> io::Result<Self::Listener> {
         drop(listener);
         Err(io::Error::other("the runtime implements neither `bind` nor `listener`"))
     }
 
-    /// Opens a connection. Dropping the future cancels it.
+    /// Opens a connection to `to`. Dropping the future cancels the attempt.
     fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send + 'static;
 
-    /// Resolves a name with the system's resolver.
+    /// Resolves a host name to socket addresses with the given port.
     fn look_up(
         &self,
         host: String,
         port: u16,
     ) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static;
 
-    /// An alarm that is not set.
+    /// Creates a timer with no deadline set.
     fn alarm(&self) -> Self::Alarm;
 
     /// Runs a task to completion, concurrently with the caller.
@@ -133,7 +139,7 @@ pub struct Bound<R: Runtime> {
 }
 
 impl<R: Runtime> Bound<R> {
-    /// Sockets that listen at `local_addr`, whose port is not 0.
+    /// Bundles a datagram socket and a listener that are both bound to `local_addr`. Pass the actual port, not 0.
     #[must_use]
     pub const fn new(datagrams: R::Datagrams, listener: R::Listener, local_addr: SocketAddr) -> Self {
         Bound { datagrams, listener, local: local_addr, is_system: false }
@@ -148,28 +154,29 @@ impl<R: Runtime> fmt::Debug for Bound<R> {
 
 /// A UDP socket.
 pub trait Datagrams: Send + Sync + 'static {
-    /// Waits until there may be something to receive or, if `sending`, room to send. Cancel safe.
+    /// Waits until the socket may be readable. If `sending` is true, also returns when it may be writable. Must be
+    /// cancel safe.
     fn ready(&self, sending: bool) -> impl Future<Output = ()> + Send;
 
-    /// Receives a datagram, if there is one.
+    /// Receives a datagram into `buffer` without blocking, and returns its length and the sender's address.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is none; else the OS error.
+    /// [`io::ErrorKind::WouldBlock`] if no datagram is available, or any other socket error.
     fn try_recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)>;
 
-    /// Sends a datagram, if there is room.
+    /// Sends a datagram without blocking, and returns the number of bytes sent.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is none; else the OS error.
+    /// [`io::ErrorKind::WouldBlock`] if the send buffer is full, or any other socket error.
     fn try_send_to(&self, payload: &[u8], to: SocketAddr) -> io::Result<usize>;
 }
 
 /// A listening TCP socket.
 pub trait Listener: Send + Sync + 'static {
-    /// The connections it gives.
+    /// The type of an accepted connection.
     type Stream: Stream;
 
-    /// Waits for a connection. Cancel safe.
+    /// Waits for an incoming connection, and returns it with the peer's address. Must be cancel safe.
     fn accept(&self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 }
 
@@ -181,27 +188,29 @@ pub trait Stream: Send + Sync + 'static {
     /// Waits until there may be room to write. Cancel safe.
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// Appends what there is to read, at most `most` bytes; 0: the peer has finished.
+    /// Appends up to `most` received bytes to `buffer` without blocking. Returns the number of bytes read, or 0 at the
+    /// end of the stream.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is nothing yet; else the OS error.
+    /// [`io::ErrorKind::WouldBlock`] if no data is available yet, or any other socket error.
     fn try_read(&self, buffer: &mut BytesMut, most: usize) -> io::Result<usize>;
 
-    /// Writes as much as there is room for.
+    /// Writes as much of `bytes` as possible without blocking, and returns the number of bytes written.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is none; else the OS error.
+    /// [`io::ErrorKind::WouldBlock`] if the send buffer is full, or any other socket error.
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize>;
 
-    /// The socket itself. Only the defaults of the three methods below call this.
+    /// Returns the underlying socket. Used only by the default implementations of [`set_nodelay`](Self::set_nodelay),
+    /// [`finish`](Self::finish) and [`addresses`](Self::addresses).
     ///
     /// # Panics
-    /// By default: a stream implements either this method or those three.
+    /// The default implementation panics. Implement either this method or all three methods that use it.
     fn socket(&self) -> SockRef<'_> {
         panic!("a stream without a socket must implement `set_nodelay`, `finish` and `addresses`")
     }
 
-    /// Sends each write at once from now on, if the transport has such an option.
+    /// Enables `TCP_NODELAY` or the transport's equivalent, if any, so that small writes are sent immediately.
     fn set_nodelay(&self) {
         let _ = self.socket().set_tcp_nodelay(true);
     }
@@ -209,12 +218,12 @@ pub trait Stream: Send + Sync + 'static {
     /// Closes the sending direction: the peer reads what was written, then the end of the stream.
     ///
     /// # Errors
-    /// The OS error.
+    /// Fails if the socket cannot be shut down.
     fn finish(&self) -> io::Result<()> {
         self.socket().shutdown(Shutdown::Write)
     }
 
-    /// The local address and the peer's, for error messages.
+    /// Returns the local and peer addresses for use in error messages, or `None` if they are unavailable.
     fn addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
         let socket = self.socket();
         Some((socket.local_addr().ok()?.as_socket()?, socket.peer_addr().ok()?.as_socket()?))
@@ -226,6 +235,6 @@ pub trait Alarm: Send + 'static {
     /// Sets or moves the deadline.
     fn set(&mut self, moment: Instant);
 
-    /// Waits for the moment it was set to. Cancel safe; never ends if it is not set.
+    /// Waits until the deadline, or forever if no deadline is set. Must be cancel safe.
     fn rings(&mut self) -> impl Future<Output = ()> + Send;
 }

@@ -39,11 +39,11 @@ const SPARE_BACKLOG: usize = 64 << 10;
 /// How long a closed stream may write at most, however long streams may take.
 const LINGER_MAX: Duration = Duration::from_secs(60 * 60);
 
-/// Starts a node in a task of its own.
+/// Starts a node in a new tokio task, and returns a handle to the node.
 ///
-/// It listens on UDP and TCP under one port. If the advertised address has port 0, or no IP
-/// address, it is completed from the bound one (or, when listening everywhere, from the addresses of
-/// this host, private ones first); see [`Handle::config`].
+/// The node listens for UDP and TCP on the same port. If [`Config::advertise`] has port 0 or an unspecified IP address
+/// such as `0.0.0.0`, the node fills in that part from the address it bound. A node that listens on all interfaces
+/// picks one of the host's addresses, preferring a private one. [`Handle::config`] shows the result.
 ///
 /// # Errors
 /// See [`SpawnError`]; nothing is left running.
@@ -52,13 +52,13 @@ pub fn spawn(config: Config, options: Options) -> Result<Handle, SpawnError> {
     Ok(spawn_with_events(config, options)?.0)
 }
 
-/// Starts a node as [`spawn`] does, with a subscription that holds its very first event too: on a
-/// runtime of several threads, [`Handle::subscribe`] may come too late for that.
+/// Like [`spawn`], but also returns a subscription that starts with the node's first event. On a multithreaded runtime,
+/// calling [`Handle::subscribe`] after `spawn` can miss the first events.
 ///
-/// Keep the handle as long as the node is to run: a subscription alone does not hold it.
+/// Keep the handle for as long as the node should run. The subscription alone does not keep the node running.
 ///
 /// # Errors
-/// As [`spawn`].
+/// The same errors as [`spawn`].
 #[cfg(feature = "rt")]
 pub fn spawn_with_events(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
     let runtime = crate::on_tokio::Tokio::current().ok_or(SpawnError::NoRuntime)?;
@@ -67,11 +67,13 @@ pub fn spawn_with_events(config: Config, options: Options) -> Result<(Handle, Ev
     Ok((handle, events))
 }
 
-/// Starts a node as [`spawn`] does, with an actor in its task. It enables `registry` and `requests` in the configuration, and
-/// reads [`Options::actor_storage`] before it returns. The [crate's front page](crate#actors) has an example.
+/// Like [`spawn`], but also runs `actor` in the node's task. See [Actors](crate#actors) for an example.
+///
+/// This function enables `registry` and `requests` in the configuration, and loads [`Options::actor_storage`] before it
+/// returns.
 ///
 /// # Errors
-/// As [`spawn`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+/// The same errors as [`spawn`], plus [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
 #[cfg(feature = "rt")]
 pub fn spawn_actor<A: Actor>(
     config: Config,
@@ -84,11 +86,13 @@ pub fn spawn_actor<A: Actor>(
     Ok(handle)
 }
 
-/// Creates a node on any runtime as [`node`] does, with an actor in its task. It enables `registry` and `requests` in the
-/// configuration, and reads [`Options::actor_storage`] before it returns.
+/// Like [`node`], but also runs `actor` in the node's task.
+///
+/// This function enables `registry` and `requests` in the configuration, and loads [`Options::actor_storage`] before it
+/// returns.
 ///
 /// # Errors
-/// As [`node`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+/// The same errors as [`node`], plus [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
 pub fn actor<R: Runtime, A: Actor>(
     mut config: Config,
     options: Options,
@@ -104,8 +108,10 @@ pub fn actor<R: Runtime, A: Actor>(
     Ok((ActorHandle::new(handle), events, task))
 }
 
-/// Creates a node on any runtime: its handle, a subscription from the first event on, and the future that runs it.
-/// Dropping the future stops the node.
+/// Creates a node on the given [`Runtime`].
+///
+/// Returns the node's handle, a subscription that starts with its first event, and a future that you must spawn or poll
+/// to run the node. Dropping the future stops the node.
 ///
 /// # Errors
 /// See [`SpawnError`].

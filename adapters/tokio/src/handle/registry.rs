@@ -7,8 +7,9 @@ use super::Handle;
 use crate::error::Error;
 
 impl Handle {
-    /// Registers or deregisters a service or a check, or reports health. All members see the change in
-    /// [`registry`](Self::registry), where [`registry.enabled`](tidings_core::config::Registry::enabled) is set.
+    /// Registers or deregisters a service or health check, or updates a check's status. Every member that sets
+    /// [`registry.enabled`](tidings_core::config::Registry::enabled) sees the change in its
+    /// [`registry`](Self::registry).
     ///
     /// ```
     /// use tidings_core::Config;
@@ -36,13 +37,14 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// [`CommandError::Registry`](tidings_core::CommandError::Registry) with what was wrong.
+    /// [`CommandError::Registry`](tidings_core::CommandError::Registry) if the registry rejects the command.
     pub async fn register(&self, command: RegistryCommand) -> Result<(), Error> {
         self.done(Command::Registry(Box::new(command))).await
     }
 
-    /// Sets a property of this member: state that it replicates to all members with a
-    /// [registry](tidings_core::config::Registry::enabled). They receive [`Event::Property`](tidings_core::Event::Property).
+    /// Sets a property of this member. A property is a key-value pair that is replicated to all members that
+    /// [enable the registry](tidings_core::config::Registry::enabled). Those members receive an
+    /// [`Event::Property`](tidings_core::Event::Property).
     ///
     /// ```
     /// use tidings_core::Config;
@@ -61,7 +63,7 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// The registry is off, or the property is too large.
+    /// Fails if the registry is disabled or the property is too large.
     pub async fn set_property(&self, key: impl Into<String>, value: impl Into<String>) -> Result<(), Error> {
         self.done(Command::SetProperty { key: key.into(), value: Some(value.into()) }).await
     }
@@ -69,12 +71,13 @@ impl Handle {
     /// Deletes a property of this member.
     ///
     /// # Errors
-    /// As for [`set_property`](Self::set_property).
+    /// The same errors as [`set_property`](Self::set_property).
     pub async fn delete_property(&self, key: impl Into<String>) -> Result<(), Error> {
         self.done(Command::SetProperty { key: key.into(), value: None }).await
     }
 
-    /// A property of any member, as far as it has been replicated to this one. Never waits.
+    /// Returns this node's copy of a member's property, without blocking. Returns `None` if the property is not set or
+    /// has not been replicated to this node yet.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<String> {
         self.shared.views.load().1.property(member, key).map(str::to_owned)

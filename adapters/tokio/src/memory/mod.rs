@@ -1,6 +1,6 @@
-//! Connections and networks in memory: for tests in virtual time, and for transports of your own.
+//! In-memory networks and connections, for tests in virtual time and for custom transports.
 //!
-//! With tokio's clock paused, members on a `Network` wait for nothing real, so time passes as fast as they compute:
+//! Members on a `Network` use no real sockets. If you pause tokio's clock, a test can skip through long waits:
 //!
 //! ```
 //! use std::time::Duration;
@@ -26,7 +26,7 @@
 //! # }
 //! ```
 //!
-//! That network neither delays nor loses anything. For faults there is `tidings-sim`.
+//! A `Network` does not simulate latency or packet loss. To inject faults, use `tidings-sim`.
 
 #[cfg(feature = "rt")]
 mod network;

@@ -21,7 +21,7 @@ const BACKLOG_MAX: usize = 1024;
 /// The first port that is given for port 0, and the source port of all connections.
 const EPHEMERAL_PORT: u16 = 32_768;
 
-/// A network in memory, for members in one process. Clones are the same network.
+/// An in-memory network that connects members in one process. Clones refer to the same network.
 #[derive(Clone, Debug, Default)]
 pub struct Network {
     ports: Arc<Mutex<HashMap<SocketAddr, Port>>>,
@@ -36,16 +36,17 @@ struct Port {
 }
 
 impl Network {
-    /// A network without hosts.
+    /// Creates an empty network.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The host with this address: a runtime for [`node`](crate::node) and [`actor`](crate::actor()). It resolves no names.
+    /// Returns a host on this network with the given IP address. Pass it as the runtime to [`node`](crate::node) or
+    /// [`actor`](crate::actor()). The host cannot resolve host names.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Panics if called outside a tokio runtime.
     #[must_use]
     pub fn host(&self, ip: impl Into<IpAddr>) -> Host {
         let tokio = Tokio::current().expect("an in-memory host must be created within a tokio runtime");
@@ -53,7 +54,8 @@ impl Network {
     }
 }
 
-/// A host on a [`Network`]. A node on it listens at the host's address, or at `0.0.0.0`, which means the same.
+/// A simulated machine on a [`Network`], used as a node's [`Runtime`]. The node must listen on the host's IP address
+/// or, equivalently, on `0.0.0.0`.
 #[derive(Clone, Debug)]
 pub struct Host {
     network: Network,

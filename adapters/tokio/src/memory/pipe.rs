@@ -16,13 +16,13 @@ use crate::runtime::Stream;
 /// Unread bytes in one direction; beyond, the writer waits.
 const BUFFER_MAX: usize = 64 << 10;
 
-/// One end of a connection in memory: a [`Stream`], and tokio's [`AsyncRead`] and [`AsyncWrite`].
+/// One end of an in-memory connection. Implements [`Stream`], [`AsyncRead`] and [`AsyncWrite`].
 ///
-/// It adapts any stream of tokio, such as one of TLS, QUIC or turmoil, to a [`Runtime`](crate::runtime::Runtime): give one
-/// end to the node, and connect the other one to that stream with `tokio::io::copy_bidirectional`.
+/// Use a pipe to adapt a tokio stream, such as a TLS or QUIC stream, to a [`Runtime`](crate::runtime::Runtime). Give
+/// one end to the node, and connect the other end to your stream with `tokio::io::copy_bidirectional`.
 ///
-/// Each direction buffers 64 KiB. After an end is dropped, the other one reads what is buffered and then the end of the
-/// stream; its writes fail. One task at a time may wait to read, and one to write.
+/// Each direction buffers up to 64 KiB. After one end is dropped, the other end can still read the buffered data, but
+/// its writes fail. At most one task can wait to read from each end, and one to write.
 #[derive(Debug)]
 pub struct Pipe {
     incoming: Arc<Mutex<Direction>>,
@@ -54,7 +54,8 @@ fn wake(waker: &mut Option<Waker>) {
 }
 
 impl Pipe {
-    /// The ends at `a` and at `b`. The addresses only appear in error messages.
+    /// Creates a connection and returns its two ends, with the local addresses `a` and `b`. The addresses are used only
+    /// in error messages.
     #[must_use]
     pub fn pair(a: SocketAddr, b: SocketAddr) -> (Pipe, Pipe) {
         let [to_a, to_b]: [Arc<Mutex<Direction>>; 2] = Default::default();

@@ -73,7 +73,7 @@ pub fn spawn(config: Config, options: Options, seed: u64) -> Result<Handle, Spaw
 /// Like [`spawn`], but also returns a subscription that starts with the node's first event.
 ///
 /// # Errors
-/// As [`spawn`].
+/// The same errors as [`spawn`].
 pub fn spawn_with_events(
     config: Config,
     options: Options,
@@ -96,13 +96,13 @@ pub fn spawn_wrapped(
     Ok((handle, events))
 }
 
-/// Like [`spawn`], but with an actor in the node's task, as [`crate::spawn_actor`].
+/// Like [`spawn`], but also runs `actor` in the node's task. This is the turmoil version of [`crate::spawn_actor`].
 ///
 /// [`Options::actor_storage`] is a real file, so give each host its own file in a temporary directory. A write takes no
 /// virtual time, and a crash never interrupts it.
 ///
 /// # Errors
-/// As [`spawn`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+/// The same errors as [`spawn`], plus [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
 pub fn spawn_actor<A: Actor>(
     config: Config,
     options: Options,
