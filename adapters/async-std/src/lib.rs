@@ -58,10 +58,11 @@ use tidings_core::{Actor, Config};
 
 use crate::on_async_io::Tasks;
 
-/// Starts a node in a task of its own, on async-std's threads.
+/// Starts a node in a new task on async-std's thread pool, and returns a handle to the node.
 ///
-/// It listens on UDP and TCP under one port. If the advertised address has port 0, or no IP address,
-/// it is completed from the bound one; see [`Handle::config`].
+/// The node listens for UDP and TCP on the same port. If [`Config::advertise`] has port 0 or an unspecified IP address
+/// such as `0.0.0.0`, the node fills in that part from the address it bound. A node that listens on all interfaces
+/// picks one of the host's addresses. [`Handle::config`] shows the result.
 ///
 /// # Errors
 /// See [`SpawnError`]; nothing is left running.
@@ -70,11 +71,12 @@ pub fn spawn(config: Config, options: Options) -> Result<Handle, SpawnError> {
     Ok(spawn_with_events(config, options)?.0)
 }
 
-/// Starts a node as [`spawn`] does, with a subscription that holds its very first event too. Keep the
-/// handle as long as the node is to run: a subscription alone does not hold it.
+/// Like [`spawn`], but also returns a subscription that starts with the node's first event.
+///
+/// Keep the handle for as long as the node should run. The subscription alone does not keep the node running.
 ///
 /// # Errors
-/// As [`spawn`].
+/// The same errors as [`spawn`].
 #[cfg(feature = "async-std")]
 pub fn spawn_with_events(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
     let (handle, events, task) = node(config, options)?;
@@ -82,10 +84,13 @@ pub fn spawn_with_events(config: Config, options: Options) -> Result<(Handle, Ev
     Ok((handle, events))
 }
 
-/// Creates a node: its handle, a subscription from the first event on, and the future that runs it. Any executor may poll
-/// the future; dropping it stops the node.
+/// Creates a node that can run on any executor.
 ///
-/// After the node stops, the future runs until its streams are flushed, at most for the stream time-out.
+/// Returns the node's handle, a subscription that starts with its first event, and a future that you must spawn or poll
+/// to run the node. Dropping the future stops the node.
+///
+/// After the node stops, the future keeps running until its TCP connections are flushed, for at most the configured
+/// `stream.timeout`.
 ///
 /// # Errors
 /// See [`SpawnError`].
@@ -98,11 +103,13 @@ pub fn node(
     Ok((handle, events, tasks.run(task)))
 }
 
-/// Starts a node as [`spawn`] does, with an actor in its task. It enables `registry` and `requests` in the configuration, and
-/// reads [`Options::actor_storage`] before it returns.
+/// Like [`spawn`], but also runs `actor` in the node's task.
+///
+/// This function enables `registry` and `requests` in the configuration, and loads [`Options::actor_storage`] before it
+/// returns.
 ///
 /// # Errors
-/// As [`spawn`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+/// The same errors as [`spawn`], plus [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
 #[cfg(feature = "async-std")]
 pub fn spawn_actor<A: Actor>(
     config: Config,
@@ -114,11 +121,13 @@ pub fn spawn_actor<A: Actor>(
     Ok(handle)
 }
 
-/// Creates a node for any executor as [`node`] does, with an actor in its task. It enables `registry` and `requests` in the
-/// configuration, and reads [`Options::actor_storage`] before it returns.
+/// Like [`node`], but also runs `actor` in the node's task.
+///
+/// This function enables `registry` and `requests` in the configuration, and loads [`Options::actor_storage`] before it
+/// returns.
 ///
 /// # Errors
-/// As [`node`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+/// The same errors as [`node`], plus [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
 pub fn actor<A: Actor>(
     config: Config,
     options: Options,
