@@ -16,7 +16,7 @@ use crate::net::HostId;
 use crate::rider::{Rider, RiderInput, RiderOutput};
 use crate::timeline::{ActorStep, Timeline, shorten};
 
-/// The rider that drives an [`Actor`]. Created by [`Plan::actors`].
+/// A [`Rider`] that runs an [`Actor`] on a simulated host. Created by [`Plan::actors`].
 pub struct ActorRider<A: Actor> {
     runner: ActorRunner<A>,
     /// Calls that the process has not handled yet, oldest first.
@@ -172,7 +172,7 @@ impl<A: Actor> Rider for ActorRider<A> {
 }
 
 impl Plan<()> {
-    /// Puts an actor on each host, and enables the registry and requests, as a driver does.
+    /// Runs an actor on each host. Also enables the service registry and requests between members.
     ///
     /// `make` is called each time a host's process starts. The actor's storage is on the host's [`Disk`](crate::Disk):
     /// a write takes a millisecond, a power loss tears a write in progress, and a full disk ends the process.
@@ -217,7 +217,8 @@ impl<A: Actor> Cluster<ActorRider<A>> {
         id
     }
 
-    /// The reply to a call, or `None` if there is none yet. A reply stays available after its host crashes or restarts.
+    /// Returns the reply to a call, or `None` if there is none yet. A reply stays available after its host crashes or
+    /// restarts.
     ///
     /// This method shadows [`World::reply`](crate::World::reply), which returns the replies to the test's commands.
     /// Call that method as `World::reply(&cluster, host, token)`.
@@ -226,14 +227,15 @@ impl<A: Actor> Cluster<ActorRider<A>> {
         self.hosts().iter().find_map(|host| host.rider.replies.get(&id))
     }
 
-    /// What the actors have done so far. A test that fails prints the end of the timeline by itself.
+    /// Returns a timeline of what the actors have done so far. A failing test prints the end of the timeline
+    /// automatically.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
         self.world.timeline.as_ref().map(|recorder| recorder.timeline()).unwrap_or_default()
     }
 
-    /// A host's actor, for inspection. If the process has ended, the actor keeps its last state, so an invariant that
-    /// spans several hosts should look only at the [living](crate::World::living) ones.
+    /// Returns a host's actor, for inspection. If the process has ended, the actor keeps its last state, so an
+    /// invariant that spans several hosts should look only at the [living](crate::World::living) ones.
     ///
     /// # Panics
     /// If there is no such host.

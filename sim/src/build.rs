@@ -9,7 +9,8 @@ use crate::digest::Digest;
 /// Bytes read at a time.
 const PART: u64 = 1 << 20;
 
-/// The version and a hash of the running executable. Only byte-identical builds share it.
+/// Returns the build ID: the crate version and a hash of the running executable. Only byte-identical builds have the
+/// same ID.
 #[must_use]
 pub fn id() -> &'static str {
     static ID: OnceLock<String> = OnceLock::new();

@@ -29,10 +29,10 @@ pub const FIGURES: [&str; 10] = [
     "violations",
 ];
 
-/// The measurements of one run. An entry is `None` if there was nothing to measure.
+/// The measurements of one run, in the order of [`FIGURES`]. An entry is `None` if there was nothing to measure.
 pub type Figures = [Option<f64>; FIGURES.len()];
 
-/// Runs a script and measures it.
+/// Runs a script with `seed`, and returns the measurements named in [`FIGURES`].
 #[must_use]
 pub fn measure(script: &Script, seed: u64) -> Figures {
     let (outcome, recording) = run_recorded(script, seed);
@@ -62,7 +62,7 @@ fn average(values: impl Iterator<Item = f64>) -> Option<f64> {
     (count > 0.0).then_some(sum / count)
 }
 
-/// Two scripts' figures, seed by seed.
+/// The measurements of two scripts that were run with the same seeds. Print it with `{}` to compare them.
 #[derive(Clone, Debug, Default)]
 pub struct Comparison {
     /// Each seed, with the measurements of both scripts.
@@ -74,7 +74,8 @@ impl Comparison {
         self.runs.iter().filter_map(|(_, sides)| sides[side][figure]).collect()
     }
 
-    /// Mean of the second script's figure minus the first's, paired by seed. `None` if no seed has both values.
+    /// Returns the mean difference in one measurement, as the second script's value minus the first's for the same
+    /// seed. `figure` is an index into [`FIGURES`]. Returns `None` if no seed has both values.
     #[must_use]
     pub fn difference(&self, figure: usize) -> Option<Estimate> {
         let both = self.runs.iter().filter_map(|(_, [a, b])| Some(b[figure]? - a[figure]?));

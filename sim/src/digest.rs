@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 
 use tidings_core::{Event, MemberEvent, Output, StreamAction, Time, UserEvent};
 
-/// A running, non-cryptographic hash. Two different histories collide with a probability of 1 in 2^64.
+/// An incremental, non-cryptographic 64-bit hash, used to check that two runs behaved identically. Two different runs
+/// collide with a probability of 1 in 2^64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Digest(u64);
 
@@ -22,20 +23,20 @@ impl std::fmt::Display for Digest {
 }
 
 impl Digest {
-    /// The digest as a number.
+    /// Returns the digest as a number.
     #[must_use]
     pub const fn get(self) -> u64 {
         self.0
     }
 
-    /// Hashes a number.
+    /// Adds a number to the hash.
     pub const fn word(&mut self, word: u64) {
         let product =
             ((self.0 ^ 0xa076_1d64_78bd_642f) as u128).wrapping_mul((word ^ 0xe703_7ed1_a0b4_28db) as u128);
         self.0 = (product >> 64) as u64 ^ product as u64 ^ self.0.rotate_left(23);
     }
 
-    /// Hashes a byte slice and its length.
+    /// Adds a byte slice and its length to the hash.
     pub fn bytes(&mut self, bytes: &[u8]) {
         let (words, rest) = bytes.as_chunks();
         for word in words {
@@ -45,7 +46,7 @@ impl Digest {
         self.word(bytes.len() as u64);
     }
 
-    /// Hashes an address.
+    /// Adds a socket address to the hash.
     pub fn addr(&mut self, addr: SocketAddr) {
         match addr {
             SocketAddr::V4(v4) => self.word(u64::from(v4.ip().to_bits())),

@@ -36,7 +36,7 @@ impl<R: Rider> Cluster<R> {
         self.answer(host, token)
     }
 
-    /// Runs until the node replies to an earlier command.
+    /// Runs the cluster until the host's node replies to the command identified by `token`, and returns the reply.
     ///
     /// # Errors
     /// If the command fails.
@@ -67,7 +67,7 @@ impl<R: Rider> World<R> {
         (0..self.hosts().len()).for_each(|host| self.host_mut(host).events.clear());
     }
 
-    /// The queries with this name that were delivered to a host.
+    /// Returns the IDs of the queries named `name` that were delivered to a host.
     #[must_use]
     pub fn queries(&self, host: HostId, name: &str) -> Vec<QueryId> {
         let queries = self.host(host).events().iter().filter_map(|(_, event)| match event {
@@ -77,7 +77,7 @@ impl<R: Rider> World<R> {
         queries.collect()
     }
 
-    /// The acks and responses of a query that a host sent.
+    /// Returns the acks and responses of a query that a host sent.
     #[must_use]
     pub fn answers(&self, host: HostId, query: QueryId) -> Answers {
         let mut answers = Answers::default();

@@ -9,7 +9,7 @@ use tidings_core::{Command, CommandError, Event, Node, Reply, StreamAction, Stre
 use crate::digest::Digest;
 use crate::timeline::ActorStep;
 
-/// An input to a rider.
+/// An input that the simulator passes to a [`Rider`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum RiderInput<'a> {
@@ -31,7 +31,7 @@ pub enum RiderInput<'a> {
     },
     /// An event on a request between members, either outgoing (sent by this rider) or incoming.
     Request {
-        /// The request.
+        /// The ID of the request.
         id: RequestId,
         /// What happened to the request.
         news: &'a RequestEvent,
@@ -50,7 +50,8 @@ pub enum RiderInput<'a> {
         /// The message's bytes.
         payload: &'a [u8],
     },
-    /// A stream event. The accepting side learns the address of the dialer's node.
+    /// Something happened on a stream between this rider and another. For an accepted stream, the reported address is
+    /// that of the connecting rider's node.
     Stream {
         /// The stream that the event belongs to.
         id: RiderStream,
@@ -66,9 +67,9 @@ pub enum RiderInput<'a> {
 /// The local ID of a stream between two riders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RiderStream {
-    /// Dialed by this rider. The rider chooses the number, and must not reuse it until a restart.
+    /// A stream opened by this rider. The rider chooses the number, and must not reuse it until a restart.
     Dialled(u64),
-    /// Dialed by another rider. The simulator assigns the number.
+    /// A stream opened by another rider. The simulator assigns the number.
     Accepted(u64),
 }
 
@@ -78,7 +79,8 @@ pub enum RiderStream {
 pub enum RiderOutput {
     /// Send a command to the node.
     Command {
-        /// Returned in the reply. Riders and tests have separate token spaces.
+        /// An ID that you choose, which is returned in [`RiderInput::Reply`]. It cannot collide with the tokens of the
+        /// test's commands.
         token: Token,
         /// The command for the node.
         command: Command,
@@ -86,7 +88,7 @@ pub enum RiderOutput {
     /// Send a message to another node's rider. The message travels as a datagram over the same network as the nodes'
     /// packets, and is subject to the same faults.
     Send {
-        /// The address of that node.
+        /// The address of the receiving rider's node.
         to: SocketAddr,
         /// The bytes to send.
         payload: Bytes,
@@ -94,15 +96,15 @@ pub enum RiderOutput {
     /// Dial or use a stream to another node's rider. Data arrives complete and in order, or the stream fails.
     /// Like a node's stream, it gets no more events once it has failed or this end has closed it.
     Stream {
-        /// The stream. Dialing with a number that is in use panics.
+        /// The ID of the stream. Connecting with an ID that is already in use panics.
         id: RiderStream,
-        /// The action, as a node would request it.
+        /// What to do with the stream, such as connect or send.
         action: StreamAction,
     },
     /// Write to the host's disk. Until the write is confirmed, a power loss may leave only part of it on the disk. A
     /// replacement is atomic.
     Persist {
-        /// Returned in the confirmation.
+        /// An ID that you choose, which is returned in [`RiderInput::Persisted`].
         token: Token,
         /// The bytes to write.
         bytes: Bytes,
@@ -165,10 +167,10 @@ pub trait Rider: Sized + 'static {
     /// Handles one input. `now` is the host's local time.
     fn handle_input(&mut self, now: Time, node: &Node, input: RiderInput<'_>);
 
-    /// Returns the next output.
+    /// Returns the next action for the simulator to perform, or `None` if there is none.
     fn poll_output(&mut self) -> Option<RiderOutput>;
 
-    /// The next deadline in the host's local time, if any.
+    /// Returns the local time at which the rider next needs a [`RiderInput::Timeout`], or `None` if no timer is set.
     fn poll_timeout(&self) -> Option<Time>;
 
     /// On a restart, takes over the previous rider's state that belongs to the test rather than to the process.

@@ -12,13 +12,13 @@ pub enum Purpose {
     Latency = 2,
     /// A fault's random choices, indexed by fault.
     Fault = 3,
-    /// A workload's random choices, indexed by job.
+    /// A workload's random choices, indexed by scheduled task.
     Work = 4,
     /// Generating a random script.
     Script = 5,
     /// The order of events that are scheduled for the same time.
     Ties = 6,
-    /// The order in which views are hashed.
+    /// The hash seed that all nodes use for their member lists.
     Views = 7,
     /// Choosing the members whose settings differ from the rest.
     Settings = 8,
@@ -65,7 +65,7 @@ impl SeededRng {
         SeededRng { key: scramble(key ^ index.wrapping_mul(0xd6e8_feb8_6659_fd93)), drawn: 0 }
     }
 
-    /// An independent substream.
+    /// Derives an independent stream from this one. The same `index` always gives the same stream.
     #[must_use]
     pub const fn part(&self, index: u64) -> Self {
         SeededRng {
@@ -74,30 +74,30 @@ impl SeededRng {
         }
     }
 
-    /// The `n`-th number of the stream, whether or not it has been drawn yet.
+    /// Returns the `n`-th number of the stream, counting from 0, without advancing the stream.
     #[must_use]
     pub const fn nth(&self, n: u64) -> u64 {
         scramble(self.key.wrapping_add(n.wrapping_add(1).wrapping_mul(GOLDEN)))
     }
 
-    /// The next 64 random bits.
+    /// Returns the next 64 random bits.
     pub const fn u64(&mut self) -> u64 {
         let number = self.nth(self.drawn);
         self.drawn += 1;
         number
     }
 
-    /// Uniform in `0..n`; 0 when `n` is 0. The bias is below `n / 2^64`.
+    /// Returns a uniformly random number in `0..n`, or 0 if `n` is 0. The bias is below `n / 2^64`.
     pub fn below(&mut self, n: u64) -> u64 {
         ((u128::from(self.u64()) * u128::from(n)) >> 64) as u64
     }
 
-    /// A random index into a collection of length `n`.
+    /// Returns a random index into a collection of length `n`.
     pub fn index(&mut self, n: usize) -> usize {
         self.below(n as u64) as usize
     }
 
-    /// Uniform in `[0, 1)`.
+    /// Returns a uniformly random number in `[0, 1)`.
     pub fn unit(&mut self) -> f64 {
         unit(self.u64())
     }
@@ -107,7 +107,7 @@ impl SeededRng {
         self.unit() < probability
     }
 
-    /// Uniform between two durations.
+    /// Returns a uniformly random duration from `low` to `high`, inclusive.
     pub fn between(&mut self, low: Duration, high: Duration) -> Duration {
         let (low, high) = (low.as_nanos() as u64, high.as_nanos() as u64);
         Duration::from_nanos(low + self.below(high.saturating_sub(low) + 1))
@@ -128,7 +128,7 @@ impl SeededRng {
         all
     }
 
-    /// A seed for a node.
+    /// Returns 32 random bytes, for seeding a node's RNG.
     pub fn seed(&mut self) -> [u8; 32] {
         let mut seed = [0; 32];
         for part in seed.chunks_exact_mut(8) {

@@ -1,4 +1,4 @@
-//! One run of a script: the fault phase, a quiet phase, and the final checks.
+//! Runs a script: injects its faults, waits for the cluster to recover, and then checks that the members agree.
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -33,11 +33,12 @@ const RETRY: Duration = Duration::from_secs(30);
 pub struct Outcome {
     /// The seed of the run.
     pub seed: u64,
-    /// The violation, if any.
+    /// The invariant violation that ended the run, or `None` if the run passed.
     pub violation: Option<Violation>,
-    /// The last packets that involve the violation's members, one per line.
+    /// One-line descriptions of the last packets that involve the members named in the violation. Empty if the run
+    /// passed.
     pub packets: Vec<String>,
-    /// Digest of everything that happened.
+    /// A hash of the nodes' outputs. Identical runs have the same digest.
     pub digest: Digest,
     /// Virtual time that passed.
     pub virtual_time: Duration,
@@ -45,7 +46,8 @@ pub struct Outcome {
     pub wall_time: Duration,
     /// Number of hosts at the end of the run.
     pub members: usize,
-    /// Growth of the process's memory, in bytes. Meaningful only if nothing else runs in the process.
+    /// Growth of the process's memory, in bytes. Meaningful only if nothing else runs in the process. `None` on systems
+    /// other than Linux.
     pub memory: Option<u64>,
     /// Time from the end of the last fault until all hosts first agreed. `None` if the script has no faults or the run
     /// violated an invariant.
@@ -54,16 +56,16 @@ pub struct Outcome {
     pub events: u64,
     /// Number of datagrams that hosts sent.
     pub datagrams: u64,
-    /// Total size of those datagrams, in bytes.
+    /// Total size of the datagrams that hosts sent, in bytes.
     pub bytes: u64,
 }
 
-/// The form of an [`Outcome`] that is written to files.
+/// A serializable form of an [`Outcome`], as written by `tidings-sim run --json`.
 #[derive(Clone, Debug, Serialize)]
 #[allow(missing_docs, reason = "as in `Outcome`")]
 pub struct Record {
     pub seed: u64,
-    /// See [`build::id`](crate::build::id).
+    /// The ID of the simulator build that produced the run; see [`build::id`](crate::build::id).
     pub build: &'static str,
     pub ok: bool,
     pub invariant: Option<String>,
@@ -81,7 +83,7 @@ pub struct Record {
 }
 
 impl Outcome {
-    /// Converts the outcome to the form that is written to files.
+    /// Converts the outcome to a serializable [`Record`].
     #[must_use]
     pub fn record(&self) -> Record {
         let wrong = self.violation.as_ref();
@@ -104,7 +106,7 @@ impl Outcome {
         }
     }
 
-    /// How fast the run was.
+    /// Returns the simulator's performance in this run: virtual and real time, inputs handled and memory used.
     #[must_use]
     pub const fn speed(&self) -> Speed {
         let Outcome { virtual_time, wall_time, events: inputs, members, memory, .. } = *self;

@@ -35,8 +35,9 @@ pub struct Shrunk {
     pub runs: u32,
 }
 
-/// Removes faults, work, settings, time and members as long as the same invariant is still violated, using at most
-/// `runs_max` runs. Returns `None` if the script violates no invariant with this seed.
+/// Minimizes a failing script. Removes faults, workloads, settings and members, and shortens the run, as long as the
+/// same invariant is still violated, using at most `runs_max` runs. Returns `None` if the script violates no invariant
+/// with this seed.
 #[must_use]
 pub fn shrink(script: &Script, seed: u64, runs_max: u32) -> Option<Shrunk> {
     shrink_watched(script, seed, runs_max, |_| {})

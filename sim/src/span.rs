@@ -1,4 +1,4 @@
-//! Durations as text: `200ms`, `1.5s`, `2m`, `1h`.
+//! Parses and formats durations such as `200ms`, `1.5s`, `2m`, `1h`.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const UNITS: [(&str, u64); 6] = [
     ("ns", 1),
 ];
 
-/// Parses a duration.
+/// Parses a number with a unit (`h`, `m`, `s`, `ms`, `us` or `ns`), such as `1.5s`.
 ///
 /// # Errors
 /// If the text is not a duration. The message describes the accepted format.

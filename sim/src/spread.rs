@@ -1,4 +1,5 @@
-//! Measures dissemination on a lossy network: copies, bytes and time.
+//! Measures how fast user events and crash reports spread on a network with packet loss, and how much traffic they
+//! cause.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ const LATENCY: (Duration, Duration) = (Duration::from_micros(200), Duration::fro
 /// An event that takes longer counts as missed.
 const LATE: Duration = Duration::from_secs(2);
 
-/// The parameters of a dissemination measurement.
+/// The parameters of an experiment that measures how user events and crash reports spread through a cluster.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread {
     /// Number of members.
@@ -33,14 +34,14 @@ pub struct Spread {
     pub crash: f64,
     /// Whether members gossip on [rings](tidings_core::config::Gossip::rings).
     pub rings: bool,
-    /// The fraction of members that do not support rings.
+    /// The fraction of members that have ring gossip turned off even if `rings` is `true`.
     pub old: f64,
 }
 
-/// The results of a measurement.
+/// The results of [`Spread::measure`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Spreading {
-    /// Copies received, per member and event.
+    /// Mean number of copies of each event that a member received.
     pub copies: f64,
     /// Datagrams received per member and event, beyond the traffic of a quiet cluster.
     pub packets: f64,
@@ -71,7 +72,7 @@ fn received(cluster: &Cluster) -> (u64, u64) {
 }
 
 impl Spread {
-    /// Runs the measurement.
+    /// Runs the experiment with `seed`, and returns its results.
     #[must_use]
     pub fn measure(&self, seed: u64) -> Spreading {
         let old = (self.old * self.members as f64).round() as usize;

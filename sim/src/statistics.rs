@@ -43,16 +43,16 @@ pub struct Statistics {
     samples: [Vec<f64>; FIGURES.len()],
 }
 
-/// One figure over all runs.
+/// Summary statistics of one metric, such as crash detection time, over all runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Figure {
-    /// What is measured.
+    /// The name of the metric, such as `"first detection of a crash"`.
     pub name: &'static str,
     /// The unit of the mean and the quantiles.
     pub unit: &'static str,
     /// Number of samples. Depending on the figure, a sample is a crash, an event or a run.
     pub samples: usize,
-    /// The mean.
+    /// The mean of the samples, with its 95% confidence interval.
     pub mean: Bounded,
     /// The quantiles 0.5, 0.9, 0.99 and 0.999.
     pub quantiles: Vec<Bounded>,
@@ -61,7 +61,7 @@ pub struct Figure {
 /// A number with its 95% confidence interval. The bounds are `None` if there are too few samples.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Bounded {
-    /// The level of the quantile; `None` for a mean.
+    /// Which quantile this value is, such as 0.99, or `None` if the value is a mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share: Option<f64>,
     /// The measured value, or `None` if there were no samples.
@@ -85,8 +85,8 @@ impl Bounded {
 }
 
 impl Statistics {
-    /// Adds a run. Crashes undetected before the restart, and events that did not reach all members within a
-    /// minute, have no time and are not counted.
+    /// Adds the measurements of a run. Skips crashes that were never detected, and user events that did not reach all
+    /// members within a minute.
     pub fn add(&mut self, outcome: &Outcome, recording: &Recording) {
         let [first, full, events, agreement, alarms, datagrams] = &mut self.samples;
         first.extend(recording.crash_seconds(|crash| crash.first));
@@ -101,7 +101,7 @@ impl Statistics {
         }
     }
 
-    /// Computes the figures. They do not depend on the order in which runs were added.
+    /// Computes the mean and quantiles of each metric. The results do not depend on the order in which runs were added.
     #[must_use]
     pub fn figures(&self) -> Vec<Figure> {
         let figure = |((name, unit), samples): (&(&'static str, &'static str), &Vec<f64>)| {

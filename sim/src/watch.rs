@@ -8,7 +8,7 @@ use tidings_core::{Input, Output, Time};
 use crate::faults::FaultKind;
 use crate::net::{HostId, LostTo};
 
-/// An event at a host, as watchers see it.
+/// Something that happened on a host, as reported to a [`Watch`](crate::Watch) implementation.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Observation<'a> {
@@ -33,7 +33,7 @@ pub enum Observation<'a> {
     Fault {
         /// `true` if the fault begins, `false` if it ends.
         begins: bool,
-        /// The fault, with its targets resolved.
+        /// The fault, with random host selections replaced by the hosts that were chosen.
         what: &'a FaultKind,
         /// How long the fault will last. Set only when the fault begins and its duration is known.
         lasts: Option<Duration>,
@@ -45,7 +45,7 @@ pub enum Observation<'a> {
 pub struct Violation {
     /// The invariant's stable name, such as `M4 no resurrection`.
     pub invariant: String,
-    /// When the violation happened, in world time.
+    /// The virtual time at which the violation happened.
     pub at: Time,
     /// The members involved, the offender first.
     pub members: Vec<String>,

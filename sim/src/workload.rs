@@ -22,16 +22,17 @@ pub struct Work {
     /// When the task first runs, measured from the start of the run.
     #[serde(with = "crate::span")]
     pub at: Duration,
-    /// The time between repetitions.
+    /// The time between repetitions. Required if `times` is greater than 1.
     #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
     pub every: Option<Duration>,
-    /// How many times the task runs.
+    /// How many times the task runs. Default: 1.
     #[serde(default = "once", skip_serializing_if = "is_once")]
     pub times: u32,
-    /// The number of the task's RNG stream. By default it is derived from the task's kind and `at`.
+    /// The ID of the random number stream for the task's random choices. Default: derived from the task's kind and
+    /// `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
-    /// The task.
+    /// The task to perform (`do` in scripts).
     #[serde(rename = "do")]
     pub what: Task,
 }
@@ -49,12 +50,13 @@ pub(crate) fn one() -> Pick {
     Pick::Random(1)
 }
 
-/// What an application can do.
+/// An action that simulated applications perform as part of a workload ([`Work`]). `members` selects the members that
+/// the task applies to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
 pub enum Task {
-    /// Each of the members sends a user event with `bytes` of payload.
+    /// Each selected member sends a user event named `name`, with its payload padded to `bytes` bytes.
     Event {
         #[serde(default = "one")]
         members: Pick,
@@ -62,7 +64,8 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "is_default")]
         bytes: usize,
     },
-    /// Each of the members sends a query to all members, or to those in `to`.
+    /// Each selected member sends a query named `name` to all members, or to those in `to`. `relay` is the number of
+    /// other members that also relay each response.
     Query {
         #[serde(default = "one")]
         members: Pick,
@@ -72,7 +75,7 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Pick>,
     },
-    /// Each of the members changes one of its tags.
+    /// Each selected member sets its tag `key` to a new value.
     Tags {
         #[serde(default = "one")]
         members: Pick,
@@ -89,13 +92,15 @@ pub enum Task {
         #[serde(default = "one")]
         members: Pick,
     },
-    /// One running member force-leaves the given failed members.
+    /// One running member marks the failed members in `members` as left. With `prune`, they are removed from the member
+    /// list entirely.
     ForceLeave {
         members: Pick,
         #[serde(default, skip_serializing_if = "is_default")]
         prune: bool,
     },
-    /// Members that are not running start without state and join.
+    /// Each selected member that is not running starts and joins through `via`. A member restores its saved state only
+    /// if its disk holds service registrations.
     Start {
         members: Pick,
         #[serde(default = "one")]

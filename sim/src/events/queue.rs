@@ -87,7 +87,7 @@ impl<T> Level<T> {
     }
 }
 
-/// Events ordered by time, then by the order in which they were pushed.
+/// A priority queue of events, ordered by time, then by the order in which they were pushed.
 ///
 /// Push and pop take a constant number of moves, however many events are pending. An event starts in an
 /// unsorted bucket at the level that matches how far in the future it is. It moves down as its time
@@ -127,7 +127,7 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// An empty queue at time 0.
+    /// Creates an empty queue at time 0.
     #[must_use]
     pub fn new() -> Self {
         Queue {
@@ -142,19 +142,19 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Number of events pending.
+    /// Returns the number of events pending.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether nothing is pending.
+    /// Returns whether the queue has no pending events.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Schedules an event at `at` nanoseconds, or now if that has passed.
+    /// Schedules the event `what` for the time `at`, in nanoseconds. An event in the past is due immediately.
     pub fn push(&mut self, at: u64, what: T) {
         let order = self.pushed;
         self.pushed += 1;
@@ -180,7 +180,8 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Removes and returns the next event if it is due by `until`.
+    /// Removes the earliest event, and returns it with its time in nanoseconds. Returns `None` if no event is due at or
+    /// before `until`.
     pub fn pop(&mut self, until: u64) -> Option<(u64, T)> {
         while self.front.is_empty() && self.newly_pushed.is_empty() {
             if !self.advance(until) {

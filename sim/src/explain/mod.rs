@@ -1,5 +1,5 @@
-//! Why a member sees another as suspect, failed, left or alive: the causal chain from its last decision back
-//! to the failed probe, or to the other member's own announcement.
+//! Explains why one member considers another suspect, failed, left or alive. An explanation follows the chain of causes
+//! back to a failed probe, or to the other member's own announcement.
 //!
 //! ```
 //! use std::time::Duration;
@@ -34,21 +34,21 @@ use crate::watch::{Observation, Violation};
 use crate::world::World;
 use record::{Change, ChangeKind, MemberHistory};
 
-/// Why one member sees another in its current state.
+/// An explanation of why one member considers another alive, suspect, failed or left. Returned by [`explain`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// The state, in a sentence.
+    /// One sentence that says which state the observing member has recorded for the other member.
     pub headline: String,
     /// The causal chain, ordered from effect to cause.
     pub steps: Vec<Step>,
 }
 
-/// One link of the chain.
+/// One event in the chain of causes of an [`Explanation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The moment in virtual time.
+    /// The virtual time of the event.
     pub at: Time,
-    /// The name of the member at which it happened.
+    /// The name of the member on which the event happened.
     pub member: String,
     /// What the member decided or received, in a sentence.
     pub what: String,
@@ -69,10 +69,11 @@ impl fmt::Display for Explanation {
     }
 }
 
-/// Explains the state of `about` in the view of `member` at a time, capped at the end of the run.
+/// Runs a script until the time `at`, and explains why `member` then considers the member `about` alive, suspect,
+/// failed or left. If the run ends before `at`, explains the final state.
 ///
 /// # Errors
-/// Fails if either member does not exist, or if `member` is not running at that time.
+/// Fails if either member does not exist, if both names are the same, or if `member` is not running at that time.
 pub fn explain(
     script: &Script,
     seed: u64,
@@ -87,7 +88,7 @@ pub fn explain(
 /// of their invariants ends the run.
 ///
 /// # Errors
-/// Fails if either member does not exist, or if `member` is not running at that time.
+/// Fails if either member does not exist, if both names are the same, or if `member` is not running at that time.
 pub fn explain_with<R: Rider>(
     script: &Script,
     seed: u64,

@@ -4,40 +4,43 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// A measured duration, in milliseconds unless another unit is given.
+/// A kind of duration that a multi-datacenter run measures. A *remote query* is a query for another datacenter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Figure {
-    /// A request between two agents of one cluster.
+    /// Latency of a request between two agents of one cluster, in milliseconds.
     LocalQuestion,
-    /// An uncached query while gateways are down.
+    /// Latency of an uncached remote query while some gateways are down, in milliseconds.
     FirstWithGatewaysDown,
-    /// A repeated query that requires a current response, while gateways are down.
+    /// Latency of a repeated remote query that requires a current response while some gateways are down, in
+    /// milliseconds.
     LaterWithGatewaysDown,
-    /// From a change to a blocking query's response, while gateways are down.
+    /// Time from a change in a remote datacenter until a blocking query returns it while some gateways are down, in
+    /// milliseconds.
     ChangeWithGatewaysDown,
-    /// An uncached query, in round trips of the WAN link.
+    /// Latency of an uncached remote query, in WAN round trips.
     FirstQuestion,
-    /// A repeated query.
+    /// Latency of a repeated remote query, which can use a cached response, in milliseconds.
     LaterQuestion,
-    /// From a change to a blocking query's response, in round trips.
+    /// Time from a change in a remote datacenter until a blocking query returns it, in WAN round trips.
     Change,
-    /// Like `Change`, for a change made while the watch is being reopened after the previous change.
+    /// Like [`Change`](Self::Change), for a change that follows another so closely that the next blocking query has not
+    /// reached the remote gateway yet.
     CloseChange,
-    /// An uncached query over a lossy link.
+    /// Latency of a successful uncached remote query over a link with packet loss, in milliseconds.
     QuestionWithLoss,
-    /// An uncached query over a lossy link that ends with an error.
+    /// Time until an uncached remote query over a link with packet loss fails, in milliseconds.
     ErrorWithLoss,
-    /// From the start of the run until all agents of one cluster have a route to another cluster and current cached
-    /// responses from it, in seconds.
+    /// Time from the start of the run until all agents of one cluster have a route to another cluster and current
+    /// cached responses from it, in seconds.
     KnownAfterStart,
     /// Like `KnownAfterStart`, measured from the end of a WAN partition.
     KnownAfterCut,
     /// Like `KnownAfterStart`, measured from the return of a gateway that is the only one running in its datacenter.
     KnownAfterReturn,
-    /// Time to reject a query for a datacenter that has a different WAN key.
+    /// Time to reject a query for a datacenter that has a different WAN key, in milliseconds.
     OtherKey,
-    /// Time to reject a query for a datacenter name that several clusters claim.
+    /// Time to reject a query for a datacenter name that several clusters claim, in milliseconds.
     Disputed,
 }
 
@@ -68,7 +71,7 @@ impl Figure {
     }
 }
 
-/// The samples of one run or many. They are displayed as a table.
+/// The durations measured in one or more multi-datacenter runs, grouped by [`Figure`]. Print it with `{}` for a table.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Figures(BTreeMap<Figure, Vec<f64>>);
 
@@ -88,13 +91,13 @@ impl Figures {
         other.0.into_iter().for_each(|(figure, samples)| self.0.entry(figure).or_default().extend(samples));
     }
 
-    /// The samples of a figure, in its unit.
+    /// Returns all measured values of `figure`, in the unit that its [`Figure`] variant documents.
     #[must_use]
     pub fn samples(&self, figure: Figure) -> &[f64] {
         self.0.get(&figure).map_or(&[], Vec::as_slice)
     }
 
-    /// The largest sample of a figure, if there is one.
+    /// Returns the largest measured value of `figure`, or `None` if it was never measured.
     #[must_use]
     pub fn max(&self, figure: Figure) -> Option<f64> {
         self.samples(figure).iter().copied().reduce(f64::max)

@@ -45,7 +45,8 @@ use crate::run::{Outcome, broke_down};
 pub use crate::script::federation::FederationScript;
 use crate::speed::Stopwatch;
 
-/// Runs a script, to its end or to the first violation.
+/// Runs a multi-datacenter script until it ends or violates an invariant. Returns the outcome and the measured
+/// durations.
 #[must_use]
 pub fn run(script: &FederationScript, seed: u64) -> (Outcome, Figures) {
     let wall = Stopwatch::start();

@@ -85,13 +85,14 @@ pub trait Model: Clone + Debug + Eq + Hash {
     }
 }
 
-/// What a reply says about its call.
+/// Whether a call was executed, as far as the client can tell from the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallOutcome {
     /// The call was executed before the reply. [`Model::step`] checks the reply.
     Known,
-    /// The call may have been executed, may be executed later, or may never be. A call without a reply is like this too.
+    /// The call may have been executed, may be executed later, or may never be. A call without a reply also has this
+    /// outcome.
     Unknown,
     /// The call was not executed, and never will be. The checker ignores it.
     NotExecuted,
@@ -164,7 +165,7 @@ impl<C, R> History<C, R> {
         self.operations[index].reply = Some((self.moment(Time::ZERO + at), reply));
     }
 
-    /// Each call with its reply, if it has one, in the order of the calls.
+    /// Iterates over the calls in the order in which they started, each with its reply if it has one.
     pub fn iter(&self) -> impl Iterator<Item = (&C, Option<&R>)> {
         self.operations
             .iter()

@@ -38,7 +38,7 @@ pub(crate) const DRIFT_MAX: i64 = 500_000;
 const MILLION: i128 = 1_000_000;
 
 impl Clock {
-    /// Converts world time to local time.
+    /// Returns what this clock reads at the world time `now`, which is the simulation's true time.
     #[must_use]
     #[inline]
     pub fn local(&self, now: Time) -> Time {
@@ -49,14 +49,14 @@ impl Clock {
         self.shown + self.ran(now).saturating_sub(self.behind)
     }
 
-    /// Whether timers fire on time: they are neither coarse nor delayed, and the clock is not standing
-    /// still after being set back.
+    /// Returns whether timers fire on time: they are neither coarse nor delayed, and the clock is not standing still
+    /// after being set back.
     #[must_use]
     pub fn is_punctual(&self, now: Time) -> bool {
         self.grain.is_zero() && self.late.is_none() && self.behind <= self.ran(now)
     }
 
-    /// The host's wall-clock time, from the start of the run.
+    /// Returns the host's wall-clock time at the world time `now`, as a duration since the start of the run.
     #[must_use]
     pub fn time_of_day(&self, now: Time) -> Duration {
         (now.since(Time::ZERO) + self.ahead).saturating_sub(self.set_back)
@@ -75,7 +75,7 @@ impl Clock {
         Duration::from_nanos(ran as u64)
     }
 
-    /// The world time at which a timer set for `local` fires; `None` if the clock is stopped.
+    /// Returns the world time at which a timer set for `local` fires; `None` if the clock is stopped.
     #[must_use]
     #[inline]
     pub fn world(&self, local: Time) -> Option<Time> {
@@ -109,7 +109,7 @@ impl Clock {
         Some(at)
     }
 
-    /// Jumps forward.
+    /// Moves the monotonic clock forward by the duration `by`, at the world time `now`.
     pub fn jump(&mut self, now: Time, by: Duration) {
         self.settle(now);
         self.shown += by.saturating_sub(self.behind);
@@ -122,26 +122,29 @@ impl Clock {
         self.ahead += by;
     }
 
-    /// Sets the clock back. It stands still until it has caught up.
+    /// Sets the clock back by the duration `by`. The time of day jumps back, while the monotonic time stands still for
+    /// that long.
     pub fn set_back(&mut self, now: Time, by: Duration) {
         self.settle(now);
         self.behind += by;
         self.set_back += by;
     }
 
-    /// Resumes from the current reading, even if it has not caught up.
+    /// Ends the standstill caused by [`set_back`](Self::set_back), so that the clock advances again from its current
+    /// reading.
     pub fn go_on(&mut self, now: Time) {
         self.settle(now);
         self.behind = Duration::ZERO;
     }
 
-    /// Sets the drift from now on, in parts per million. Positive is faster, and negative is slower.
+    /// Sets the drift from now on, in parts per million. Positive is faster, and negative is slower. The value is
+    /// clamped to ±500,000.
     pub fn drift(&mut self, now: Time, ppm: i64) {
         self.settle(now);
         self.drift_ppm = ppm.clamp(-DRIFT_MAX, DRIFT_MAX);
     }
 
-    /// Timers fire only at multiples of `grain` from now on.
+    /// Makes timers fire only at multiples of `grain` from now on. Zero makes timers exact again.
     pub const fn coarsen(&mut self, grain: Duration) {
         self.touched = true;
         self.grain = grain;

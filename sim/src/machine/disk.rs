@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use tidings_core::{Persist, PersistId};
 
-/// A host's state that survives a restart.
+/// A host's simulated disk, which holds the state that survives a restart: the membership snapshot, the gossip keys,
+/// service registrations and a rider's data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
     /// The snapshot as it is on the disk.
@@ -82,7 +83,7 @@ impl Log {
 }
 
 impl Disk {
-    /// Performs a write of the node.
+    /// Performs a write that the host's node requested.
     ///
     /// # Errors
     /// The disk is full.
@@ -124,25 +125,25 @@ impl Disk {
         if self.full { Err("no space left on device".into()) } else { Ok(()) }
     }
 
-    /// The bytes of the rider's log.
+    /// Returns the bytes that the host's [`Rider`](crate::Rider) has written to the disk.
     #[must_use]
     pub fn kept_by_rider(&self) -> &[u8] {
         &self.rider.bytes
     }
 
-    /// The bytes of the snapshot.
+    /// Returns the contents of the node's membership snapshot.
     #[must_use]
     pub fn snapshot(&self) -> &[u8] {
         &self.snapshot
     }
 
-    /// The bytes of the registration log.
+    /// Returns the contents of the log in which the node saves its service registrations.
     #[must_use]
     pub fn registrations(&self) -> &[u8] {
         &self.registry.bytes
     }
 
-    /// Whether there is any state to restore.
+    /// Returns whether the disk holds a snapshot or service registrations that a restarted node can restore.
     #[must_use]
     pub fn remembers(&self) -> bool {
         !self.snapshot.is_empty() || !self.registry.bytes.is_empty()
@@ -174,7 +175,7 @@ impl Disk {
         self.rider.settle();
     }
 
-    /// The keyring, empty if none was written.
+    /// Returns the saved gossip keys, or an empty slice if none were saved.
     #[must_use]
     pub fn keyring(&self) -> &[Bytes] {
         &self.keyring
@@ -196,7 +197,8 @@ impl Disk {
         *self = Disk { full: self.full, is_other: true, ..Disk::default() };
     }
 
-    /// Backs up the first half of the snapshot and of the logs.
+    /// Saves the first half of the snapshot and of each log as a simulated outdated backup, which
+    /// [`bring_back`](Self::bring_back) restores.
     pub fn put_aside(&mut self) {
         let half = |bytes: &[u8]| bytes[..bytes.len() / 2].to_vec();
         self.aside = Some([half(&self.snapshot), half(&self.registry.bytes), half(&self.rider.bytes)]);

@@ -137,11 +137,12 @@ const BUFFER_OVERHEAD: usize = 768;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
     /// Size of the socket's receive buffer in bytes. Each datagram also counts 768 bytes of overhead, and datagrams
-    /// that do not fit are dropped. Linux's default is 208 KiB.
+    /// that do not fit are dropped. Default: 208 KiB, as on Linux.
     pub socket_buffer: usize,
-    /// Packets that a sending task buffers while the process's I/O is blocked; more are dropped.
+    /// Maximum number of outgoing datagrams that are buffered while the process's I/O is blocked. Further datagrams are
+    /// dropped. Default: 2.
     pub blocked_sends: usize,
-    /// CPU time needed to handle each input. Zero means that inputs are handled instantly.
+    /// CPU time needed to handle each input. The default, zero, means that inputs are handled instantly.
     pub service: Duration,
 }
 
@@ -164,7 +165,7 @@ pub(crate) struct Application {
     pub(crate) wake: WakeSlot,
 }
 
-/// One machine of the cluster.
+/// A simulated machine, with a clock, a disk and a process that runs a node.
 // The fields that every event reads come first, next to the node's fields, because with thousands of hosts each access
 // to a host starts with a cache miss.
 #[repr(C)]
@@ -253,25 +254,25 @@ impl<R> Host<R> {
         }
     }
 
-    /// The host's name in the cluster.
+    /// Returns the host's name in the cluster.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.config.name
     }
 
-    /// The host's advertised address.
+    /// Returns the host's advertised address.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
         self.config.advertise
     }
 
-    /// The configuration its process was, or will be, started with.
+    /// Returns the configuration that the host's process was, or will be, started with.
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// The running node, or `None` if the process is not running.
+    /// Returns the running node, or `None` if the process is not running.
     #[must_use]
     pub const fn node(&self) -> Option<&Node> {
         self.node.as_ref()
@@ -282,56 +283,58 @@ impl<R> Host<R> {
         self.node()?.members().get(name)
     }
 
-    /// The user's own state machine.
+    /// Returns the [`Rider`](crate::Rider), the user-defined state machine that runs on this host.
     #[must_use]
     pub const fn rider(&self) -> &R {
         &self.rider
     }
 
-    /// The host's disk.
+    /// Returns the host's disk.
     #[must_use]
     pub const fn disk(&self) -> &Disk {
         &self.disk
     }
 
-    /// How many times the host's process has ended. For a running host, this is the number of restarts.
+    /// Returns how many times the host's process has ended. For a running host, this is the number of restarts.
     #[must_use]
     pub const fn life(&self) -> u32 {
         self.life
     }
 
-    /// The events delivered to its application, in order; empty if the cluster does not store events.
+    /// Returns the events that the node delivered to its application, with their times, oldest first. Empty if
+    /// [`Plan::keep_events`](crate::Plan::keep_events) is off.
     #[must_use]
     pub fn events(&self) -> &[(Time, Event)] {
         &self.events
     }
 
-    /// Datagrams dropped because its socket's buffer was full.
+    /// Returns the number of datagrams dropped because the host's receive buffer was full.
     #[must_use]
     pub const fn overflowed(&self) -> u64 {
         self.overflowed
     }
 
-    /// The clock that its process reads.
+    /// Returns the host's local clock.
     #[must_use]
     pub const fn clock(&self) -> &Clock {
         &self.clock
     }
 
-    /// Whether a fault freezes its process, blocks its I/O or slows it.
+    /// Returns whether the host's process is frozen, has its I/O blocked or has a slow CPU.
     #[must_use]
     pub fn is_hampered(&self) -> bool {
         self.frozen > 0 || self.blocked > 0 || self.machine.service > Duration::ZERO
     }
 
-    /// Whether the host is [hampered](Self::is_hampered), or has been at any point since `time`.
+    /// Returns whether the host's process has been [frozen, blocked or slow](Self::is_hampered) at any point since
+    /// `time`.
     #[must_use]
     pub fn was_hampered_since(&self, time: Time) -> bool {
         self.is_hampered() || self.eased.is_some_and(|eased| eased >= time)
     }
 
-    /// Whether the host's clock is wrong, or has been at any point since `time`. A clock is wrong if a fault moves it,
-    /// makes it run fast or slow, or makes its timers coarse or late.
+    /// Returns whether the host's clock is wrong, or has been at any point since `time`. A clock is wrong if a fault
+    /// moves it, makes it run fast or slow, or makes its timers coarse or late.
     #[must_use]
     pub fn had_wrong_clock_since(&self, time: Time) -> bool {
         self.clock_wrong_until.is_some_and(|until| until >= time)

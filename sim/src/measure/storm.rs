@@ -36,7 +36,7 @@ impl<R: Rider> Cluster<R> {
 }
 
 impl<R: Rider> World<R> {
-    /// The number of running hosts that a node does not know yet, summed over all running nodes.
+    /// Returns the number of running hosts that a node does not know yet, summed over all running nodes.
     #[must_use]
     pub fn missing(&self) -> usize {
         let living = self.living();

@@ -15,7 +15,7 @@ use crate::rng::unit;
 pub enum Latency {
     /// A fixed delay.
     Constant(#[serde(with = "crate::span")] Duration),
-    /// Uniform between two bounds.
+    /// A delay that is uniformly distributed between `min` and `max`.
     Uniform {
         /// The shortest delay.
         #[serde(with = "crate::span")]
@@ -29,19 +29,19 @@ pub enum Latency {
         /// The shortest delay.
         #[serde(with = "crate::span")]
         min: Duration,
-        /// Mean of the part above the minimum.
+        /// The mean of the random delay that is added to `min`.
         #[serde(with = "crate::span")]
         mean: Duration,
     },
     /// Log-normal: most delays are near the median, and some are far above it.
     LogNormal {
-        /// Half of all messages are faster.
+        /// The median delay.
         #[serde(with = "crate::span")]
         median: Duration,
         /// Standard deviation of the logarithm. 0.5 is moderate, and 1.5 is extreme.
         sigma: f64,
     },
-    /// Pareto: a heavy tail above a minimum delay.
+    /// A Pareto distribution: most delays are near `min`, and a few are far longer.
     HeavyTail {
         /// The shortest delay.
         #[serde(with = "crate::span")]

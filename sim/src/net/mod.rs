@@ -45,7 +45,7 @@ pub type Addresses = HashMap<SocketAddr, HostId, BuildHasherDefault<FastHasher>>
 /// A host's ID. Hosts are numbered from 0 in the order they were added.
 pub type HostId = usize;
 
-/// The address of a host in clusters made by a [`Plan`](crate::Plan).
+/// Returns the address of a host in clusters made by a [`Plan`](crate::Plan).
 #[must_use]
 pub fn address(host: HostId) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::from(0x0a00_0001 + host as u32), 7946))
@@ -116,24 +116,24 @@ pub type Copies = Arrivals;
 pub struct Net {
     /// One-way delay within a zone, or between any two hosts if there are no zones.
     pub latency: Latency,
-    /// One-way delays between zones, in both directions.
+    /// The one-way delay for each pair of zones, the same in both directions. Pairs that are not listed use `latency`.
     pub zones: HashMap<(u32, u32), Latency>,
-    /// The zone of each host; hosts without one are in zone 0.
+    /// The zone of each host, indexed by host ID. Hosts beyond the end of the list are in zone 0.
     pub zone_of: Vec<u32>,
     /// The host that owns each address.
     pub addresses: Addresses,
-    /// The addresses that each name resolves to.
+    /// The simulated DNS records: the IP addresses that each hostname resolves to.
     pub names: HashMap<String, Vec<IpAddr>>,
     conditions: Vec<(ConditionId, LinkFault)>,
     /// Hosts between which no link fault applies.
     spared: BTreeSet<HostId>,
     next_condition: u64,
     seed: u64,
-    /// Datagrams that hosts have sent so far.
+    /// Number of datagrams that hosts have sent so far.
     pub datagrams: u64,
-    /// Total size of those datagrams in bytes, without headers.
+    /// Total size of all datagrams sent so far, in bytes, without IP and UDP headers.
     pub datagram_bytes: u64,
-    /// Datagrams dropped by link faults.
+    /// Number of datagrams dropped by link faults.
     pub lost: u64,
     /// The cause of the last of these losses.
     lost_to: LostTo,
@@ -163,13 +163,13 @@ impl Net {
         }
     }
 
-    /// The zone of a host.
+    /// Returns the zone of a host.
     #[must_use]
     pub fn zone(&self, host: HostId) -> u32 {
         self.zone_of.get(host).copied().unwrap_or(0)
     }
 
-    /// Activates a link fault.
+    /// Activates a link fault, and returns the ID to pass to [`lift`](Self::lift) to end it.
     pub fn impose(&mut self, condition: LinkFault) -> ConditionId {
         let id = ConditionId(self.next_condition);
         self.next_condition += 1;
@@ -177,7 +177,7 @@ impl Net {
         id
     }
 
-    /// Ends a link fault, and returns it.
+    /// Ends a link fault, and returns it. Returns `None` if no active fault has this ID.
     pub fn lift(&mut self, id: ConditionId) -> Option<LinkFault> {
         let index = self.conditions.iter().position(|(known, _)| *known == id)?;
         Some(self.conditions.remove(index).1)
@@ -188,7 +188,7 @@ impl Net {
         self.conditions.clear();
     }
 
-    /// Whether no link fault is active.
+    /// Returns whether no link fault is active.
     #[must_use]
     pub fn is_calm(&self) -> bool {
         self.conditions.is_empty()
@@ -203,7 +203,8 @@ impl Net {
         self.spared.contains(&from) && self.spared.contains(&to)
     }
 
-    /// Whether this transport can currently get from one host to another.
+    /// Returns `true` unless a fault blocks traffic from host `from` to host `to`. `carriage` selects datagrams or
+    /// streams.
     #[must_use]
     pub fn passes(&self, from: HostId, to: HostId, carriage: Transport) -> bool {
         self.is_spared(from, to)
@@ -215,7 +216,7 @@ impl Net {
         !self.is_spared(from, to) && self.conditions.iter().any(|(_, condition)| condition.rejects(from, to))
     }
 
-    /// The link fault that holds back packets on this link, if any.
+    /// Returns the ID of a fault that is holding back packets from host `from` to host `to`, if there is one.
     #[must_use]
     pub fn held_by(&self, from: HostId, to: HostId) -> Option<ConditionId> {
         if self.is_spared(from, to) {
@@ -225,7 +226,7 @@ impl Net {
         self.conditions.iter().find(holds).map(|(id, _)| *id)
     }
 
-    /// Whether an active link fault needs the contents of datagrams.
+    /// Returns whether an active link fault drops datagrams by message type, which requires decoding them.
     #[must_use]
     pub fn looks_inside(&self) -> bool {
         self.conditions.iter().any(|(_, condition)| condition.looks_inside())
@@ -236,8 +237,8 @@ impl Net {
         if self.looks_inside() { Contents::of(payload, config) } else { Contents::default() }
     }
 
-    /// Decides which copies of a parcel sent at `now` arrive, and when. If no copy of a stream segment arrives, the
-    /// stream is reset.
+    /// Applies latency and link faults to a packet sent at `now`, and returns each copy that will arrive, with its
+    /// delay. An empty result means that the datagram is lost, or that the stream is reset.
     pub fn carry(&mut self, now: Time, parcel: &Parcel<'_>) -> Arrivals {
         let base = self.base_delay(parcel.from, parcel.to, parcel.number);
         let mut copies: Arrivals = smallvec::smallvec![Arrival { delay: base, damage: Damage::None }];
@@ -255,7 +256,7 @@ impl Net {
         copies
     }
 
-    /// The cause of the last lost parcel.
+    /// Returns why the most recently lost packet was dropped.
     #[must_use]
     pub const fn lost_to(&self) -> LostTo {
         self.lost_to

@@ -13,13 +13,14 @@ use crate::rider::Rider;
 use crate::workload::Task;
 
 impl<R: Rider> Cluster<R> {
-    /// Registers an instance at a host, replacing any of the same service.
+    /// Registers a service instance on a host, replacing the host's existing instance of that service. Returns a token
+    /// for looking up the [reply](crate::World::reply).
     pub fn register(&mut self, host: HostId, what: Registration) -> Token {
         self.action_log.beyond.insert("service registrations");
         self.world.ask_registry(host, what.command())
     }
 
-    /// Deregisters a host's instance of a service.
+    /// Deregisters a host's instance of a service. Returns a token for looking up the [reply](crate::World::reply).
     pub fn deregister(&mut self, host: HostId, service: &str) -> Token {
         let members = Pick::These(vec![host]);
         let task = RegistryTask::Deregister { members, service: service.into() };
@@ -27,7 +28,8 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, RegistryCommand::Deregister(service.into()))
     }
 
-    /// Reports the status of an instance's TTL check.
+    /// Sets the status of the TTL check of a host's service instance, which restarts the TTL. Returns a token for
+    /// looking up the [reply](crate::World::reply).
     pub fn refresh(&mut self, host: HostId, service: &str, status: Health) -> Token {
         let members = Pick::These(vec![host]);
         let task = RegistryTask::Refresh { members, service: service.into(), status: status.into() };
@@ -48,7 +50,8 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, RegistryCommand::Maintain { service, reason })
     }
 
-    /// Sets whether the health probes of a host's instance fail.
+    /// Makes the health probes of a host's service instance fail if `ill` is `true`, and return to normal if it is
+    /// `false`.
     pub fn sicken(&mut self, host: HostId, service: &str, ill: bool) -> &mut Self {
         self.action_log.beyond.insert("which service instances fail their health checks");
         let known = &mut self.world.host_mut(host).ill;

@@ -12,7 +12,7 @@ use crate::rng::{Purpose, SeededRng};
 /// A probe that completes takes at most this fraction of its timeout.
 const QUICK: f64 = 0.5;
 
-/// Error rates of health probes, 0.0 to 1.0.
+/// The probabilities that a simulated health probe fails or hangs, from 0.0 (the default) to 1.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CheckLuck {
     /// The fraction of probes that fail although the instance is healthy.

@@ -12,7 +12,7 @@ use crate::world::{Disagreement, World};
 /// An instance of a service as a host sees it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Instance {
-    /// The node it runs on, by name.
+    /// The name of the node that the instance runs on.
     pub node: String,
     /// The ID of the instance.
     pub id: String,
@@ -21,7 +21,8 @@ pub struct Instance {
 }
 
 impl<R: Rider> World<R> {
-    /// A host's current catalog. Each call rebuilds it from all the host's records.
+    /// Returns the service catalog as host `at` sees it now. Each call rebuilds the catalog from all the host's
+    /// records.
     #[must_use]
     pub fn catalog(&self, at: HostId) -> Catalog {
         let mut catalog = Catalog::new(1);
@@ -31,7 +32,7 @@ impl<R: Rider> World<R> {
         catalog
     }
 
-    /// The instances of a service that a host knows, by node and ID.
+    /// Returns the instances of `service` that host `at` knows, ordered by node and ID.
     #[must_use]
     pub fn instances(&self, at: HostId, service: &str) -> Vec<Instance> {
         let catalog = self.catalog(at);
@@ -43,20 +44,22 @@ impl<R: Rider> World<R> {
         seen.collect()
     }
 
-    /// The health of another host's instance as one host sees it; `None` if it sees no instance.
+    /// Returns the health of the instance of `service` on host `of`, as host `at` sees it. Returns `None` if `at` knows
+    /// no such instance.
     #[must_use]
     pub fn health(&self, at: HostId, of: HostId, service: &str) -> Option<Health> {
         let name = self.host(of).name();
         self.instances(at, service).into_iter().find(|seen| seen.node == name).map(|seen| seen.health)
     }
 
-    /// Whether all running hosts with a registry see this health for a host's instance.
+    /// Returns whether all running hosts with a registry report `health` for the instance of `service` on host `of`.
+    /// Pass `None` to check that no host knows the instance.
     #[must_use]
     pub fn all_hold_health(&self, of: HostId, service: &str, health: Option<Health>) -> bool {
         self.registrars().into_iter().all(|at| self.health(at, of, service) == health)
     }
 
-    /// Whether all running hosts with a registry see the service on exactly these hosts.
+    /// Returns whether all running hosts with a registry see `service` on exactly the hosts listed in `on`.
     #[must_use]
     pub fn all_see(&self, service: &str, on: &[HostId]) -> bool {
         let mut expected: Vec<&str> = on.iter().map(|host| self.host(*host).name()).collect();
@@ -67,7 +70,7 @@ impl<R: Rider> World<R> {
         })
     }
 
-    /// The running hosts with a registry.
+    /// Returns the running hosts that have the service registry enabled.
     #[must_use]
     pub fn registrars(&self) -> Vec<HostId> {
         let has_registry = |host: &HostId| self.host(*host).config.registry.enabled;

@@ -17,7 +17,7 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// An instance without a check.
+    /// Creates a registration for an instance of `service`, without a health check.
     #[must_use]
     pub fn of(service: &str) -> Self {
         Registration { service: Service { name: service.into(), ..Service::default() }, check: None }
@@ -51,7 +51,8 @@ impl Registration {
         self.checked("probe", Probe::Run { interval, timeout, action: action.into() })
     }
 
-    /// Deregisters the instance after it has been critical for this long. It must already have a check.
+    /// Deregisters the instance after it has been critical for `time`. Has no effect unless you call [`ttl`](Self::ttl)
+    /// or [`probed`](Self::probed) first.
     #[must_use]
     pub fn deregister_after(mut self, time: Duration) -> Self {
         if let Some(check) = &mut self.check {
@@ -86,7 +87,7 @@ impl Registration {
         self
     }
 
-    /// The command that registers the instance.
+    /// Returns the command that registers the instance.
     #[must_use]
     pub fn command(&self) -> RegistryCommand {
         RegistryCommand::Register {

@@ -1,4 +1,5 @@
-//! Services at scale: how long changes take to reach thousands of hosts with a hundred thousand instances.
+//! Measures how long service changes take to reach every host in a large cluster, such as one with thousands of hosts
+//! and a hundred thousand instances.
 //!
 //! Every host starts with its share of the instances already registered and known to all hosts. Each instance has a TTL
 //! check.
@@ -23,7 +24,7 @@ const SHORT: Duration = Duration::from_secs(5);
 /// Time limit for a change to reach all hosts.
 const WITHIN: Duration = Duration::from_secs(600);
 
-/// What happens to the cluster.
+/// The changes or faults that a [`Scenario`] applies to its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Story {
     /// Instances are re-registered one at a time, each a second after the previous change has reached all hosts.
@@ -52,30 +53,31 @@ pub enum Story {
     },
 }
 
-/// A cluster with services, and what happens to it.
+/// A service registry benchmark: the cluster size, the number of instances, and the changes or faults to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
     /// Number of hosts in the cluster.
     pub members: usize,
     /// Total number of instances on all hosts.
     pub services: usize,
-    /// What happens.
+    /// The changes or faults to simulate.
     pub story: Story,
 }
 
 /// The measurements of a scenario.
 #[derive(Clone, Debug)]
 pub struct Measured {
-    /// Time from a change, heal or restart until 50%, 99%, 99.9% and all of the hosts had the current records. If the
-    /// story has several such events, this is the maximum.
+    /// Time from a change, heal or restart until 50%, 99%, 99.9% and all of the hosts had the current records, as
+    /// (fraction, time) pairs. With several such events, each time is the maximum. `None` means that the fraction was
+    /// not reached within 10 minutes.
     pub known: [(f64, Option<Duration>); 4],
     /// Total virtual time.
     pub virtual_time: Duration,
     /// Wall-clock time to build the cluster.
     pub start: Duration,
-    /// Wall-clock time of the rest of the run.
+    /// Wall-clock time to run the scenario, excluding the time to build the cluster.
     pub wall: Duration,
-    /// Peak resident memory of the process, in bytes.
+    /// Peak resident memory of the process, in bytes. `None` on systems other than Linux.
     pub memory: Option<u64>,
     /// Bytes sent in datagrams, per host per second.
     pub datagram_rate: f64,
@@ -92,7 +94,7 @@ struct Run {
 }
 
 impl Scenario {
-    /// Runs the scenario.
+    /// Runs the scenario with `seed`, and returns its measurements.
     #[must_use]
     pub fn measure(&self, seed: u64) -> Measured {
         let started = Stopwatch::start();

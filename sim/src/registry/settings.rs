@@ -6,17 +6,17 @@ use tidings_core::Config;
 use super::checks::CheckLuck;
 use crate::faults::Pick;
 
-/// A script's `[registry]`. Without it, no member has a registry.
+/// The `[registry]` section of a script. If the section is absent, no member runs a service registry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RegistrySettings {
-    /// The members with a registry.
+    /// The members that run a service registry. Default: all.
     pub members: Pick,
-    /// Whether registrations are written to disk before they are confirmed.
+    /// Whether registrations are written to disk before they are confirmed. Default: `true`.
     pub durable: bool,
-    /// The fraction of health probes that fail, 0.0 to 1.0.
+    /// The fraction of health probes that fail, 0.0 to 1.0. Default: 0.
     pub check_failures: f64,
-    /// The fraction of probes that hang, 0.0 to 1.0.
+    /// The fraction of probes that hang, 0.0 to 1.0. Default: 0.
     pub check_losses: f64,
 }
 

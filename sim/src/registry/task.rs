@@ -56,13 +56,15 @@ impl From<Health> for Fares {
     }
 }
 
-/// A registry operation of an application. Members without a registry reject it.
+/// A service registry operation in a workload. `members` selects the members that perform it (default: one at random).
+/// Members without a registry reject the operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
 pub enum RegistryTask {
-    /// Each of the members registers an instance: with a TTL, probed at an interval, or without a check. Its
-    /// port differs in each repetition.
+    /// Each selected member registers an instance of `service`, with a different port in each repetition. `ttl` adds a
+    /// TTL check; otherwise, `probed` adds a check that probes at that interval. `deregister_after` removes the
+    /// instance once it has been critical for that long.
     Register {
         #[serde(default = "one")]
         members: Pick,
@@ -77,13 +79,13 @@ pub enum RegistryTask {
         #[serde(default)]
         bytes: usize,
     },
-    /// Each of the members deregisters its instance.
+    /// Each selected member deregisters its instance of `service`.
     Deregister {
         #[serde(default = "one")]
         members: Pick,
         service: String,
     },
-    /// Each of the members refreshes its instance's TTL.
+    /// Each selected member refreshes the TTL check of its instance of `service`, with `status` (default: passing).
     Refresh {
         #[serde(default = "one")]
         members: Pick,
@@ -91,7 +93,8 @@ pub enum RegistryTask {
         #[serde(default = "passing")]
         status: Fares,
     },
-    /// Each of the members starts or ends maintenance of its instance, or of its node if no service is given.
+    /// Each selected member puts its instance of `service` into maintenance, or its whole node if no service is given.
+    /// If `on` is `false`, maintenance ends instead.
     Maintain {
         #[serde(default = "one")]
         members: Pick,
@@ -100,7 +103,8 @@ pub enum RegistryTask {
         #[serde(default = "yes")]
         on: bool,
     },
-    /// Each of the members registers or deregisters an external node.
+    /// Each selected member registers `node` as an external node (one that runs no agent), or deregisters it if `erase`
+    /// is set.
     External {
         #[serde(default = "one")]
         members: Pick,
@@ -121,7 +125,7 @@ pub enum RegistryTask {
         #[serde(default)]
         erase: bool,
     },
-    /// Each of the members changes its node's description.
+    /// Each selected member changes its node's metadata in the catalog.
     Describe {
         #[serde(default = "one")]
         members: Pick,

@@ -13,27 +13,30 @@ use crate::net::{HostId, Transport};
 use crate::rider::Rider;
 use crate::world::World;
 
-/// The class of a failure event.
+/// The classification of a failure event: whether the member reported as failed was really down, slow, unreachable or
+/// healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
     /// A true positive: the process was down at some time since it was probed.
     True,
     /// A fault froze, blocked or slowed the member at some time since it was probed.
     Anomalous,
-    /// A partition, or a blocked or held link, separated the member from a prober or from the reporter.
+    /// A network fault separated the member from a member that probed it or reported it as failed.
     CutOff,
-    /// The member was healthy (FP in the Lifeguard paper), and the reporting member was not.
+    /// A false positive: the member was healthy, but the reporting member was frozen, blocked or slow, or had a faulty
+    /// clock.
     False,
-    /// Like `False`, but reported by a healthy member (FP− in the paper).
+    /// A false positive in which both the member and the reporting member were healthy (called FP− in the Lifeguard
+    /// paper).
     FalseByHealthy,
 }
 
 impl Alarm {
-    /// All kinds.
+    /// All variants.
     pub const ALL: [Alarm; 5] =
         [Alarm::True, Alarm::CutOff, Alarm::Anomalous, Alarm::False, Alarm::FalseByHealthy];
 
-    /// Its display name.
+    /// Returns the label used in reports, such as `"crashed"`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -45,19 +48,19 @@ impl Alarm {
         }
     }
 
-    /// Whether it counts as FP.
+    /// Returns whether this is a false positive, in which a healthy member was reported as failed.
     #[must_use]
     pub const fn is_false(self) -> bool {
         matches!(self, Self::False | Self::FalseByHealthy)
     }
 }
 
-/// A failure event that was delivered to an application.
+/// An event that told an application that a member had failed.
 #[derive(Clone, Debug)]
 pub struct FailureEvent {
     /// The time of delivery.
     pub at: Time,
-    /// The member that delivered it.
+    /// The name of the member that reported the failure to its application.
     pub by: String,
     /// The member reported as failed.
     pub about: String,

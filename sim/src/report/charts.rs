@@ -343,7 +343,7 @@ impl Recording {
         )
     }
 
-    /// Number of failure events of the given kind.
+    /// Returns the number of failure events of the given kind.
     #[must_use]
     pub fn failure_count(&self, kind: Alarm) -> u64 {
         let index = Alarm::ALL.iter().position(|known| *known == kind);

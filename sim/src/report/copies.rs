@@ -17,25 +17,27 @@ use crate::world::World;
 /// How long an update is tracked: no member stores it longer.
 const FOLLOWED: Duration = Duration::from_secs(9);
 
-/// Statistics of the updates sent on the rings.
+/// Counts of the duplicates and hops in [ring gossip](tidings_core::config::Gossip::rings), which sends each member
+/// several copies of an update.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Copies {
     /// Number of copies that were new to their receiver.
     pub news: u64,
     /// Number of copies whose receiver already had the update.
     pub surplus: u64,
-    /// Number of updates, indexed by the hops to their last receiver.
+    /// A histogram: `hops[n]` is the number of updates that took `n` hops to reach their last receiver.
     pub hops: Vec<u64>,
 }
 
 impl Copies {
-    /// Redundant copies per member and update.
+    /// Returns the mean number of redundant copies that a member received of each update.
     #[must_use]
     pub fn surplus_each(&self) -> f64 {
         self.surplus as f64 / self.news.max(1) as f64
     }
 
-    /// The median hops to the last receiver; `None` without updates.
+    /// Returns the median number of hops that an update took to reach its last receiver, or `None` if there were no
+    /// updates.
     #[must_use]
     pub fn hops_median(&self) -> Option<usize> {
         let all: u64 = self.hops.iter().sum();

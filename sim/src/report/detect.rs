@@ -13,18 +13,20 @@ use crate::world::World;
 /// Maximum number of failure events stored. The rest are only counted.
 const LISTED_MAX: usize = 20_000;
 
-/// A process that ended without leaving.
+/// A process that ended without leaving the cluster, and how long the other members took to detect the crash.
 #[derive(Clone, Debug)]
 pub struct Crash {
     /// The name of the member.
     pub member: String,
     /// When the process ended.
     pub at: Time,
-    /// Time until another member first declared it failed.
+    /// Time from the crash until the first member detected it. `None` if no member did so before a restart or the end
+    /// of the run.
     pub first: Option<Duration>,
-    /// Time until no running, unhampered member saw it as alive.
+    /// Time from the crash until all running members knew of it, not counting frozen, blocked or slow members. `None`
+    /// if that did not happen before a restart or the end of the run.
     pub full: Option<Duration>,
-    /// Time until the process ran again.
+    /// Time from the crash until the process restarted, or `None` if it never did.
     pub back: Option<Duration>,
     host: HostId,
     /// Where the scan resumes: no running, unhampered host with a lower index considered the member alive when checked.

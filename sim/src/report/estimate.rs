@@ -7,14 +7,14 @@ const ROUNDS_MAX: u32 = 100;
 /// The curve ends once this fraction of the members has the update.
 const ENOUGH: f64 = 0.9999;
 
-/// What the estimate depends on.
+/// The parameters of Serf's published formula for estimating how fast gossip spreads through a cluster.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
-    /// Members of the cluster.
+    /// Number of members in the cluster.
     pub members: usize,
-    /// Gossip targets per round.
+    /// Number of members that a node gossips to in each round.
     pub fanout: usize,
-    /// Length of a round.
+    /// Time between gossip rounds.
     pub interval: Duration,
     /// Share of the packets lost, 0 to 1.
     pub loss: f64,
@@ -23,7 +23,8 @@ pub struct Estimate {
 }
 
 impl Estimate {
-    /// The fraction of members that have an update after `rounds`, which may be fractional.
+    /// Returns the estimated fraction of members that have an update after `rounds` gossip rounds. `rounds` need not be
+    /// a whole number.
     #[must_use]
     pub fn infected(&self, rounds: f64) -> f64 {
         let n = self.members as f64;
@@ -31,13 +32,15 @@ impl Estimate {
         1.0 / (1.0 + (n + 1.0) * libm::exp(-contact * n * rounds))
     }
 
-    /// The first whole round in which `share` of the members have an update, or `None` if that takes over 100 rounds.
+    /// Returns the number of gossip rounds until the fraction `share` of the members have an update, or `None` if that
+    /// takes over 100 rounds.
     #[must_use]
     pub fn rounds_to(&self, share: f64) -> Option<u32> {
         (0..=ROUNDS_MAX).find(|round| self.infected(f64::from(*round)) >= share)
     }
 
-    /// The convergence curve as (time, fraction) pairs, 16 per round, until 99.99% of the members have the update.
+    /// Returns the convergence curve as (time, fraction) pairs, 16 per round, until 99.99% of the members have the
+    /// update.
     #[must_use]
     pub fn curve(&self) -> Vec<(Duration, f64)> {
         let mut curve = Vec::new();

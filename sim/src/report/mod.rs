@@ -68,18 +68,18 @@ use crate::script::Script;
 use crate::util::files::unwritable;
 use crate::watch::Violation;
 
-/// The report of a run.
+/// The results of a run, which you can export as an HTML page with charts or as CSV files.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// What the run is about; may be empty.
+    /// The name of the run, used as the report's title. May be empty.
     pub name: String,
     /// The seed of the run.
     pub seed: u64,
-    /// The command that reproduces it; may be empty.
+    /// The shell command that reproduces the run. Empty for a report from [`Recorder::report`].
     pub command: String,
-    /// The violation, if any.
+    /// The invariant violation that ended the run, if any.
     pub violation: Option<Violation>,
-    /// Digest of everything that happened.
+    /// A hash of the nodes' outputs. Identical runs have the same digest.
     pub digest: Digest,
     /// Time from the last fault to convergence, if measured.
     pub healed_after: Option<Duration>,
@@ -110,25 +110,25 @@ impl Report {
         (report, outcome)
     }
 
-    /// The report's title.
+    /// Returns the report's title.
     #[must_use]
     pub fn title(&self) -> &str {
         if self.name.is_empty() { "Cluster simulation" } else { &self.name }
     }
 
-    /// The report as a self-contained HTML file.
+    /// Returns the report as a self-contained HTML file.
     #[must_use]
     pub fn html(&self) -> String {
         page::page(self)
     }
 
-    /// The data of the charts: file names and contents.
+    /// Returns the data of the charts as CSV files, in (file name, contents) pairs.
     #[must_use]
     pub fn csv(&self) -> Vec<(&'static str, String)> {
         csv::files(&self.recording)
     }
 
-    /// Writes the page to a file.
+    /// Writes the report to `path` as a self-contained HTML file.
     ///
     /// # Errors
     /// Returns a message that names the file and says why it could not be written.

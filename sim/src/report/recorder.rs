@@ -47,9 +47,9 @@ pub struct Recorder(Rc<RefCell<Option<Watching>>>);
 pub struct FaultSpan {
     /// The fault's description, as in a script.
     pub what: String,
-    /// When it began.
+    /// When the fault began.
     pub from: Time,
-    /// When it ended, or `None` if it was still active at the end of the run.
+    /// When the fault ended, or `None` if it was still active at the end of the run.
     pub to: Option<Time>,
 }
 
@@ -70,27 +70,29 @@ pub struct Recording {
     pub loss: f64,
     /// Metrics sampled at equal intervals.
     pub samples: Vec<Sample>,
-    /// Updates and how they spread; [`Recording::items_left_out`] counts those over the limit.
+    /// The gossiped updates, with how fast each one spread. At most 50,000 are tracked.
     pub items: Vec<Item>,
-    /// Number of updates that were not tracked.
+    /// Number of times that a member received an update that was not tracked because [`items`](Self::items) was full.
     pub items_left_out: u64,
     /// The mean dissemination curve of each kind of update.
     pub curves: Vec<(News, Curve)>,
-    /// Copies of updates sent on the rings.
+    /// Counts of the duplicates and hops in [ring gossip](tidings_core::config::Gossip::rings).
     pub copies: Copies,
-    /// Processes that ended without leaving.
+    /// The processes that crashed, with the time it took to detect each crash.
     pub crashes: Vec<Crash>,
     /// Failure events delivered to applications (the first 20,000).
     pub failures: Vec<FailureEvent>,
     /// Number of failure events of each kind, in the order of [`Alarm::ALL`](super::Alarm::ALL), with no limit.
     pub failure_counts: [u64; 5],
-    /// Number of refutations.
+    /// Number of times that a member refuted a claim about itself, such as a suspicion.
     pub refuted: u64,
-    /// Members that were hampered, or not alive in some view.
+    /// The state of each member over time, for at most 2,000 members. In clusters of more than 100 hosts, members that
+    /// stayed healthy and were always considered alive are omitted.
     pub rows: Vec<Row>,
-    /// Whether rows were omitted because of the row limit.
+    /// Whether members were omitted from [`rows`](Self::rows) because of its limit of 2,000.
     pub rows_left_out: bool,
-    /// Whether only a sample of the members' views was tracked.
+    /// Whether [`rows`](Self::rows) is based on the member lists of only a sample of the hosts. This is the case in
+    /// clusters of more than 256 hosts.
     pub holders_sampled: bool,
     /// The faults, in the order in which they began.
     pub faults: Vec<FaultSpan>,
@@ -117,7 +119,7 @@ impl Recorder {
         Self::default()
     }
 
-    /// Watches a cluster from now on.
+    /// Starts recording `cluster`, and discards any recording in progress.
     pub fn attach<R: Rider>(&self, cluster: &mut Cluster<R>) {
         *self.0.borrow_mut() = Some(Watching {
             from: cluster.now(),
@@ -138,7 +140,7 @@ impl Recorder {
         });
     }
 
-    /// Ends the recording.
+    /// Ends the recording, and returns the recorded data.
     ///
     /// # Panics
     /// If the recorder is not attached to a cluster.

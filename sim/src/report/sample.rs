@@ -17,15 +17,15 @@ const STEP: Duration = Duration::from_millis(500);
 /// The metrics of all members in one interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Sample {
-    /// The end of the step.
+    /// The virtual time at which the sampling interval ended.
     pub at: Time,
-    /// The length of the step.
+    /// The length of the sampling interval.
     pub span: Duration,
-    /// Number of running processes at the end of the step.
+    /// Number of running processes at the end of the interval.
     pub living: u32,
-    /// Datagrams sent by all members.
+    /// Number of datagrams sent by all members during the interval.
     pub datagrams: u64,
-    /// Bytes of these datagrams.
+    /// Bytes sent in datagrams by all members during the interval.
     pub datagram_bytes: u64,
     /// Bytes sent on streams by all members.
     pub stream_bytes: u64,
@@ -35,24 +35,25 @@ pub struct Sample {
     pub byte_rate_max: f64,
     /// Mean number of messages queued for gossip per member.
     pub queue_mean: f64,
-    /// The longest queue.
+    /// The largest number of messages queued for gossip on any member.
     pub queue_max: u32,
     /// Mean health score of the members; 0 is best.
     pub health_mean: f64,
-    /// The worst health score.
+    /// The highest (worst) local health score of any member.
     pub health_max: u32,
-    /// Number of members whose health score is above 0.
+    /// Number of members whose local health score is above 0, which means that they have seen signs of their own
+    /// slowness.
     pub unwell: u32,
 }
 
 impl Sample {
-    /// Mean datagrams per second per member.
+    /// Returns the mean datagrams per second per member.
     #[must_use]
     pub fn datagram_rate(&self) -> f64 {
         self.per_member(self.datagrams)
     }
 
-    /// Mean bytes per second per member, in datagrams and on streams.
+    /// Returns the mean bytes per second per member, in datagrams and on streams.
     #[must_use]
     pub fn byte_rate(&self) -> f64 {
         self.per_member(self.datagram_bytes + self.stream_bytes)

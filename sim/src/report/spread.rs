@@ -23,7 +23,7 @@ const LATE: Duration = Duration::from_secs(60);
 /// Maximum number of updates tracked. The rest are only counted.
 const ITEMS_MAX: usize = 50_000;
 
-/// The kind of an update.
+/// The kind of an update that spreads by gossip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum News {
     /// A user event.
@@ -37,10 +37,10 @@ pub enum News {
 }
 
 impl News {
-    /// All kinds.
+    /// All variants.
     pub const ALL: [News; 4] = [News::Event, News::Join, News::Gone, News::Suspicion];
 
-    /// Its display name.
+    /// Returns the label used in reports, such as `"user events"`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -55,34 +55,36 @@ impl News {
 /// An update that spread through the cluster.
 #[derive(Clone, Debug)]
 pub struct Item {
-    /// Its kind.
+    /// The kind of update.
     pub news: News,
-    /// The event's name, or the member's.
+    /// The name of the user event, or of the member that the update is about.
     pub name: String,
     /// When the first member learned of the update.
     pub first: Time,
-    /// Number of members that needed the update and could receive it: running, unhampered, and not cut
+    /// Number of members that needed the update and could receive it: running, not frozen, blocked or slow, and not cut
     /// off from the originator.
     pub population: u32,
-    /// Number of members in the population that received the update within a minute.
+    /// Number of members in [`population`](Self::population) that received the update within a minute.
     pub reached: u32,
-    /// Time until it reached half, 90 %, 99 % and all of the population.
+    /// Time until the update reached 50%, 90%, 99% and all of the members in [`population`](Self::population). An entry
+    /// is `None` if that did not happen within a minute.
     pub times: [Option<Duration>; 4],
     /// Bit set of the hosts that still lack it; freed when the item is old.
     waiting: Vec<u64>,
 }
 
-/// The fractions of the population that [`Item::times`] refers to.
+/// The fractions of members for which [`Item::times`] records how long an update took to reach them.
 pub const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
-/// The dissemination of all updates of one kind.
+/// How many members updates reached over time, summed over all updates of one kind.
 #[derive(Clone, Debug)]
 pub struct Curve {
     /// Number of updates in the curve.
     pub items: u64,
-    /// Sum of the updates' populations.
+    /// Number of expected deliveries: the sum of [`Item::population`] over the curve's updates.
     pub population: u64,
-    /// For each point, the number of receipts since the previous point (see [`time`](Self::time)).
+    /// A histogram of delivery delays: entry `i` counts the deliveries that took longer than `time(i - 1)` and at most
+    /// [`time(i)`](Self::time).
     pub heard: Vec<u64>,
 }
 
@@ -216,8 +218,8 @@ fn changes_view<R: Rider>(world: &World<R>, host: HostId, news: News, name: &str
 }
 
 impl Curve {
-    /// The time of a point, in seconds since the first member learned of the update. Points are spaced logarithmically,
-    /// 24 per decade, starting at 0.1 ms.
+    /// Returns the time of the curve's point with index `point`, in seconds since the first member learned of the
+    /// update. Points are spaced logarithmically, 24 per decade, starting at 0.1 ms.
     #[must_use]
     pub fn time(point: usize) -> f64 {
         FIRST_POINT * libm::pow(10.0, point as f64 / POINTS_PER_DECADE)
@@ -229,7 +231,8 @@ impl Curve {
         libm::ceil(POINTS_PER_DECADE * decades - 1e-9) as usize
     }
 
-    /// The share of members reached at each point.
+    /// Iterates over the curve's points, and yields the fraction of members reached by each point's
+    /// [`time`](Self::time).
     pub fn shares(&self) -> impl Iterator<Item = f64> + '_ {
         let all = self.population.max(1) as f64;
         self.heard.iter().scan(0, move |sum, count| {

@@ -17,28 +17,29 @@ const ROWS_MAX: usize = 2_000;
 /// Up to this cluster size, every member gets a row.
 const ROWS_ALL: usize = 100;
 
-/// The worst state of a member in any other view, and the share of views that have it.
+/// How the other members see a member: the worst state that any of them has for it, and roughly how many have that
+/// state. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Held {
-    /// It is alive in all views.
+    /// No other member considers the member suspect, failed or left.
     #[default]
     Alive,
-    /// It has left.
+    /// The given share of the other members has marked the member as left.
     Left(Share),
-    /// It is suspected.
+    /// The given share of the other members suspects that the member has failed.
     Suspect(Share),
-    /// It is considered failed.
+    /// The given share of the other members considers the member failed.
     Failed(Share),
 }
 
-/// A share of the other members.
+/// Roughly how many of the other members see a member in a given state. See [`Held`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Share {
-    /// Fewer than a third.
+    /// Fewer than a third of the other members.
     Few,
-    /// At least a third, but fewer than nine in ten.
+    /// At least a third of the other members, but fewer than 90%.
     Many,
-    /// Nine in ten, or more.
+    /// At least 90% of the other members.
     Nearly,
 }
 
@@ -54,25 +55,25 @@ impl Share {
     }
 }
 
-/// A member's real condition.
+/// A member's real condition, regardless of how other members see it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Truth {
-    /// It runs.
+    /// The member's process is running normally.
     #[default]
     Up,
-    /// It is running, but a fault freezes it, slows it or blocks its I/O.
+    /// The member's process is running, but a fault freezes it, slows it or blocks its I/O.
     Hampered,
-    /// Its process does not run.
+    /// The member's process is not running.
     Down,
 }
 
-/// A member's history, with one cell per step.
+/// One member's state over the course of a run.
 #[derive(Clone, Debug)]
 pub struct Row {
     /// The name of the member.
     pub name: String,
     pub(super) host: HostId,
-    /// One cell per step.
+    /// For each sampling interval, how the other members saw this member, and its real condition.
     pub cells: Vec<(Held, Truth)>,
     /// Number of tracked views that have the member in each state, indexed by [`opinion`]. `most` is the peak of each
     /// count during the current step.

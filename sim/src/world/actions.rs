@@ -23,7 +23,7 @@ use crate::watch::Observation;
 use crate::workload::{Action, LEAVE_TIME, Work};
 
 impl Core {
-    /// Splits the hosts into the core's members and the rest.
+    /// Returns the IDs of the hosts in the core, and the IDs of all other hosts.
     #[must_use]
     pub fn split<R: Rider>(&self, world: &World<R>) -> (Vec<HostId>, Vec<HostId>) {
         self.among(world.hosts.len(), world.net(), world.seed)
@@ -52,27 +52,27 @@ impl<R: Rider> World<R> {
         self.faults.for_script()
     }
 
-    /// The active faults, with their targets resolved.
+    /// Iterates over the active faults, with random host selections replaced by the hosts that were chosen.
     pub fn faults_under_way(&self) -> impl Iterator<Item = &FaultKind> {
         self.faults.under_way()
     }
 
-    /// Whether no fault is active. The cluster may still be recovering.
+    /// Returns whether no fault is active. The cluster may still be recovering.
     #[must_use]
     pub const fn is_peaceful(&self) -> bool {
         self.faults.are_over()
     }
 
-    /// Ends all active faults and cancels future ones, for the quiet phase.
+    /// Ends all active faults and cancels future ones, so that the cluster can recover.
     pub fn end_faults(&mut self) {
         for number in 0..self.faults.len() {
             self.end_fault(number);
         }
     }
 
-    /// Ends all faults on a core's hosts and on the links between them, restarts the core's crashed hosts, and cancels
-    /// future faults. The other hosts keep their faults, and also get the fate that `core` specifies for them. Returns
-    /// the core's hosts.
+    /// Heals only the hosts that `core` selects, and returns their IDs. Ends all faults on and between these hosts,
+    /// restarts the crashed ones, and cancels future faults. The other hosts keep their faults, and also get the
+    /// permanent fault in [`Core::others`].
     pub fn heal_core(&mut self, core: &Core) -> Vec<HostId> {
         let (inside, outside) = core.split(self);
         let members: Rc<BTreeSet<HostId>> = Rc::new(inside.iter().copied().collect());
@@ -234,7 +234,7 @@ impl<R: Rider> World<R> {
         self.jobs.all()
     }
 
-    /// Cancels all pending work; from now on all health probes pass.
+    /// Cancels all pending workloads, and stops health probes from failing or hanging at random.
     pub fn end_work(&mut self) {
         self.jobs.end();
         self.set_check_luck(CheckLuck::default());
@@ -280,7 +280,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Makes `host` join through the hosts in `via`.
+    /// Makes `host` join through the hosts in `via`. Returns a token for looking up the [reply](Self::reply).
     pub fn join(&mut self, host: HostId, via: &[HostId]) -> Token {
         let command = self.selector().join(host, via);
         self.command(host, command)
@@ -295,7 +295,7 @@ impl<R: Rider> World<R> {
         self.check_luck
     }
 
-    /// Sends a command to a host's registry.
+    /// Sends a command to a host's registry. Returns a token for looking up the [reply](Self::reply).
     pub fn ask_registry(&mut self, host: HostId, command: RegistryCommand) -> Token {
         self.command(host, Command::Registry(Box::new(command)))
     }

@@ -8,7 +8,7 @@ use super::World;
 use crate::rider::Rider;
 
 impl<R: Rider + Clone> World<R> {
-    /// A copy of the world in its current state; see [`Cluster::fork`](crate::Cluster::fork).
+    /// Returns a copy of the world in its current state; see [`Cluster::fork`](crate::Cluster::fork).
     #[must_use]
     pub fn fork(&self) -> Self {
         World {

@@ -14,7 +14,7 @@ use crate::net::HostId;
 use crate::rider::Rider;
 
 impl<R: Rider> World<R> {
-    /// A host by number.
+    /// Returns the host with the given ID.
     ///
     /// # Panics
     /// If there is no such host.
@@ -35,43 +35,47 @@ impl<R: Rider> World<R> {
         self.net().addresses.get(&addr).copied().or_else(by_ip)
     }
 
-    /// The reply to a command, or `None` if there is none yet.
+    /// Returns the reply to a command, or `None` if there is none yet.
     #[must_use]
     pub fn reply(&self, host: HostId, token: Token) -> Option<&Result<Reply, CommandError>> {
         self.hosts[host].replies.get(&token).map(|(_, result)| result)
     }
 
-    /// The hosts whose processes are running.
+    /// Returns the hosts whose processes are running.
     #[must_use]
     pub fn living(&self) -> Vec<HostId> {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].node.is_some()).collect()
     }
 
-    /// The entry of host `of` in the view of host `at`.
+    /// Returns the entry for host `of` in the member list of host `at`. Returns `None` if `at` is not running or does
+    /// not know `of`.
     #[must_use]
     pub fn member(&self, at: HostId, of: HostId) -> Option<Member> {
         self.hosts[at].node.as_ref()?.view().get(&self.hosts[of].config.name).cloned()
     }
 
-    /// The status of host `of` that the application at host `at` sees.
+    /// Returns the status of host `of` as the application on host `at` sees it. Returns `None` if `at` is not running
+    /// or does not know `of`.
     #[must_use]
     pub fn status(&self, at: HostId, of: HostId) -> Option<Status> {
         self.member(at, of).map(|member| member.status())
     }
 
-    /// The state of host `of` in the failure detector of host `at`.
+    /// Returns the state of host `of` in the failure detector of host `at`. Returns `None` if `at` is not running or
+    /// does not know `of`.
     #[must_use]
     pub fn state(&self, at: HostId, of: HostId) -> Option<State> {
         self.member(at, of).map(|member| member.state())
     }
 
-    /// Whether every other running host sees host `of` with this status.
+    /// Returns whether every other running host sees host `of` with `status`. Pass `None` to check that none of them
+    /// knows `of`.
     #[must_use]
     pub fn all_hold(&self, of: HostId, status: Option<Status>) -> bool {
         self.living().into_iter().filter(|at| *at != of).all(|at| self.status(at, of) == status)
     }
 
-    /// Whether all running hosts agree on all members, and consider exactly the running hosts alive.
+    /// Returns whether all running hosts agree on all members, and consider exactly the running hosts alive.
     #[must_use]
     pub fn converged(&self) -> bool {
         self.agreement().is_ok()
@@ -183,7 +187,7 @@ impl<R: Rider> World<R> {
         hosts.iter().map(|host| self.hosts[*host].name()).collect::<Vec<_>>().join(", ")
     }
 
-    /// The times at which host `at` delivered this kind of event about host `of`.
+    /// Returns the times at which host `at` delivered this kind of event about host `of`.
     #[must_use]
     pub fn heard(&self, at: HostId, kind: MemberEventKind, of: HostId) -> Vec<Time> {
         let name = &self.hosts[of].config.name;
@@ -196,7 +200,7 @@ impl<R: Rider> World<R> {
         member_event.collect()
     }
 
-    /// The user events with this name that were delivered to a host.
+    /// Returns the user events with this name that were delivered to a host.
     #[must_use]
     pub fn user_events(&self, at: HostId, name: &str) -> Vec<&UserEvent> {
         let member_event = self.hosts[at].events.iter().filter_map(|(_, event)| match event {
@@ -206,7 +210,9 @@ impl<R: Rider> World<R> {
         member_event.collect()
     }
 
-    /// A matrix of all views: a line per host, a letter per member.
+    /// Formats the hosts' member lists as a text grid, with a row per host (at most 60) and a column per member (at
+    /// most 100). The symbols are `A` alive, `s` suspect, `l` leaving, `L` left, `F` failed, `-` no status and `.`
+    /// unknown.
     #[must_use]
     pub fn picture(&self) -> String {
         let mut text = String::new();
@@ -235,7 +241,7 @@ impl<R: Rider> World<R> {
 pub struct Disagreement {
     /// The name of the host that differs, or the names of all hosts that share its view.
     pub at: String,
-    /// The member on which they disagree.
+    /// The name of the member that the hosts disagree about.
     pub about: String,
     /// The difference, in a sentence.
     pub what: String,

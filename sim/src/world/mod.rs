@@ -38,7 +38,7 @@ use crate::traffic::{Carrier, Traffic};
 use crate::watch::{Observation, Violation};
 use crate::workload::Jobs;
 
-/// The counters of a run.
+/// Counters of the work simulated so far. Returned by [`World::tally`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Number of inputs that nodes have handled.
@@ -82,16 +82,17 @@ pub struct World<R: Rider = ()> {
 /// How a process starts.
 #[derive(Clone, Copy, Debug)]
 pub enum Start<'a> {
-    /// Alone, without known members.
+    /// The node starts without knowing any other member.
     Fresh,
-    /// As a member of an already converged cluster with this view.
+    /// The node starts with the given member list, as if it had joined long ago.
     Converged(&'a View),
-    /// With the state saved on its disk.
+    /// The node restores the state saved on its host's disk.
     Restored,
 }
 
 impl<R: Rider> World<R> {
-    /// A world without hosts.
+    /// Creates a simulation without any hosts. `make_rider` creates the [`Rider`] for each host; pass `|_| ()` if you
+    /// need none.
     #[must_use]
     pub fn new(seed: u64, make_rider: impl Fn(HostId) -> R + 'static) -> Self {
         World {
@@ -119,31 +120,31 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// The current world time. A host's own clock may show a different time.
+    /// Returns the current virtual time (*world time*). A host's own clock may show a different time.
     #[must_use]
     pub const fn now(&self) -> Time {
         self.schedule.now()
     }
 
-    /// The hosts, by number.
+    /// Returns all hosts, indexed by [`HostId`].
     #[must_use]
     pub fn hosts(&self) -> &[Host<R>] {
         &self.hosts
     }
 
-    /// The network.
+    /// Returns the simulated network.
     #[must_use]
     pub const fn net(&self) -> &Net {
         &self.traffic.net
     }
 
-    /// Digest of everything that any host has done, in order.
+    /// Returns a hash of everything that the hosts have done so far. Identical runs have the same digest.
     #[must_use]
     pub const fn digest(&self) -> Digest {
         self.digest
     }
 
-    /// The run's counters so far.
+    /// Returns the run's counters so far.
     #[must_use]
     pub const fn tally(&self) -> Tally {
         self.tally
@@ -175,7 +176,7 @@ impl<R: Rider> World<R> {
         self.schedule.shuffle(Ties::new(SeededRng::of(self.seed, Purpose::Ties, 0)));
     }
 
-    /// The violations that watchers have found.
+    /// Returns the violations that watchers have found.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
@@ -186,7 +187,8 @@ impl<R: Rider> World<R> {
         self.violations.push(violation);
     }
 
-    /// Adds a watcher. A [fork](crate::Cluster::fork) gets a clone of it.
+    /// Adds a watcher that observes every event from now on. A [fork](crate::Cluster::fork) gets a clone of the
+    /// watcher.
     pub fn watch(&mut self, watcher: impl Watch<R> + Clone + 'static) {
         self.watchers.push(Box::new(watcher));
     }
@@ -281,7 +283,8 @@ impl<R: Rider> World<R> {
         self.arm(host);
     }
 
-    /// Kills a host's process. If the machine still has power, its kernel resets the streams.
+    /// Kills a host's process, if it is running. If `powered` is `true`, the machine stays up and resets the process's
+    /// streams. Otherwise, the machine stops responding, as in a power loss.
     pub fn stop(&mut self, host: HostId, powered: bool) {
         if self.hosts[host].node.is_none() {
             return;
@@ -376,7 +379,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Runs until a time, or until a watcher finds a violation.
+    /// Runs the simulation until the virtual time `until`, or until a watcher finds a violation.
     pub fn run_until(&mut self, until: Time) {
         while self.violations.is_empty() && self.step(until) {}
         self.pass(until);

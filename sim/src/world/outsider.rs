@@ -17,7 +17,8 @@ use crate::rider::Rider;
 const OUTSIDE: u64 = u64::MAX;
 
 impl<R: Rider> World<R> {
-    /// Opens a stream from outside the cluster to a host. Returns the host's ID for it.
+    /// Opens a stream from outside the cluster to a host. Returns the stream's ID, to pass to
+    /// [`stream_event`](Self::stream_event).
     ///
     /// ```
     /// use tidings_core::StreamEvent;
@@ -61,7 +62,7 @@ impl<R: Rider> World<R> {
 }
 
 impl<R> Host<R> {
-    /// The streams that the host's node has open, or is opening.
+    /// Returns the streams that the host's node has open, or is opening.
     pub fn streams(&self) -> impl Iterator<Item = StreamId> {
         self.streams.keys().filter_map(|name| match name {
             StreamName::Node(id) => Some(*id),
