@@ -22,56 +22,57 @@ use crate::wire::member::Status;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// A request of the application.
+/// An operation that the application asks the node to perform, passed in [`Input::Command`](crate::Input::Command).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Command {
-    /// Enter a cluster through any of these addresses; answered by [`Reply::Joined`] once every
-    /// address has been tried, or [`CommandError::Join`] when none worked.
+    /// Join a cluster through the given addresses. After trying every address, the node replies with [`Reply::Joined`],
+    /// or with [`CommandError::Join`] if none responded.
     ///
-    /// An address is `[node-name/]host[:port]`; without a port the node's own is used.
+    /// An address has the form `[node-name/]host[:port]`. The port defaults to this node's port.
     Join {
-        /// The addresses, all of them tried.
+        /// Addresses of existing members. The node tries all of them.
         addresses: Vec<String>,
         /// Deliver user events that are older than this join.
         replay: bool,
     },
-    /// Set the seed addresses, replacing earlier ones; answered at once. Each round of join attempts ends with
-    /// [`Event::SeedsTried`](crate::Event::SeedsTried).
+    /// Keep trying to join through these seed addresses, which replace any earlier ones. The node replies immediately.
+    /// Each round of join attempts ends with [`Event::SeedsTried`](crate::Event::SeedsTried).
     Seek(Seeds),
-    /// Leave gracefully; answered when the leave has been gossiped, or that has timed out.
+    /// Leave the cluster gracefully. The node replies once gossiping the leave has finished or timed out.
     Leave,
-    /// Announce that this process is about to exit without leaving, and that another one will replace it; answered once
-    /// that was sent. Members then wait for [`Suspicion::restart`](crate::config::Suspicion::restart) before they declare it
-    /// failed. Has no effect unless [fast detection](crate::View::has_fast_detection) is in force.
+    /// Announce that this node is about to restart, so that members wait at least
+    /// [`Suspicion::restart`](crate::config::Suspicion::restart) before declaring it failed. The node replies once the
+    /// announcement is sent. Has no effect unless [fast detection](crate::View::has_fast_detection) is active.
     AnnounceRestart,
-    /// Turn a failed member into one that left. It is an error if there is no such member.
+    /// Mark a failed member as having left. Fails with [`CommandError::UnknownMember`] if this node does not know the
+    /// member.
     ForceLeave {
         /// The failed member's name.
         node: String,
-        /// Also prune it on all members.
+        /// Whether to also erase the member from every member list, instead of listing it as left.
         prune: bool,
     },
-    /// Remove a member from all views; answered by [`Reply::Removed`] when all members agree, or after 40 s. A live
-    /// member refutes its removal, and stays.
+    /// Remove a member from the cluster and wait for confirmation. The node replies with [`Reply::Removed`] when all
+    /// members agree, or after 40 s. A member that is still alive refutes the removal and stays.
     ///
     /// It is an error if no member knows the name.
     Remove {
         /// The member's name.
         node: String,
-        /// Also prune it on all members.
+        /// Whether to also erase the member from every member list, instead of listing it as left.
         prune: bool,
     },
-    /// Send a user event and collect receipts; answered by [`Reply::Heard`] when all members have received it, or at
-    /// the time-out.
+    /// Send a user event and track which members receive it. The node replies with [`Reply::Heard`] when all members
+    /// have the event, or when `within` expires.
     Announce {
         /// The event's name.
         name: String,
-        /// Its payload; empty and absent are the same.
+        /// The event's payload, which may be empty.
         payload: Bytes,
-        /// Receivers may coalesce events of one name into the newest.
+        /// Whether receivers may drop this event in favor of a newer one with the same name.
         coalesce: bool,
-        /// Time-out for the receipts; zero: 10 s.
+        /// Maximum time to wait for members to confirm receipt. Zero means 10 s.
         within: Duration,
     },
     /// Collect diagnostic reports from all members: recent problems and current reachability. Answered by
@@ -81,25 +82,25 @@ pub enum Command {
     UserEvent {
         /// The event's name.
         name: String,
-        /// Its payload; empty and absent are the same.
+        /// The event's payload, which may be empty.
         payload: Bytes,
-        /// Receivers may coalesce events of one name into the newest.
+        /// Whether receivers may drop this event in favor of a newer one with the same name.
         coalesce: bool,
     },
-    /// Query the cluster; answered at once by [`Reply::QueryStarted`], then by
-    /// [`Event::Answer`](crate::Event::Answer)s.
+    /// Send a query to the cluster. The node replies immediately with [`Reply::QueryStarted`], then delivers each
+    /// response as an [`Event::Answer`](crate::Event::Answer).
     Query(Box<QueryParams>),
     /// Answer a query delivered as [`Event::Query`](crate::Event::Query).
     Respond {
-        /// The query, as its event names it.
+        /// The query's ID, from [`Query::id`](crate::Query::id).
         id: QueryId,
         /// The response; may be empty.
         payload: Bytes,
     },
-    /// Give no response to a query, in place of [`Respond`](Command::Respond). Its originator then does not wait for this
-    /// member, unless it is a Serf agent or has set a time-out.
+    /// Decline to [respond](Command::Respond) to a query. The sender stops waiting for this member, unless the sender
+    /// is a Serf agent or set an explicit timeout.
     Decline {
-        /// The query, as its event names it.
+        /// The query's ID, from [`Query::id`](crate::Query::id).
         id: QueryId,
     },
     /// Change this node's tags: `delete` is applied before `set`.
@@ -123,31 +124,34 @@ pub enum Command {
     Registry(Box<RegistryCommand>),
     /// Send a request to the application of another member, or answer one.
     Request(RequestCommand),
-    /// Rejoin through members known from a snapshot: one by one, until one
-    /// answers. Answered by [`Reply::Joined`].
+    /// Rejoin the cluster by trying the members recorded in a snapshot, one at a time, until one responds. The node
+    /// replies with [`Reply::Joined`].
     ///
-    /// An address may belong to another cluster by now. So the node that answers is joined only if it is the named member,
-    /// or knows a member that this node knows.
+    /// An address may belong to another cluster by now. So the node that answers is joined only if it is the named
+    /// member, or knows a member that this node knows.
     Rejoin {
         /// `name/address` entries, tried in this order.
         addresses: Vec<String>,
     },
-    /// Report the members of the restored snapshot that have not come back as failed, unless peers know that they left.
-    /// They are reconnected to and reaped like other failed members; their tags are unknown. Hand it in once
-    /// [`Command::Rejoin`] has ended and members that restart at the same time could join. Answered at once.
+    /// Mark members that are in the restored snapshot but have not reappeared as failed, unless peers know that they
+    /// left. They are then treated like other failed members, but their tags are unknown.
+    ///
+    /// Send this command after [`Command::Rejoin`] has finished and other restarting members have had time to join. The
+    /// node replies immediately.
     ReportMissing,
     /// Set or delete a property of this member: a value that is replicated to all members with a registry. They receive
     /// [`Event::Property`](crate::Event::Property), and read it with
-    /// [`RegistryView::property`](crate::registry::RegistryView::property). Answered like a command to the registry.
+    /// [`RegistryView::property`](crate::registry::RegistryView::property). The reply is the same as for a
+    /// [`RegistryCommand`].
     SetProperty {
-        /// 1 to 1,024 bytes. Each member has its own keys.
+        /// The property's key, 1 to 1,024 bytes long. Each member has its own set of keys.
         key: String,
-        /// At most 128 KiB; `None` deletes the property.
+        /// The new value, at most 128 KiB, or `None` to delete the property.
         value: Option<String>,
     },
 }
 
-/// Seed addresses, at which a node keeps looking for its cluster, whichever of the two starts first.
+/// Addresses through which a node keeps trying to join its cluster, so that members can start in any order.
 ///
 /// Host names are resolved again in each round. Addresses of live members are skipped, so a complete cluster dials
 /// nothing. All others are tried, even after one has answered: hosts that start before their network may each have
@@ -155,20 +159,21 @@ pub enum Command {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Seeds {
-    /// The addresses, `[node-name/]host[:port]`; without a port the node's own is used. None: the search ends.
+    /// The seed addresses, as `[node-name/]host[:port]`. The port defaults to this node's port. An empty list stops the
+    /// join attempts.
     pub addresses: Vec<String>,
-    /// Pause between rounds while the node is alone, at least 100 ms. The first pauses are shorter: 1 s, doubling each
-    /// time. Up to four times as long once the node knows other members.
+    /// Time between rounds of join attempts while the node is alone, at least 100 ms. The delay starts at 1 s and
+    /// doubles until it reaches this value. Once the node knows other members, it waits up to four times as long.
     pub interval: Duration,
     /// Deliver user events from before the cluster was found.
     pub replay: bool,
-    /// The addresses are `name/address` entries of former members, as for [`Command::Rejoin`]. A node of another cluster
-    /// that has taken over one of them is not joined.
+    /// Whether the addresses are `name/address` entries of former members, as for [`Command::Rejoin`]. A node of
+    /// another cluster that has taken over one of them is not joined.
     pub former_members: bool,
 }
 
 impl Seeds {
-    /// Seeds that are tried again after this time.
+    /// Creates a list of seed addresses that are retried every `interval`.
     #[must_use]
     pub fn new(addresses: impl IntoIterator<Item = impl Into<String>>, interval: Duration) -> Self {
         Seeds { addresses: addresses.into_iter().map(Into::into).collect(), interval, ..Seeds::default() }
@@ -182,27 +187,28 @@ pub struct QueryParams {
     pub name: String,
     /// The payload; may be empty.
     pub payload: Bytes,
-    /// Only these nodes answer; empty: all.
+    /// Names of the members that should respond. An empty list means all members.
     pub nodes: Vec<String>,
-    /// Only nodes whose tag matches the expression answer (unanchored, RE2 syntax).
+    /// Tag filters, as (tag key, regular expression) pairs. Only members that match every filter respond. Expressions
+    /// use RE2 syntax and are not anchored.
     pub tags: Vec<(String, String)>,
     /// Request an ack from every receiver.
     pub ack: bool,
-    /// Responses are also relayed through this many other members.
+    /// Number of other members that relay a copy of each response, in case the direct response is lost.
     pub relay_factor: u8,
-    /// Time-out for responses; zero: until every live recipient has responded or declined, at most the default for the
-    /// cluster's size.
+    /// How long to wait for responses. With zero, the query ends when every live recipient has responded or declined,
+    /// or after the [default timeout](crate::config::Queries::timeout_mult).
     pub timeout: Duration,
 }
 
 /// An operation on the cluster's keyring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyCommand {
-    /// Add a key everywhere.
+    /// Add this gossip key to every member's keyring.
     Install(Bytes),
-    /// Encrypt with this key everywhere.
+    /// Make this installed gossip key the primary key, which every member encrypts with.
     Use(Bytes),
-    /// Remove a key everywhere.
+    /// Remove this gossip key from every member's keyring.
     Remove(Bytes),
     /// List the keys of all members.
     List,
@@ -211,46 +217,46 @@ pub enum KeyCommand {
 /// New encryption settings for a running node; they override its [`Security`](crate::config::Security).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Encryption {
-    /// The first key, 16, 24 or 32 bytes, of a node that has none. Others keep theirs, which [`Command::Keys`]
-    /// changes.
+    /// A gossip key of 16, 24 or 32 bytes to install if the node has none. Ignored if the node already has keys; use
+    /// [`Command::Keys`] to change those.
     pub key: Option<Bytes>,
-    /// Refuse what is not encrypted.
+    /// Whether to reject unencrypted incoming traffic.
     pub verify_incoming: bool,
-    /// Encrypt all that is sent.
+    /// Whether to encrypt all outgoing traffic.
     pub verify_outgoing: bool,
 }
 
-/// A successful answer.
+/// The result of a successful [`Command`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reply {
     /// The command succeeded and has no result.
     Done,
-    /// At least one address answered, or none was given.
+    /// The join succeeded: at least one address responded, or the address list was empty.
     Joined {
-        /// Addresses that answered and whose state was merged; this node's own do not count.
+        /// Number of addresses joined successfully, not counting this node's own addresses.
         contacted: usize,
-        /// Addresses that did not, and why.
+        /// The addresses that could not be joined, each with the reason.
         failures: Vec<JoinFailure>,
     },
     /// The query is under way.
     QueryStarted {
-        /// Identifies its [`Event::Answer`](crate::Event::Answer)s.
+        /// The query's ID, which each [`Event::Answer`](crate::Event::Answer) for this query carries.
         id: QueryId,
-        /// How long answers are awaited.
+        /// Maximum time that the node waits for responses.
         timeout: Duration,
     },
     /// The members' responses to a key operation.
     Keys(Box<KeyReport>),
-    /// The receipts of an event.
+    /// The result of [`Command::Announce`]: which members received the event.
     Heard(Box<EventReceipts>),
-    /// What the members have noticed; `diagnosis::diagnose` judges it.
+    /// The result of [`Command::Examine`]: the members' diagnostic reports.
     Examined(Box<Evidence>),
-    /// The members' views of the removed member.
+    /// The result of [`Command::Remove`]: whether the other members agree on the removal.
     Removed(Box<RemovalReport>),
     /// The request to the other member has started.
     Asked {
-        /// Identifies its [`Output::Request`](crate::Output::Request)s.
+        /// The request's ID, which each [`Output::Request`](crate::Output::Request) for this request carries.
         id: RequestId,
     },
 }
@@ -261,13 +267,13 @@ pub enum Reply {
 pub struct EventReceipts {
     /// The event's Lamport time.
     pub ltime: LamportTime,
-    /// Number of members that have received it, including the sender.
+    /// Number of members that have received the event, including the sender.
     pub have: usize,
-    /// Members that report it as missing.
+    /// Names of the members that reported not having received the event.
     pub lack: Vec<Arc<str>>,
     /// Members that have not responded.
     pub silent: Vec<Arc<str>>,
-    /// Members that do not support receipts, such as Serf's.
+    /// Names of the members that cannot confirm receipt, such as Serf agents.
     pub cannot_say: Vec<Arc<str>>,
 }
 
@@ -275,11 +281,11 @@ pub struct EventReceipts {
 #[deprecated(note = "renamed to `EventReceipts`")]
 pub type HeardReport = EventReceipts;
 
-/// Why one address could not be joined through.
+/// A failed attempt to join through one address.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{reason}")]
 pub struct JoinFailure {
-    /// The address, resolved where that worked.
+    /// The address that was tried: the resolved address, or the original one if it could not be resolved.
     pub address: String,
     /// The error, as a complete sentence.
     pub reason: String,
@@ -288,22 +294,22 @@ pub struct JoinFailure {
 /// The aggregated responses to a key operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyReport {
-    /// Members alive when the query was sent.
+    /// Number of members alive when the query was sent.
     pub nodes: usize,
-    /// Members that answered.
+    /// Number of members that answered.
     pub responses: usize,
-    /// Members that reported an error.
+    /// Number of members that reported an error.
     pub errors: usize,
-    /// Names of members, and what each of them reported.
+    /// The errors and notes that members returned, as (member name, message) pairs.
     pub messages: Vec<(String, String)>,
-    /// For a listing: each key in base64, and how many members hold it.
+    /// For [`KeyCommand::List`]: each key in base64, and how many members hold it.
     pub keys: Vec<(String, usize)>,
-    /// For a listing: each primary key, and how many members use it.
+    /// For [`KeyCommand::List`]: each primary key, and how many members use it.
     pub primary_keys: Vec<(String, usize)>,
 }
 
 impl KeyReport {
-    /// The failure as one line, in Serf's wording; `None`: every member succeeded.
+    /// Returns a one-line error message in Serf's wording, or `None` if every member succeeded.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         if self.errors > 0 {
@@ -316,60 +322,60 @@ impl KeyReport {
     }
 }
 
-/// The outcome of a removal: the status of the removed member in the views of the others.
+/// The result of [`Command::Remove`]: how the other members now see the removed member.
 ///
-/// They agree when it has left or is unknown; after a prune, when it is unknown; after a refutation, when it is alive
-/// in all views.
+/// A member *agrees* if it lists the removed member as left or does not list it. With `prune`, it agrees only if it
+/// does not list the member. If the removal was refuted, it agrees if it lists the member as alive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemovalReport {
-    /// The member's name.
+    /// The removed member's name.
     pub node: String,
-    /// Its status at this node; [`Status::None`]: unknown.
+    /// The removed member's status on this node, or [`Status::None`] if it is not listed.
     pub status: Status,
-    /// It is alive, and has refuted the removal.
+    /// Whether the member is still alive and has refuted its removal.
     pub objected: bool,
     /// Number of members queried: all live ones, including this node.
     pub asked: usize,
-    /// How many of them agree.
+    /// Number of queried members that agree on the outcome of the removal.
     pub agree: usize,
     /// Members that disagree, with the status they report: at most [`RemovalReport::NAMES_MAX`].
     pub differ: Vec<(String, Status)>,
-    /// Members that have not responded, with the same limit.
+    /// Names of the members that did not respond, at most [`RemovalReport::NAMES_MAX`].
     pub silent: Vec<String>,
 }
 
 impl RemovalReport {
-    /// Names in each list of a report.
+    /// Maximum number of names in each of [`differ`](Self::differ) and [`silent`](Self::silent).
     pub const NAMES_MAX: usize = 16;
 
-    /// Whether all members agree.
+    /// Returns whether all queried members agree on the outcome of the removal.
     #[must_use]
     pub const fn is_settled(&self) -> bool {
         self.agree == self.asked
     }
 }
 
-/// Why a command was refused. Nothing changed in the node unless the variant documents it.
+/// Why a command failed. The node is unchanged unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CommandError {
-    /// No address answered. The node is unchanged.
+    /// None of the join addresses responded. The node is unchanged.
     #[error("{}", join_errors(.0))]
     Join(Vec<JoinFailure>),
-    /// Only this node's own addresses answered. It is unchanged, and may be the first member of a cluster whose members
-    /// share one join list.
+    /// The join reached only this node itself. This is normal for the first member to start when all members share one
+    /// join list. Contains the failures at the other addresses.
     #[error("no other member responded; this node only reached itself{}", others(.0))]
     OnlyItself(Vec<JoinFailure>),
     /// The join succeeded, but a live member already has this node's name. Only one of the two will stay.
     #[error("another live member is already named '{name}': give each node a unique name")]
     NameTaken {
-        /// The name of both.
+        /// The name that both nodes use.
         name: String,
-        /// Addresses that answered.
+        /// Number of addresses that answered.
         contacted: usize,
     },
-    /// The node has left or is leaving.
+    /// The node cannot join because it has left or is leaving.
     #[error("Serf can't Join after Leave or Shutdown")]
     JoinAfterLeave,
     /// The node has left, so no member would receive the event or query.
@@ -384,25 +390,26 @@ pub enum CommandError {
     /// The node has been shut down.
     #[error("Leave called after Shutdown")]
     AfterShutdown,
-    /// No member has this name here. The intent was gossiped anyway, since another member may know it.
+    /// This node knows no member with this name. The removal was gossiped anyway, since other members may know the
+    /// name.
     #[error("No node found with name '{0}'")]
     UnknownMember(String),
-    /// The removal did not get through in time; it stays known locally.
+    /// Gossiping the removal timed out. The removal still applies on this node.
     #[error("timed out broadcasting node removal")]
     RemovalTimedOut,
     /// Too many removals are in progress. This one was not gossiped.
     #[error("too many node removals in progress; wait for some to finish")]
     TooManyRemovals,
-    /// The tag change did not get through in time; it stays in force locally.
+    /// Gossiping the tag change timed out. The new tags still apply on this node.
     #[error("timeout waiting for update broadcast")]
     UpdateTimedOut,
-    /// The event is too large before encoding.
+    /// The event is too large before encoding. Contains the limit in bytes.
     #[error("user event exceeds configured limit of {0} bytes before encoding")]
     EventTooLarge(usize),
-    /// The event is too large once encoded.
+    /// The event is too large once encoded. Contains the limit in bytes.
     #[error("encoded user event exceeds configured limit of {0} bytes after encoding")]
     EncodedEventTooLarge(usize),
-    /// The query is too large once encoded.
+    /// The query is too large once encoded. Contains the limit in bytes.
     #[error("query exceeds limit of {0} bytes")]
     QueryTooLarge(usize),
     /// The query's name is reserved.
@@ -411,7 +418,7 @@ pub enum CommandError {
     /// The configured protocol version does not support queries.
     #[error("Feature not supported")]
     NotSupported,
-    /// Too many queries of this node are open.
+    /// This node already has the [maximum number](crate::config::Queries::open_max) of queries in progress.
     #[error("too many open queries; wait for one to finish")]
     TooManyQueries,
     /// The query is unknown or past its deadline.
@@ -420,25 +427,25 @@ pub enum CommandError {
     /// The query was answered already.
     #[error("response already sent")]
     AlreadyResponded,
-    /// The answer is too large once encoded.
+    /// The answer is too large once encoded. Contains the limit in bytes.
     #[error("response exceeds limit of {0} bytes")]
     ResponseTooLarge(usize),
-    /// Too many large answers of this node are still to be sent.
+    /// Too many large query responses are waiting to be sent.
     #[error("too many large responses are waiting to be sent")]
     TooManyResponses,
-    /// The tags do not fit the wire.
+    /// The encoded tags exceed the limit of 512 bytes.
     #[error("Encoded length of tags exceeds limit of 512 bytes")]
     TagsTooLarge,
-    /// The registry refused.
+    /// A registry command failed.
     #[error("{0}")]
     Registry(RegistryError),
     /// A request to another member failed.
     #[error("{0}")]
     Request(RequestError),
-    /// A name or tag that cannot be sent.
+    /// An argument, such as a tag filter or a gossip key, is invalid. Contains the error message.
     #[error("{0}")]
     Invalid(String),
-    /// A key operation that not every member carried out; those that did keep the change.
+    /// A gossip key operation did not succeed on every member. Members where it succeeded keep the change.
     #[error("{}", .0.failure().unwrap_or_else(|| "no failure".to_owned()))]
     Keys(Box<KeyReport>),
 }

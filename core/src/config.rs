@@ -1,7 +1,7 @@
-//! Configuration: plain fields, presets, one [`Config::validate`].
+//! Node configuration. Start from a preset such as [`Config::lan`], and change the fields that you need.
 //!
-//! Each field documents its unit, its default in the LAN preset, and its effect. Names in parentheses are those of Serf
-//! and memberlist.
+//! The documented defaults are those of [`Config::lan`]. A name in parentheses, such as (ProbeInterval), is the
+//! equivalent setting in Serf or memberlist.
 
 mod presets;
 mod registry;
@@ -38,59 +38,60 @@ pub struct Config {
     pub name: String,
     /// Address advertised to other members.
     pub advertise: SocketAddr,
-    /// Port that the node listens on, which addresses without a port are taken to have as well. 0 (default):
-    /// that of `advertise`. (`tidings-tokio` sets it.)
+    /// Port that the node listens on, also used for join addresses that have no port. The default, 0, means the port of
+    /// `advertise`. `tidings-tokio` sets this field for you.
     pub port: u16,
     /// Serf protocol version, 2 to 5 (default 5). Below 4 the node sends no queries; below 3 other members see only the
     /// tag `role`.
     pub protocol: u8,
-    /// Own tags; 512 bytes at most once encoded.
+    /// This node's tags, default none. The encoded tags must fit in 512 bytes.
     pub tags: Tags,
-    /// Key of the hash that orders views. `None` (default): drawn from the RNG seed, so that peers cannot guess it.
-    /// Nodes that share the memory of their views need the same value.
+    /// Seed of the hash function that orders the members in a [`View`](crate::View). With `None` (default), the node
+    /// picks a random seed that peers cannot guess. Nodes that share a [`ViewPool`](crate::ViewPool) need the same
+    /// value.
     pub hash_seed: Option<u64>,
-    /// Failure detection.
+    /// Settings for the probes that detect failed members.
     pub probe: Probe,
-    /// How long a suspect has to refute.
+    /// Settings for how long a suspected member has to prove that it is alive.
     pub suspicion: Suspicion,
-    /// Local health.
+    /// Settings for the local health score, which slows probing when this node itself seems unhealthy.
     pub awareness: Awareness,
-    /// Dissemination of updates.
+    /// Settings for spreading updates by gossip.
     pub gossip: Gossip,
-    /// Full-state exchange.
+    /// Settings for push/pull, the periodic exchange of full state with another member.
     pub push_pull: PushPull,
-    /// Streams.
+    /// Timeout and limits for streams (TCP connections).
     pub stream: Stream,
-    /// Packets.
+    /// Size limits and compression settings for UDP packets.
     pub packet: Packet,
-    /// Encryption and admission.
+    /// Settings for gossip encryption and for restricting which nodes may join.
     pub security: Security,
-    /// Reaping, reconnecting and name conflicts.
+    /// Settings for the member list: reaping (removing) departed members, reconnecting and name conflicts.
     pub members: Members,
-    /// User events.
+    /// Settings for user events.
     pub events: Events,
-    /// Queries.
+    /// Settings for queries.
     pub queries: Queries,
-    /// Leaving.
+    /// Settings for leaving the cluster gracefully.
     pub leave: Leave,
-    /// Queues of the Serf layer.
+    /// Limits for the outgoing queues of user events, queries, and join and leave announcements.
     pub queues: Queues,
-    /// Network coordinates on acks (default on). Off: round-trip times are not estimated.
+    /// Whether to exchange network coordinates in probe acks to estimate round-trip times, default on.
     pub coordinates: bool,
-    /// Other members whose coordinates are remembered at most, default 4096; about 160 bytes each.
+    /// Maximum number of other members whose coordinates are cached, default 4096. Each takes about 160 bytes.
     pub coordinate_peers_max: usize,
     /// Emit snapshot records as [`Output::Persist`](crate::Output::Persist) (default off).
     pub snapshot: bool,
-    /// Remember the members in the snapshot across a leave, default off: after a leave the node
-    /// starts alone.
+    /// Whether the snapshot keeps its member list after a graceful leave, so that the node can rejoin when it restarts.
+    /// Default off: a node that has left restarts alone.
     pub rejoin_after_leave: bool,
-    /// Services and checks.
+    /// Settings for the registry of services and health checks.
     pub registry: Registry,
-    /// Requests between the applications of members.
+    /// Settings for direct requests between applications on different members.
     pub requests: Requests,
     /// Emit decisions as [`Output::Trace`](crate::Output::Trace) (default off).
     pub trace: bool,
-    /// Deliberate bugs (default none).
+    /// Deliberate bugs to turn on in a test (default none).
     #[cfg(feature = "testing")]
     pub bugs: crate::testing::bugs::Bugs,
     /// Rare branches to take more often (default none).
@@ -108,29 +109,31 @@ impl Config {
     }
 }
 
-/// Failure detection (`core/docs/gossip.md#probing`).
+/// Settings for the probes that detect failed members (`core/docs/gossip.md#probing`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Probe {
-    /// Time between probes, default 1 s (ProbeInterval). Shorter finds failures sooner and sends
-    /// more.
+    /// Time between probes, default 1 s (ProbeInterval). A shorter interval detects failures sooner but causes more
+    /// traffic.
     pub interval: Duration,
-    /// Time-out of the direct ping, after which indirect probes start, default 500 ms (ProbeTimeout).
+    /// Timeout of the direct ping, after which indirect probes start, default 500 ms (ProbeTimeout).
     pub timeout: Duration,
-    /// Number of indirect probes, default 3 (IndirectChecks); 0: none.
+    /// Number of members asked to ping a target that misses a direct ping, default 3 (IndirectChecks). 0 disables these
+    /// indirect probes.
     pub indirect_checks: usize,
-    /// Also ping over a stream when the ack is late, default on (not DisableTcpPings).
+    /// Whether to also ping over TCP when the UDP ack is late, default on (the inverse of DisableTcpPings).
     pub stream_fallback: bool,
-    /// Request nacks from helpers, default on. Off: a silent helper does not affect local health.
+    /// Whether members that relay an indirect probe are asked to send a nack (negative ack) if the target does not
+    /// respond, default on. Missing nacks worsen this node's local health score.
     pub nacks: bool,
-    /// When a helper sends its nack, in percent of the probe time-out, or of the rest of the interval if that is
-    /// shorter. Default 80; memberlist waits for the full time-out, so its nack is often late, in the `wan` profile
-    /// always.
+    /// How long this node waits before sending a nack when it relays an indirect probe, default 80. The value is a
+    /// percentage of `timeout`, or of `interval - timeout` if that is shorter and not zero. memberlist waits for the
+    /// full timeout, so its nacks often arrive too late.
     pub nack_percent: u32,
 }
 
 impl Probe {
-    /// How long a helper waits for the target's ack before it sends a nack.
+    /// Returns how long a member that relays an indirect probe waits for the target's ack before sending a nack.
     #[must_use]
     pub fn nack_after(&self) -> Duration {
         let left = self.interval.saturating_sub(self.timeout);
@@ -139,192 +142,208 @@ impl Probe {
     }
 }
 
-/// Suspicion (`core/docs/gossip.md#suspicion`).
+/// Settings for the suspicion timeout: how long a suspected member has to prove that it is alive
+/// (`core/docs/gossip.md#suspicion`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Suspicion {
-    /// Lower bound of the time-out in probe intervals, without [`fast`](Self::fast) times `log10(members)`, default 4.0
-    /// (SuspicionMult; the Lifeguard paper's alpha). Higher: fewer false positives, later finds.
+    /// Minimum suspicion timeout, in probe intervals, default 4.0 (SuspicionMult; alpha in the Lifeguard paper).
+    /// Without [`fast`](Self::fast), clusters of more than 10 members multiply it by `log10(members)`. A higher value
+    /// gives fewer false positives but slower detection.
     pub mult: f64,
-    /// Upper bound as a multiple of the lower, default 6.0 (SuspicionMaxTimeoutMult; the paper's
-    /// beta). 1.0 switches the shrinking time-out off.
+    /// Maximum suspicion timeout as a multiple of the minimum, default 6.0 (SuspicionMaxTimeoutMult; beta in the
+    /// Lifeguard paper). The timeout shrinks toward the minimum as other members confirm the suspicion. With 1.0, it is
+    /// constant.
     pub max_mult: f64,
-    /// Independent confirmations that bring the time-out down to its lower bound (the paper's K).
-    /// `None` (default): `mult - 2`.
+    /// Number of confirmations from other members that reduce the suspicion timeout to its minimum (K in the Lifeguard
+    /// paper). `None` (default) means `mult - 2`.
     pub confirmations: Option<u32>,
-    /// A time-out that replaces the computed lower bound, default `None`.
+    /// A fixed minimum suspicion timeout to use instead of the one computed from `mult`, default `None`.
     pub fixed: Option<Duration>,
-    /// Send a suspicion to its target with the next ping (Lifeguard's buddy system), default on. Likewise, notify a
-    /// member that is considered dead or left in the ack of its ping. Off: they learn it only by gossip and push/pull.
+    /// Whether to tell a suspected member about the suspicion when pinging it (Lifeguard's buddy system), default on. A
+    /// member marked as dead or left is likewise told in the ack to its ping. When off, members find out only through
+    /// gossip and push/pull.
     pub buddy: bool,
-    /// Minimum time for which this node must have been able to receive before it declares a member dead, default 500
-    /// ms: after a stall of the process or its network, refutations may still be unread. The node also pings its suspects
-    /// then, in case it missed one. `None`: as in memberlist.
+    /// Minimum time that this node waits after a stall of its process or network before it declares a member dead,
+    /// default 500 ms. The wait lets the node read pending refutations and ping its suspects again. `None` disables the
+    /// wait, as in memberlist.
     pub hearing: Option<Duration>,
-    /// Fast failure detection (`core/docs/detection.md`), default on: time-outs that do not grow with the cluster, active
-    /// confirmation, and a second probe in each interval. In force only while all live members have this and
-    /// [`Gossip::rings`] on.
+    /// Whether to use fast failure detection (`core/docs/detection.md`), default on. Suspicion timeouts then do not
+    /// grow with the cluster, members probe suspects to confirm a suspicion, and each interval has a second probe. It
+    /// takes effect only while all live members enable both this setting and [`Gossip::rings`].
     pub fast: bool,
-    /// With fast detection, the time-out once three members have found the suspect's TCP port closed, default 1 s.
-    /// `None`: a closed port counts like silence.
+    /// Suspicion timeout once three members have found the suspect's TCP port closed, default 1 s. Requires
+    /// [`fast`](Self::fast). With `None`, a closed port is treated like any other failed probe.
     pub closed_port: Option<Duration>,
-    /// The shortest time-out for a member that has [announced a restart](crate::Command::AnnounceRestart), default 10 s.
+    /// Minimum suspicion timeout for a member that has [announced a restart](crate::Command::AnnounceRestart), default
+    /// 10 s.
     pub restart: Duration,
 }
 
-/// Local health (`core/docs/gossip.md#local-health`).
+/// Settings for the local health score, which slows probing when this node itself seems unhealthy
+/// (`core/docs/gossip.md#local-health`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Awareness {
-    /// One more than the highest score, default 8 (AwarenessMaxMultiplier); 1 switches it off.
+    /// Maximum factor by which poor local health lengthens the probe interval, default 8 (AwarenessMaxMultiplier). The
+    /// health score ranges from 0 (healthy) to `max - 1`, so 1 disables the feature.
     pub max: u32,
-    /// Scale the probe time-out as well as the interval, default off (memberlist scales only the interval, the paper
-    /// both).
+    /// Whether poor local health lengthens the probe timeout as well as the probe interval, default off as in
+    /// memberlist. The Lifeguard paper scales both.
     pub scale_timeout: bool,
 }
 
-/// Dissemination of updates (`core/docs/gossip.md#dissemination`).
+/// Settings for spreading updates by gossip (`core/docs/gossip.md#dissemination`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Gossip {
-    /// Time between rounds, default 200 ms (GossipInterval).
+    /// Time between gossip rounds, default 200 ms (GossipInterval).
     pub interval: Duration,
-    /// Fan-out of a round, default 3 (GossipNodes).
+    /// Number of members to send to in each gossip round, default 3 (GossipNodes).
     pub nodes: usize,
-    /// The retransmit limit, as a multiple of `ceil(log10(members + 1))`, default 4 (RetransmitMult). Higher: more
-    /// reliable, more traffic.
+    /// Multiplier for how many times an update is gossiped, default 4 (RetransmitMult). The limit is
+    /// `retransmit_mult * ceil(log10(members + 1))`. A higher value is more reliable but causes more traffic.
     pub retransmit_mult: u32,
-    /// A retransmit limit that replaces the computed one, default `None`.
+    /// A fixed limit on how many times an update is gossiped, which overrides `retransmit_mult`. Default `None`.
     pub fixed_limit: Option<u32>,
-    /// Updates in one packet at most, default `None`: as many as fit.
+    /// Maximum number of updates in one packet. `None` (default) means as many as fit.
     pub updates_per_packet: Option<usize>,
-    /// How long dead members still receive gossip, default 30 s (GossipToTheDeadTime), so that they can
-    /// refute; also how long SWIM remembers them.
+    /// How long a member that was declared dead still receives gossip, so that it can prove that it is alive, default
+    /// 30 s (GossipToTheDeadTime). The SWIM layer forgets the member after this time.
     pub to_the_dead: Duration,
-    /// Send new updates at once and again after short, growing gaps, default on. Off: wait for the next round, as
-    /// memberlist does.
+    /// Whether to send a new update immediately and repeat it after short, growing delays, default on. When off,
+    /// updates wait for the next gossip round, as in memberlist.
     pub eager: bool,
-    /// The first of those gaps, default 10 ms. Shorter: less latency, less packing.
+    /// Initial delay between [`eager`](Self::eager) sends, default 10 ms. A shorter delay lowers latency but batches
+    /// fewer updates in each packet.
     pub eager_gap: Duration,
     /// Piggyback updates on pings and acks, default on.
     pub piggyback: bool,
-    /// Gossip along hash rings of member names to the members that support it: each receives three copies, and short
-    /// digests repair losses. `nodes`, `retransmit_mult`, `fixed_limit`, `updates_per_packet` and `piggyback` then
-    /// apply only to the other members.
+    /// Whether to use ring gossip with the members that support it, default on. Updates then travel along hash rings of
+    /// member names instead of to random members. Each member receives three copies, and lost updates are recovered by
+    /// exchanging short digests.
+    ///
+    /// `nodes`, `retransmit_mult`, `fixed_limit`, `updates_per_packet` and `piggyback` then apply only to members
+    /// without ring gossip.
     pub rings: bool,
 }
 
-/// Full-state exchange (`core/docs/gossip.md#pushpull`).
+/// Settings for push/pull, the periodic exchange of full state with another member (`core/docs/gossip.md#pushpull`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct PushPull {
-    /// Time between exchanges in a small cluster, default 30 s (PushPullInterval); grows with the
-    /// logarithm of the cluster's size. `None`: never.
+    /// Time between push/pull exchanges in a small cluster, default 30 s (PushPullInterval). The actual interval grows
+    /// with the logarithm of the cluster size. `None` disables periodic exchanges.
     pub interval: Option<Duration>,
-    /// Streams that peers may have open at the same time, default 128; more are refused.
+    /// Maximum number of incoming streams open at the same time, default 128. Further connections are rejected.
     pub concurrent_max: usize,
 }
 
-/// Streams.
+/// Timeout and limits for streams (TCP connections).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Stream {
-    /// Total time that a stream may take, default 10 s (TCPTimeout).
+    /// Maximum time that an exchange over a stream may take, default 10 s (TCPTimeout).
     pub timeout: Duration,
-    /// Streams open at the same time, default 256; more are refused.
+    /// Maximum number of open streams, incoming and outgoing together, default 256. Further streams are rejected.
     pub open_max: usize,
-    /// Bytes of one message on a stream, default 20 MiB.
+    /// Maximum size of one stream message in bytes, default 20 MiB.
     pub message_max: usize,
-    /// Bytes that all streams together may hold unread, default 32 MiB.
+    /// Maximum number of received bytes buffered across all streams, default 32 MiB.
     pub buffered_max: usize,
-    /// Bytes a compressed stream message may grow to, default 40 MiB.
+    /// Maximum size of a stream message after decompression, in bytes, default 40 MiB.
     pub decompressed_max: usize,
-    /// Join addresses dialled at the same time, default 8.
+    /// Maximum number of addresses that one join connects to at the same time, default 8.
     pub joins_max: usize,
 }
 
-/// Packets (`core/docs/gossip.md#datagrams`).
+/// Size limits and compression settings for UDP packets (`core/docs/gossip.md#datagrams`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Packet {
-    /// Bytes a packet is filled to, default 1400 (UDPBufferSize).
+    /// Maximum size of an outgoing packet in bytes, default 1400 (UDPBufferSize).
     pub size: usize,
-    /// Compress streams, and packets where that saves bytes, default on (EnableCompression).
+    /// Whether to compress outgoing streams and packets, default on (EnableCompression). A packet is compressed only if
+    /// that makes it smaller.
     pub compression: bool,
-    /// Smaller packets are not compressed, default 512 bytes.
+    /// Minimum size in bytes at which a packet is compressed, default 512.
     pub compression_min: usize,
-    /// Maximum size of a decompressed packet, default 64 KiB.
+    /// Maximum size of a decompressed packet in bytes, default 64 KiB.
     pub decompressed_max: usize,
-    /// Messages a packet may nest or hold, default 1024.
+    /// Maximum number of messages in a received packet, including nested messages, default 1024.
     pub messages_max: usize,
 }
 
-/// Encryption and admission (`core/docs/gossip.md#encryption`).
+/// Settings for gossip encryption and for restricting which nodes may join (`core/docs/gossip.md#encryption`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Security {
-    /// Keys of 16, 24 or 32 bytes, the first encrypts; empty (default): no encryption.
+    /// Gossip encryption keys of 16, 24 or 32 bytes each. The first key encrypts, and any key can decrypt. An empty
+    /// list (default) disables encryption.
     ///
     /// Nonces come from the node's RNG seed: with keys, **never use a seed twice**.
     pub keys: Vec<Bytes>,
-    /// Refuse plain packets when there are keys, default on (GossipVerifyIncoming).
+    /// Whether to reject unencrypted traffic when the node has gossip keys, default on (GossipVerifyIncoming).
     pub verify_incoming: bool,
-    /// Encrypt outgoing traffic when there are keys, default on (GossipVerifyOutgoing). Off: only to peers that encrypt
-    /// themselves. Turning both off is a step in enabling encryption in a running cluster.
+    /// Whether to encrypt all outgoing traffic when the node has gossip keys, default on (GossipVerifyOutgoing). When
+    /// off, the node encrypts only to peers that send it encrypted traffic. Turn this and `verify_incoming` off while
+    /// you introduce encryption in a running cluster.
     pub verify_outgoing: bool,
-    /// Separates clusters that share a network: packets with another label are dropped. At most
-    /// 255 bytes; empty (default): none.
+    /// A label that separates clusters on the same network: packets with a different label are dropped. At most 255
+    /// bytes, default empty (no label).
     pub label: String,
-    /// Accept streams and packets without a label although one is configured, default off
-    /// (SkipInboundLabelCheck).
+    /// Whether to expect incoming traffic to have no label, for example because a proxy removes it, default off
+    /// (SkipInboundLabelCheck). When on, traffic that still has a label is rejected.
     pub skip_inbound_label_check: bool,
-    /// Networks (address, prefix length) members may have addresses in; empty (default): all.
+    /// Networks that member addresses must belong to, as (address, prefix length) pairs. An empty list (default) allows
+    /// all addresses.
     pub allowed: Vec<(IpAddr, u8)>,
     /// Persist each keyring change (as [`Persist::Keyring`](crate::Persist::Keyring)) before confirming it, default
     /// off.
     pub persist_keyring: bool,
 }
 
-/// Reaping, reconnecting and name conflicts (`core/docs/serf.md#status`).
+/// Settings for the member list: reaping (removing) departed members, reconnecting and name conflicts
+/// (`core/docs/serf.md#status`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Members {
-    /// Members a view holds at most, default 131,072; claims about more are refused.
+    /// Maximum number of members that this node tracks, default 131,072. Further members are rejected.
     pub max: usize,
     /// Time between checks for members to reap, default 15 s (ReapInterval).
     pub reap_interval: Duration,
     /// Time between attempts to reach a failed member, default 30 s (ReconnectInterval).
     pub reconnect_interval: Duration,
-    /// A failed member is reaped after this time, default 24 h (ReconnectTimeout).
+    /// How long a failed member stays in the member list, default 24 h (ReconnectTimeout).
     pub reconnect_timeout: Duration,
-    /// A member that left is reaped after this time, default 24 h (TombstoneTimeout).
+    /// How long a member that has left stays in the member list, default 24 h (TombstoneTimeout).
     pub tombstone_timeout: Duration,
-    /// Intents about unknown members are kept for this long, default 5 min (RecentIntentTimeout).
+    /// How long to keep an intent (a join or leave announcement) about an unknown member, default 5 min
+    /// (RecentIntentTimeout).
     pub recent_intent_timeout: Duration,
-    /// Intents about unknown members kept at most, default 4096.
+    /// Maximum number of intents (join or leave announcements) kept about unknown members, default 4096.
     pub recent_intents_max: usize,
-    /// A failed member's name may be taken from another address after this, default zero: never
-    /// (DeadNodeReclaimTime).
+    /// How long a member must have been failed before a node at another address may take its name without further
+    /// checks (DeadNodeReclaimTime). Zero (default) disables this rule.
     pub dead_reclaim: Duration,
-    /// Let the cluster vote when another node claims the own name, default on
-    /// (EnableNameConflictResolution).
+    /// Let the cluster vote when another node claims this node's name, default on (EnableNameConflictResolution).
     pub resolve_conflicts: bool,
-    /// This member's datacenter. Members that name another one are refused, so that two clusters do not merge when one
-    /// reuses an address of the other. Empty (default): no check.
+    /// Name of this node's datacenter. Members of a different datacenter are rejected, so that two clusters do not
+    /// merge when one reuses an address of the other. An empty name (default) disables the check.
     pub datacenter: String,
-    /// Refuse names with other characters than letters, digits, `-` and `.`, or longer than 128
-    /// bytes, default off (ValidateNodeNames).
+    /// Whether to reject member names that are longer than 128 bytes or contain anything but ASCII letters, digits, `-`
+    /// and `.`, default off (ValidateNodeNames).
     pub validate_names: bool,
-    /// Coalesce member events, default `None`: deliver each at once.
+    /// How to coalesce (batch) member events. With `None` (default), each event is delivered immediately.
     pub coalesce: Option<Coalesce>,
 }
 
-/// Coalescing of events (`core/docs/serf.md#coalescing`).
+/// Settings for coalescing, which batches events and drops the superseded ones (`core/docs/serf.md#coalescing`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coalesce {
-    /// From the first event to the flush at the latest, default 3 s, as in the agent.
+    /// Maximum time from the first event of a batch until the batch is delivered, default 3 s.
     pub period: Duration,
-    /// Flush after this much quiet, default 1 s, as in the agent.
+    /// How long to wait for another event before delivering the batch early, default 1 s.
     pub quiescent: Duration,
 }
 
@@ -334,80 +353,88 @@ impl Default for Coalesce {
     }
 }
 
-/// User events (`core/docs/serf.md#user-events`).
+/// Settings for user events (`core/docs/serf.md#user-events`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Events {
-    /// Lamport times buffered for deduplication, default 512 (EventBuffer).
+    /// Size of the deduplication buffer, as the number of recent Lamport times that it covers, default 512
+    /// (EventBuffer).
     pub buffer: usize,
-    /// Maximum bytes in that buffer, default 4 MiB; the oldest events are evicted first.
+    /// Maximum size of the deduplication buffer in bytes, default 4 MiB; the oldest events are evicted first.
     pub buffer_bytes_max: usize,
-    /// Maximum bytes of name and payload when sending, default 512, never above 1 MiB (UserEventSizeLimit; Serf allows
-    /// 9216). Events too large for a packet are sent over streams; above 9216, `buffer_bytes_max` must have room for
-    /// one.
+    /// Maximum size of an outgoing event's name and payload in bytes, default 512 (UserEventSizeLimit). It can be
+    /// raised to 1 MiB, whereas Serf allows 9216 bytes. Above 9216, `buffer_bytes_max` must exceed this limit by at
+    /// least 256. Events too large for a packet are sent over streams.
     pub size_limit: usize,
-    /// Coalesce events that allow it, default `None`.
+    /// How to coalesce user events that were sent with the `coalesce` flag. `None` (default) disables coalescing.
     pub coalesce: Option<Coalesce>,
     /// Names of events that are never coalesced, default none.
     pub told_singly: Vec<String>,
-    /// Deliver events in Lamport order and at most once, also across restarts; events missed during an absence
-    /// are recovered (`core/docs/serf.md#ordered-delivery-at-most-once`). For this an event is held back: for one
-    /// and a half [gossip intervals](Gossip::interval), and for this time at most while an earlier one is missing. Zero (default):
-    /// deliver each on arrival. In the agent 1 s.
+    /// Maximum time to delay a user event while an earlier one is missing. With zero (default), events are delivered as
+    /// they arrive. The agent uses 1 s.
+    ///
+    /// With a nonzero value, events are delivered in Lamport order and at most once, even across restarts, and events
+    /// missed while the node was away are recovered. Ordering normally delays an event by 1.5 [gossip
+    /// intervals](Gossip::interval). See `core/docs/serf.md#ordered-delivery-at-most-once`.
     pub order_within: Duration,
-    /// The events that earlier runs delivered, from their snapshot; `None` (default): only the last one's time is
-    /// known.
+    /// The user events delivered before the last restart, read from the snapshot so that they are not delivered again.
+    /// With `None` (default), the node knows only the Lamport time of the last event.
     pub told: Option<Arc<DeliveredEvents>>,
     /// When a cluster connects to this node first, deliver the cluster's earlier events too (default off). If this node
     /// connects first, the `replay` of its [join](crate::Command::Join) decides instead.
     pub replay: bool,
 }
 
-/// Queries (`core/docs/serf.md#queries`).
+/// Settings for queries (`core/docs/serf.md#queries`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Queries {
-    /// Lamport times buffered for deduplication, default 512 (QueryBuffer).
+    /// Size of the deduplication buffer, as the number of recent Lamport times that it covers, default 512
+    /// (QueryBuffer).
     pub buffer: usize,
-    /// Queries remembered under one Lamport time at most, default 64.
+    /// Maximum number of queries accepted with the same Lamport time, default 64.
     pub per_time_max: usize,
-    /// Default time-out as a multiple of gossip interval and `ceil(log10(members + 1))`,
-    /// default 16 (QueryTimeoutMult).
+    /// Multiplier for the default query timeout, default 16 (QueryTimeoutMult). The timeout is
+    /// `timeout_mult * gossip.interval * ceil(log10(alive members + 1))`.
     pub timeout_mult: u32,
-    /// Maximum bytes of an encoded query, default 1024, never above 1 MiB (QuerySizeLimit). Queries too large for a
-    /// packet are sent over streams.
+    /// Maximum bytes of an encoded query, default 1024, configurable up to 1 MiB (QuerySizeLimit). Queries too large
+    /// for a packet are sent over streams.
     pub size_limit: usize,
-    /// Maximum bytes of an encoded response, default 1024, never above 1 MiB (QueryResponseSizeLimit). A response too
-    /// large for a packet is sent over a stream, if the originator is known and alive.
+    /// Maximum bytes of an encoded response, default 1024, configurable up to 1 MiB (QueryResponseSizeLimit). A
+    /// response too large for a packet is sent over a stream, if the originator is known and alive.
     pub response_size_limit: usize,
-    /// Own queries open at the same time, default 1024.
+    /// Maximum number of queries sent by this node that can be in progress at the same time, default 1024.
     pub open_max: usize,
-    /// Received queries that may still be answered at the same time, default 1024.
+    /// Maximum number of received queries that can await this node's response at the same time, default 1024.
     pub pending_max: usize,
 }
 
-/// Leaving (`core/docs/serf.md#leaving`).
+/// Settings for leaving the cluster gracefully (`core/docs/serf.md#leaving`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Leave {
-    /// Time-out of a broadcast that a command waits for, default 5 s (BroadcastTimeout).
+    /// Maximum time that a command, such as a leave, waits for its message to be gossiped, default 5 s
+    /// (BroadcastTimeout).
     pub broadcast_timeout: Duration,
-    /// Time for the leave to propagate after it was sent, default 1 s (LeavePropagateDelay).
+    /// How long to wait after announcing a leave so that the announcement can spread, default 1 s
+    /// (LeavePropagateDelay).
     pub propagate_delay: Duration,
 }
 
-/// Queues of the Serf layer (`core/docs/serf.md#queues`).
+/// Limits for the outgoing queues of user events, queries, and join and leave announcements
+/// (`core/docs/serf.md#queues`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Queues {
     /// Time between checks of the queue depths, default 30 s (QueueCheckInterval).
     pub check_interval: Duration,
-    /// Depth from which a warning is given, default 128 (QueueDepthWarning).
+    /// Number of queued messages at which the node emits [`Event::QueueWarning`](crate::Event::QueueWarning), default
+    /// 128 (QueueDepthWarning).
     pub depth_warning: usize,
     /// Maximum messages in a queue, default 4096 (MaxQueueDepth). Also applies to registry updates.
     pub depth_max: usize,
-    /// If not zero, a queue holds at most twice the members but no less than this, default 0
-    /// (MinQueueDepth).
+    /// If not zero, replaces `depth_max` with a limit that grows with the cluster: `max(2 * members, depth_min)`
+    /// messages. Default 0 (MinQueueDepth).
     pub depth_min: usize,
 }
 

@@ -20,7 +20,7 @@ pub enum ConfigError {
     Field {
         /// The path of the field, as in Rust: `probe.interval`.
         field: &'static str,
-        /// What is wrong with it and what is allowed.
+        /// What is wrong with the value, and which values are allowed.
         problem: String,
     },
     /// The Serf protocol version is below the supported range.
@@ -29,25 +29,25 @@ pub enum ConfigError {
     /// The Serf protocol version is above the supported range.
     #[error("Protocol version '{0}' too high. Must be in range: [2, 5]")]
     ProtocolTooHigh(u8),
-    /// The tags do not fit the 512 bytes they have on the wire.
+    /// The encoded tags exceed the limit of 512 bytes.
     #[error("Encoded length of tags exceeds limit of 512 bytes")]
     TagsTooLarge,
-    /// A key has none of the three sizes of AES.
+    /// A gossip key is not 16, 24 or 32 bytes long.
     #[error("key size must be 16, 24 or 32 bytes")]
     KeySize,
 }
 
-/// The caller violated the node's contract. The node is unchanged.
+/// An error caused by calling [`Node::handle_input`](crate::Node::handle_input) incorrectly. The node is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Misuse {
     /// Time went backwards; inputs must carry times that never decrease.
     #[error("time went backwards: an input's time must not be earlier than the previous input's")]
     TimeWentBack,
-    /// An accepted stream carries a number of the core's own streams.
+    /// The ID of an incoming stream was not created with [`StreamId::accepted`](crate::StreamId::accepted).
     #[error("the ID of an accepted stream must be created with StreamId::accepted")]
     StreamNotAccepted,
-    /// An accepted stream carries the number of a stream that is still open.
+    /// An incoming stream reuses the ID of a stream that is still open.
     #[error("a stream with this ID is already open")]
     StreamExists,
 }
@@ -55,13 +55,13 @@ pub enum Misuse {
 /// Network input that was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// Where it came from.
+    /// The sender's address.
     pub source: SocketAddr,
-    /// Why it was refused.
+    /// Why the input was rejected.
     pub reason: Refusal,
 }
 
-/// Why network input was refused.
+/// Why network input was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
@@ -79,71 +79,72 @@ pub enum Refusal {
         /// The decoder's error.
         error: Malformed,
     },
-    /// The label differs from the configured one.
+    /// The message's label differs from this node's [label](crate::config::Security::label).
     #[error("its label does not match this node's cluster_name")]
     Label,
     /// The checksum does not match.
     #[error("the checksum does not match")]
     Checksum,
-    /// It could not be decrypted with any key.
+    /// None of the installed gossip keys can decrypt the message.
     #[error("no installed gossip key can decrypt it")]
     Decrypt,
-    /// It is plain although encryption is required.
+    /// The message is not encrypted, but this node requires encryption.
     #[error("it is not encrypted, but encryption is configured")]
     Plaintext,
-    /// It is encrypted although this node has no key.
+    /// The message is encrypted, but this node has no gossip key.
     #[error("it is encrypted, but encryption is not configured")]
     Encrypted,
-    /// It is larger than a limit.
+    /// The message, or a part of it, exceeds a size limit.
     #[error("{what} of {size} bytes or entries exceeds the limit of {limit}")]
     TooLarge {
-        /// What is too large.
+        /// The name of the part that is too large.
         what: &'static str,
-        /// Its claimed or real size.
+        /// The declared or actual size, in bytes or entries.
         size: u64,
-        /// The limit.
+        /// The maximum allowed size, in the same unit as `size`.
         limit: u64,
     },
-    /// It speaks no common protocol version.
+    /// A member has no protocol version in common with the rest of the cluster.
     #[error("member {node} does not support any protocol version that all other members support")]
     Version {
-        /// The member.
+        /// The rejected member's name.
         node: String,
     },
-    /// It belongs to another datacenter.
+    /// A member belongs to another datacenter.
     #[error(
         "member {node} is in datacenter {theirs}, not in {ours}, so the two clusters will not merge. Check \
          the join addresses"
     )]
     Datacenter {
-        /// The member.
+        /// The rejected member's name.
         node: String,
-        /// Its datacenter.
+        /// The rejected member's datacenter.
         theirs: String,
-        /// This node's.
+        /// This node's datacenter.
         ours: String,
     },
-    /// It is from, or names, an address outside the allowed networks.
+    /// The sender's address, or an address in the message, is outside the [allowed
+    /// networks](crate::config::Security::allowed).
     #[error("address {0} is not in an allowed network")]
     NotAllowed(core::net::IpAddr),
-    /// It is meant for another node, which advertises this node's address.
+    /// The message is meant for another node, which advertises this node's address.
     #[error(
         "it is addressed to node {node}, which advertises the same address as this node, {addr}. Unless this node was \
          renamed, give each host a unique address (-advertise)"
     )]
     SharedAddress {
-        /// The other node.
+        /// The name of the node that the message is meant for.
         node: String,
-        /// The address.
+        /// The address that both nodes advertise.
         addr: SocketAddr,
     },
-    /// It is meant for another node.
+    /// The message is meant for another node, whose name is given.
     #[error("it is addressed to node {0}")]
     WrongNode(String),
-    /// A table or budget is full.
+    /// The named table or buffer is full.
     #[error("{0} is full")]
     Full(&'static str),
-    /// A stream was silent or too slow for its deadline.
+    /// A stream did not finish before its deadline.
     #[error("the stream did not finish in time")]
     StreamTimedOut,
     /// A stream ended in the middle of a message.
@@ -164,25 +165,25 @@ pub enum Malformed {
     /// The bytes end too early.
     #[error("it is truncated")]
     Truncated,
-    /// A value has another type than its field.
+    /// A value has the wrong type for its field.
     #[error("a value has the wrong type")]
     Type,
     /// A number does not fit its field.
     #[error("a number is out of range")]
     Range,
-    /// A text is not UTF-8.
+    /// A string is not valid UTF-8.
     #[error("a string is not valid UTF-8")]
     Utf8,
     /// Values are nested too deeply.
     #[error("it is nested too deeply")]
     Depth,
-    /// Something is larger than its limit.
+    /// A value exceeds its size limit.
     #[error("it is larger than its limit")]
     TooLarge,
-    /// The compressed bytes are no LZW stream, or name an unknown algorithm.
+    /// The compressed data is not valid LZW, or uses an unknown algorithm.
     #[error("it is not a valid compressed stream")]
     Compression,
-    /// An address has neither 4 nor 16 bytes.
+    /// An IP address is not 4 or 16 bytes long.
     #[error("an IP address is not 4 or 16 bytes long")]
     Address,
     /// A required part is empty.

@@ -22,63 +22,66 @@ use crate::time::Time;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// Members changed. With coalescing, several members may share one event.
+    /// A member joined, left, failed, was updated or was reaped. With coalescing, several members may share one event.
     Members(MemberEvent),
-    /// A user event arrived (or was sent by this very node).
+    /// A user event was received from another member, or sent by this node.
     User(UserEvent),
     /// A query arrived that this node may answer with
     /// [`Command::Respond`](crate::Command::Respond).
     Query(Box<Query>),
-    /// An ack, a response or the end of a query of this node.
+    /// A query sent by this node received an ack or a response, or has ended.
     Answer(Answer),
-    /// A query of this node, too large for a datagram, did not reach these members. Delivered before the query ends.
+    /// A query sent by this node was too large for a datagram and did not reach some members. This event is delivered
+    /// before the query ends.
     Unasked {
-        /// The query.
+        /// The query's ID.
         query: QueryId,
-        /// Their names.
+        /// Names of the members that the query did not reach.
         members: Vec<Arc<str>>,
     },
     /// Another node at `addr` claims the name of a known member.
     Conflict {
-        /// The member as it is known here.
+        /// The member that this node already knows under that name.
         existing: Member,
-        /// Where the other one is.
+        /// The address of the other node that claims the name.
         addr: SocketAddr,
     },
-    /// The vote about this node's own name was lost: it must stop, without leaving. If it keeps running, it does not
-    /// publish its services and properties while the other member holds the name.
+    /// Another node has the same name and won the cluster's vote on who keeps it. Shut this node down without leaving.
+    /// If it keeps running, it does not publish its services and properties while the other node holds the name.
     NameLost {
-        /// Answers that know the name at this node's address.
+        /// Number of members that voted for this node.
         matching: usize,
-        /// Members that answered.
+        /// Number of members that responded to the vote.
         responses: usize,
     },
-    /// Bytes or claims from outside were refused; nothing changed.
+    /// The node rejected input from the network. Its state is unchanged.
     Refused(Box<Refused>),
-    /// A queue is long, or dropped messages because it is full.
+    /// An outgoing gossip queue has reached its [warning depth](crate::config::Queues::depth_warning), and may have
+    /// dropped messages.
     QueueWarning {
-        /// `Intent`, `Event` or `Query`, as in Serf's logs.
+        /// The queue's name: `Intent`, `Event` or `Query`, as in Serf's logs.
         queue: &'static str,
-        /// Messages that wait in it.
+        /// Number of messages in the queue.
         depth: usize,
-        /// Messages that were dropped now.
+        /// Number of messages just dropped because the queue was full.
         dropped: usize,
     },
-    /// A push/pull with a member failed; the next one is tried in time.
+    /// A push/pull state sync with a member failed. The next sync still runs on schedule.
     SyncFailed {
-        /// The address that was dialled.
+        /// The address of the other member.
         peer: SocketAddr,
-        /// The error, as for a log.
+        /// An error message suitable for logging.
         reason: String,
     },
-    /// A round through the [seeds](crate::Seeds) has ended.
+    /// A round of join attempts through the [seeds](crate::Seeds) has ended.
     SeedsTried(SeedsTried),
     /// The node tries to reconnect to a failed member.
     Reconnecting {
         /// The failed member.
         member: Member,
     },
-    /// An instance was critical for as long as its check allows, and was deregistered.
+    /// A service instance was deregistered because a check stayed critical for its
+    /// [`deregister_after`](crate::registry::check::CheckSpec::deregister_after) period.
     Deregistered {
         /// The instance's ID.
         service: Arc<str>,
@@ -93,25 +96,25 @@ pub enum Event {
         /// Number of records moved: instances, checks and external nodes.
         registrations: usize,
     },
-    /// This agent no longer owns an external node.
+    /// This agent no longer manages the records of an external node (a catalog node that runs no agent).
     NodeClaimLost {
-        /// The name of that node.
+        /// The external node's name.
         node: Arc<str>,
-        /// The new owner: an agent with a later claim, or the node itself.
+        /// The new owner's name: an agent that registered the node more recently, or the node itself.
         to: Arc<str>,
     },
-    /// Other members declared this one failed, and may have taken over its work: it was frozen, cut off or too slow.
-    /// Reported once each time, and not for an earlier run of the process.
+    /// Other members declared this node failed because it was frozen, unreachable or too slow, and may have taken over
+    /// its work. Emitted once per incident, and never for failures from before a restart.
     #[non_exhaustive]
     DeclaredFailed {},
     /// A [property](crate::Command::SetProperty) has changed. Values that were replaced quickly may be skipped.
     #[non_exhaustive]
     Property {
-        /// Its member, which may be this one.
+        /// The name of the member that owns the property, which may be this node.
         member: Arc<str>,
-        /// Its key.
+        /// The property's key.
         key: Arc<str>,
-        /// The new value; `None`: it was deleted, or its member has restarted or was reaped.
+        /// The new value, or `None` if the property was deleted or its owner restarted or was reaped.
         value: Option<Arc<str>>,
     },
     /// The status of a check that is registered on this node has changed.
@@ -126,42 +129,42 @@ pub enum Event {
     },
 }
 
-/// The outcome of a round through the seed addresses.
+/// The outcome of a round of join attempts through the seed addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SeedsTried {
-    /// Addresses that answered where no member was known to be, and whose state was merged.
+    /// Number of seed addresses joined in this round, not counting those of already known members.
     pub contacted: usize,
-    /// This node itself has answered at one of them.
+    /// Whether one of the seed addresses turned out to be this node's own.
     pub itself: bool,
     /// Addresses that did not answer, and why.
     pub failures: Vec<JoinFailure>,
-    /// This node knows no other live member.
+    /// Whether this node knows no other live member.
     pub alone: bool,
-    /// Time until the next round. Jitter adds up to an eighth.
+    /// Time until the next round, before up to 12.5% of random jitter is added.
     pub next: Duration,
-    /// How many whole [intervals](crate::Seeds::interval) this node has waited since it last knew another member. Compare a
-    /// retry limit with this number, so that the quick first rounds do not use up the limit.
+    /// How many whole [intervals](crate::Seeds::interval) this node has waited since it last knew another member.
+    /// Compare a retry limit with this number, so that the quick first rounds do not use up the limit.
     pub retries: u64,
 }
 
-/// What happened to members.
+/// The kind of change that a [`MemberEvent`] reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberEventKind {
-    /// It joined, or came back.
+    /// The member joined, or came back.
     Join,
-    /// It left gracefully, or was forced to.
+    /// The member left gracefully, or was forced to.
     Leave,
-    /// It was declared failed.
+    /// The member was declared failed.
     Failed,
-    /// Its tags or address changed.
+    /// The member's tags or address changed.
     Update,
-    /// It was reaped.
+    /// The member was removed from the member list after it failed or left.
     Reap,
 }
 
 impl MemberEventKind {
-    /// The word used in configuration, scripts and RPC.
+    /// Returns the event name used in configuration, scripts and RPC, such as `member-join`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -180,62 +183,62 @@ impl fmt::Display for MemberEventKind {
     }
 }
 
-/// Members that changed in the same way.
+/// A membership change that affects one or more members.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberEvent {
-    /// The change, the same for all of them.
+    /// What happened to each member in `members`.
     pub kind: MemberEventKind,
     /// The members in their new state; never empty.
     pub members: SmallVec<[Member; 1]>,
 }
 
-/// An event sent by some node's application to all.
+/// An application-defined event that is broadcast to all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserEvent {
-    /// When it was sent, on the cluster's event clock.
+    /// The Lamport time at which the event was sent.
     pub ltime: LamportTime,
-    /// Its name.
+    /// The event's name.
     pub name: Arc<str>,
-    /// Its payload, empty if it has none.
+    /// The event's payload, empty if it has none.
     pub payload: Bytes,
-    /// The sender allows coalescing into a newer event of the same name.
+    /// Whether the event may be dropped in favor of a newer one with the same name.
     pub coalesce: bool,
 }
 
-/// Names a query within the cluster.
+/// Identifies a query within the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QueryId {
-    /// When it was sent, on the cluster's query clock.
+    /// The Lamport time at which the query was sent.
     pub ltime: LamportTime,
     /// A random number that distinguishes queries with the same Lamport time.
     pub id: u32,
 }
 
-/// A query of some node's application.
+/// A received query, which the application can respond to with [`Command::Respond`](crate::Command::Respond).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
-    /// Its identity, needed to answer it.
+    /// The query's ID, which you need to respond.
     pub id: QueryId,
-    /// Its name.
+    /// The query's name.
     pub name: Arc<str>,
-    /// Its payload, empty if it has none.
+    /// The query's payload, empty if it has none.
     pub payload: Bytes,
-    /// The originator's name; empty if an old peer omitted it.
+    /// The name of the member that sent the query. Empty if the sender runs an old version that omits it.
     pub source: Arc<str>,
-    /// Answers after this moment of the node's clock are refused.
+    /// The deadline for responding, on this node's clock. Later responses are rejected.
     pub deadline: Time,
 }
 
-/// Progress of a query of this node.
+/// An ack, a response or the completion of a query that this node sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The query it answers.
+    /// The query's ID.
     pub query: QueryId,
-    /// An ack, a response, or the end.
+    /// Whether this is an ack, a response or the end of the query.
     pub kind: AnswerKind,
 }
 
-/// The kinds of answers.
+/// What an [`Answer`] reports: an ack, a response or the end of the query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AnswerKind {
     /// A member has received the query (once for each member).
@@ -243,14 +246,14 @@ pub enum AnswerKind {
         /// The member that acknowledges.
         from: Arc<str>,
     },
-    /// A member's answer (once for each member).
+    /// A member has responded to the query. Reported at most once per member.
     Response {
         /// The member that answers.
         from: Arc<str>,
-        /// The answer, empty if it has none.
+        /// The response's payload, which may be empty.
         payload: Bytes,
     },
-    /// The query has ended; nothing follows.
+    /// The query has ended. No more acks or responses are delivered.
     Done {
         /// Time since the query was sent.
         after: Duration,

@@ -2,14 +2,14 @@
 
 use core::fmt;
 
-/// A node's usage of a resource that peers or the application can make grow.
+/// The current usage and the limit of one of a node's bounded resources, such as a table or queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResourceUsage {
-    /// The resource: `members`, `event queue`.
+    /// The resource's name, such as `members` or `event queue`.
     pub what: &'static str,
-    /// The current amount.
+    /// The amount in use, in entries or bytes depending on the resource.
     pub held: usize,
-    /// The configured limit.
+    /// The maximum amount allowed, in the same unit as `held`.
     pub most: usize,
 }
 
@@ -22,7 +22,7 @@ impl ResourceUsage {
         ResourceUsage { what, held, most }
     }
 
-    /// Whether the amount exceeds the limit.
+    /// Returns whether the amount exceeds the limit.
     #[must_use]
     pub const fn is_over(&self) -> bool {
         self.held > self.most

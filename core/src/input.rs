@@ -15,21 +15,21 @@ use crate::registry::check::Health;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Input<'a> {
-    /// The moment announced by [`Node::poll_timeout`](crate::Node::poll_timeout) has come.
-    /// Late, early and superfluous calls are harmless.
+    /// The deadline from [`Node::poll_timeout`](crate::Node::poll_timeout) has been reached. It is harmless to pass
+    /// this input late, early or more often than needed.
     Timeout,
     /// A datagram arrived on the gossip socket.
     Datagram {
         /// The sender's address.
         from: SocketAddr,
-        /// Its bytes, at most 65,535 of them.
+        /// The datagram's contents, at most 65,535 bytes.
         payload: &'a [u8],
     },
-    /// Something happened to a stream.
+    /// A stream (TCP connection) was opened, received data, was closed or failed.
     Stream {
-        /// The stream.
+        /// The stream's ID.
         id: StreamId,
-        /// Data, or a change of the connection.
+        /// What happened on the stream.
         event: StreamEvent<'a>,
     },
     /// Whether the gossip socket is blocked for sending.
@@ -41,37 +41,37 @@ pub enum Input<'a> {
     /// The simulator sends it for members whose I/O is blocked, which is how the Lifeguard paper
     /// made its slow members. A driver with a non-blocking socket never needs it.
     Stalled(bool),
-    /// A command of the application. The reply comes back as
-    /// [`Output::Reply`](crate::Output::Reply) with the same token.
+    /// A command from the application. The reply comes back as [`Output::Reply`](crate::Output::Reply) with the same
+    /// token.
     Command {
         /// Chosen by the caller, echoed in the reply.
         token: Token,
-        /// The request.
+        /// The command to execute.
         command: Command,
     },
     /// The result of an [`Output::Resolve`](crate::Output::Resolve).
     Resolved {
-        /// The number of the request.
+        /// The ID from the corresponding `Output::Resolve`.
         id: ResolveId,
-        /// The addresses, or why there are none.
+        /// The resolved addresses, or an error message.
         result: Result<Vec<SocketAddr>, String>,
     },
     /// The bytes of an [`Output::Persist`](crate::Output::Persist) are durable, or could not be written.
     Persisted {
-        /// The number of the request.
+        /// The ID from the corresponding [`Persist`](crate::Persist) request.
         id: PersistId,
-        /// Why it failed, if it did.
+        /// `Ok` if the data is durable, or an error message.
         result: Result<(), String>,
     },
     /// The wall-clock time since the Unix epoch, in reply to [`Output::ReadClock`](crate::Output::ReadClock). No
     /// protocol decision depends on it.
     Clock(Duration),
-    /// What the host knows about its own addresses, for [`Command::Examine`] to name the cause of a fault. A driver that
-    /// knows it hands it in together with [`Input::Clock`]; at other times it is ignored.
+    /// The state of the host's network addresses, which helps [`Command::Examine`] explain connectivity problems. This
+    /// input is optional. Pass it together with [`Input::Clock`]; at other times it is ignored.
     Network(HostNetwork),
     /// The result of an [`Output::RunCheck`](crate::Output::RunCheck).
     CheckResult {
-        /// The number of the request.
+        /// The ID from the corresponding `Output::RunCheck`.
         id: CheckId,
         /// The status that the health probe found.
         status: Health,
@@ -80,14 +80,15 @@ pub enum Input<'a> {
     },
 }
 
-/// A stream (TCP connection) that carries gossip.
+/// Identifies a stream (TCP connection) between this node and a peer.
 ///
-/// Streams that the core dials are even and accepted ones odd, so core and adapter number them independently.
+/// Outgoing streams have even IDs and incoming streams have odd IDs, so the node and the driver can assign IDs
+/// independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(u64);
 
 impl StreamId {
-    /// The `n`-th stream accepted by the adapter.
+    /// Returns the ID for the `n`-th incoming connection that the driver accepts.
     #[must_use]
     pub const fn accepted(n: u64) -> Self {
         StreamId(n << 1 | 1)
@@ -112,13 +113,13 @@ impl StreamId {
         self.0 >> 63 == 1
     }
 
-    /// Whether the adapter accepted this stream (`false`: the core dialled it).
+    /// Returns `true` for an incoming stream, and `false` for one that this node opened.
     #[must_use]
     pub const fn is_accepted(self) -> bool {
         self.0 & 1 == 1
     }
 
-    /// The number, unique among all streams of one node.
+    /// Returns the ID as a number, unique among all streams of one node.
     #[must_use]
     pub const fn as_u64(self) -> u64 {
         self.0
@@ -142,23 +143,23 @@ pub enum StreamEvent<'a> {
     Closed,
     /// Connecting, reading or writing failed. The text goes into error messages.
     ///
-    /// For drivers that predate [`Refused`](Self::Refused), a text that ends in `refused` or contains `Connection refused`
-    /// counts as that event.
+    /// For drivers that predate [`Refused`](Self::Refused), a text that ends in `refused` or contains
+    /// `Connection refused` counts as that event.
     Failed(&'a str),
-    /// Connecting failed because the peer's port is closed, which `std::io::ErrorKind::ConnectionRefused` reports. Fast failure
-    /// detection takes this as evidence of a crash. The text only goes into error messages.
+    /// Connecting failed because the peer's port is closed, which `std::io::ErrorKind::ConnectionRefused` reports. Fast
+    /// failure detection takes this as evidence of a crash. The text only goes into error messages.
     Refused(&'a str),
 }
 
-/// Names one [`Output::Resolve`](crate::Output::Resolve) request.
+/// Identifies one [`Output::Resolve`](crate::Output::Resolve) request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ResolveId(pub u64);
 
-/// Names one [`Output::RunCheck`](crate::Output::RunCheck) request.
+/// Identifies one [`Output::RunCheck`](crate::Output::RunCheck) request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckId(pub u64);
 
-/// Names one [`Output::Persist`](crate::Output::Persist) request.
+/// Identifies one [`Output::Persist`](crate::Output::Persist) request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PersistId(pub u64);
 

@@ -2,29 +2,29 @@
 
 use core::fmt;
 
-/// A moment on one of the cluster's logical clocks.
+/// A logical timestamp from a [`LamportClock`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LamportTime(pub u64);
 
 impl LamportTime {
-    /// The latest time that any clock accepts: half of the range. No cluster counts that far (a million steps a second
-    /// take 292,000 years), so a later one is an error, an attack, or comes from a clock that an attack has moved.
+    /// The latest time that a clock can jump to in one step: half of the `u64` range. A million increments per second
+    /// would take 292,000 years to get there, so a later time indicates a bug or an attack.
     pub const LAST_AT_ONCE: LamportTime = LamportTime(1 << 63);
 
-    /// The latest time that is ever accepted: three quarters of the range. Clocks that were moved to
-    /// [`LamportTime::LAST_AT_ONCE`] count on from there, and never get here.
+    /// The latest time that a clock ever accepts: three quarters of the `u64` range. This leaves a clock that was
+    /// pushed to [`LamportTime::LAST_AT_ONCE`] ample room to keep counting.
     ///
-    /// A message with a later time must be refused entirely: nothing can be newer than the end of the range, so a
-    /// member could never refute such a leave, and Serf's clock would wrap to zero.
+    /// Messages with a later time must be rejected. Otherwise, a forged leave with the maximum time could never be
+    /// refuted, and Serf's clock would wrap to zero.
     pub const LAST_CREDIBLE: LamportTime = LamportTime(3 << 62);
 
-    /// Whether a clock may ever accept this time; see [`LamportTime::LAST_CREDIBLE`].
+    /// Returns whether a clock may ever accept this time; see [`LamportTime::LAST_CREDIBLE`].
     #[must_use]
     pub const fn is_credible(self) -> bool {
         self.0 <= Self::LAST_CREDIBLE.0
     }
 
-    /// The time one step later; saturates at the end of the range.
+    /// Returns the time one step later; saturates at the end of the range.
     #[must_use]
     pub const fn next(self) -> LamportTime {
         LamportTime(self.0.saturating_add(1))
@@ -43,8 +43,8 @@ const STEP_MAX: u64 = 1 << 16;
 // One step from `LAST_AT_ONCE` stays credible.
 const _: () = assert!(LamportTime::LAST_AT_ONCE.0 + STEP_MAX < LamportTime::LAST_CREDIBLE.0);
 
-/// A logical clock: never goes back, whatever it witnesses, and never runs out: what it witnesses
-/// leaves it a quarter of its range to count on.
+/// A Lamport clock, which orders messages across members. It never goes backward, and it rejects times that would bring
+/// it close to overflowing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LamportClock {
     now: u64,
@@ -53,13 +53,13 @@ pub struct LamportClock {
 }
 
 impl LamportClock {
-    /// The current time.
+    /// Returns the current time.
     #[must_use]
     pub const fn now(self) -> LamportTime {
         LamportTime(self.now)
     }
 
-    /// Moves one step on and returns the new time.
+    /// Advances the clock by one and returns the new time.
     pub const fn increment(&mut self) -> LamportTime {
         self.now = self.now.saturating_add(1);
         LamportTime(self.now)
@@ -67,11 +67,9 @@ impl LamportClock {
 
     /// Advances the clock past `time`. If this returns `false`, the message that carries the time must be refused.
     ///
-    /// The clock accepts any time up to [`LamportTime::LAST_AT_ONCE`], and beyond that only times slightly ahead of it.
-    /// A credible time farther ahead does not move the clock, but widens the accepted range: if the other clocks really
-    /// are there, because of a message that this node missed, their next message is accepted. Refused messages are not
-    /// forwarded, so a clock that followed one would be alone, and would find all other messages too old. Thus no
-    /// message, forged or not, separates the members that received it from the rest. Times that are not
+    /// The clock accepts any time up to [`LamportTime::LAST_AT_ONCE`]. Beyond that, it accepts only times slightly
+    /// ahead of its own, so that one forged message cannot push it far ahead of other members' clocks. Each rejected
+    /// time widens the accepted range, so the clock catches up if the other clocks really are ahead. Times that are not
     /// [credible](LamportTime::is_credible) have no effect.
     pub const fn witness(&mut self, time: LamportTime) -> bool {
         if time.0 < self.now {
@@ -95,7 +93,8 @@ impl LamportClock {
         if reach > LamportTime::LAST_AT_ONCE.0 { reach } else { LamportTime::LAST_AT_ONCE.0 }
     }
 
-    /// Advances past a time that this clock showed in an earlier run, however late it is.
+    /// Advances the clock past a time saved before a restart. Unlike [`witness`](Self::witness), this accepts any
+    /// [credible](LamportTime::is_credible) time.
     pub const fn resume(&mut self, time: LamportTime) {
         if time.0 >= self.now && time.is_credible() {
             self.now = time.0 + 1;

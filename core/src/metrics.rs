@@ -4,87 +4,88 @@
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metrics {
-    /// Datagrams received.
+    /// Number of datagrams received.
     pub datagrams_in: u64,
-    /// Bytes of them.
+    /// Total bytes received in datagrams.
     pub datagram_bytes_in: u64,
-    /// Datagrams sent.
+    /// Number of datagrams sent.
     pub datagrams_out: u64,
-    /// Bytes of them.
+    /// Total bytes sent in datagrams.
     pub datagram_bytes_out: u64,
-    /// Streams accepted.
+    /// Number of incoming streams (TCP connections).
     pub streams_accepted: u64,
-    /// Streams dialled.
+    /// Number of outgoing streams (TCP connections).
     pub streams_dialled: u64,
     /// Bytes received on streams.
     pub stream_bytes_in: u64,
     /// Bytes sent on streams.
     pub stream_bytes_out: u64,
-    /// Inputs refused, for whatever reason.
+    /// Number of network inputs rejected for any reason.
     pub refused: u64,
-    /// Messages about members applied: alive.
+    /// Number of SWIM `alive` messages processed, including outdated ones.
     pub alive_in: u64,
-    /// Messages about members applied: suspect.
+    /// Number of SWIM `suspect` messages processed, including outdated ones.
     pub suspect_in: u64,
-    /// Messages about members applied: dead.
+    /// Number of SWIM `dead` messages processed, including outdated ones.
     pub dead_in: u64,
-    /// Probes started.
+    /// Number of probes started.
     pub probes: u64,
-    /// Probes without an ack.
+    /// Number of probes without an ack.
     pub probes_failed: u64,
-    /// Probes acked only over a stream.
+    /// Number of probes that were acknowledged over TCP but not over UDP.
     pub probes_by_stream: u64,
-    /// Accusations against this node that it refuted.
+    /// Number of times this node refuted a claim about itself, such as a suspicion that it had failed.
     pub refutations: u64,
-    /// Gossip packets sent.
+    /// Number of gossip packets sent.
     pub gossip_packets: u64,
-    /// Copies of updates sent in rounds on the rings.
+    /// Number of updates sent by [ring gossip](crate::config::Gossip::rings), counting each copy.
     pub updates_told: u64,
-    /// Previously unknown updates received by datagram, while ring gossip is on.
+    /// Number of new updates received by datagram while [ring gossip](crate::config::Gossip::rings) is on.
     pub news: u64,
-    /// Sum of their ages at arrival, in milliseconds since the originator sent them, excluding network time.
+    /// Total age on arrival of the updates counted in [`news`](Self::news), in milliseconds, excluding network transit
+    /// time.
     pub news_millis: u64,
-    /// Sum of their hops.
+    /// Total number of hops traveled by the updates counted in [`news`](Self::news).
     pub news_hops: u64,
-    /// Digests of recent updates sent in packets of their own.
+    /// Number of gossip digests (lists of recent update IDs) sent as separate packets.
     pub digests: u64,
-    /// Requests for updates that a digest advertised, including retries.
+    /// Number of missed updates that this node asked peers to resend, including retries.
     pub updates_missed: u64,
-    /// Updates resent on request.
+    /// Number of updates resent to peers that had missed them.
     pub updates_given: u64,
-    /// Push/pulls completed.
+    /// Number of completed push/pull state syncs.
     pub push_pulls: u64,
-    /// Members that joined.
+    /// Number of members that joined.
     pub members_joined: u64,
-    /// Members that left.
+    /// Number of members that left.
     pub members_left: u64,
-    /// Members that failed.
+    /// Number of members that failed.
     pub members_failed: u64,
-    /// Members that changed.
+    /// Number of times a member's tags or address changed.
     pub members_updated: u64,
-    /// Members that were reaped.
+    /// Number of members that were reaped.
     pub members_reaped: u64,
-    /// Members that came back soon after they failed.
+    /// Number of times a member came back within 60 s of failing.
     pub members_flapped: u64,
-    /// User events delivered.
+    /// Number of user events delivered.
     pub events: u64,
-    /// Queries received.
+    /// Number of queries received.
     pub queries: u64,
-    /// Acks received for own queries.
+    /// Number of acks received for queries that this node sent.
     pub query_acks: u64,
-    /// Responses received for own queries.
+    /// Number of responses received for queries that this node sent.
     pub query_responses: u64,
-    /// Acks received twice.
+    /// Number of duplicate query acks received.
     pub query_duplicate_acks: u64,
-    /// Responses received twice.
+    /// Number of duplicate query responses received.
     pub query_duplicate_responses: u64,
-    /// Events, queries and intents dropped because they were too old to be remembered.
+    /// Number of user events and queries dropped because they were too old to check for duplicates.
     pub too_old: u64,
-    /// Broadcasts dropped because a queue was full, while there were other members to send them to.
+    /// Number of broadcasts dropped because a queue was full, while there were other members to send them to.
     pub broadcasts_dropped: u64,
-    /// Anti-entropy sessions of the registry that this node started.
+    /// Number of registry syncs (anti-entropy sessions) that this node started.
     pub registry_syncs: u64,
-    /// Coordinates refused.
+    /// Number of network coordinates from peers that were rejected.
     pub coordinates_rejected: u64,
 }
 
@@ -92,30 +93,30 @@ pub struct Metrics {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Members of any status.
+    /// Number of members of any status.
     pub members: usize,
-    /// Failed ones among them.
+    /// Number of failed members.
     pub failed: usize,
-    /// Ones that left among them.
+    /// Number of members that have left.
     pub left: usize,
-    /// Health score, 0 is best.
+    /// This node's [local health score](crate::config::Awareness). 0 is healthy, and higher is worse.
     pub health_score: u32,
-    /// The member clock.
+    /// Current time of the Lamport clock for joins and leaves.
     pub member_time: u64,
-    /// The event clock.
+    /// Current time of the Lamport clock for user events.
     pub event_time: u64,
-    /// The query clock.
+    /// Current time of the Lamport clock for queries.
     pub query_time: u64,
-    /// Member updates waiting to be sent: alive, suspect, dead.
+    /// Number of `alive`, `suspect` and `dead` messages waiting to be gossiped.
     pub member_queue: usize,
-    /// Intents waiting to be sent.
+    /// Number of intents (join and leave announcements) waiting to be gossiped.
     pub intent_queue: usize,
-    /// Events waiting to be sent.
+    /// Number of events waiting to be sent.
     pub event_queue: usize,
-    /// Queries waiting to be sent.
+    /// Number of queries waiting to be sent.
     pub query_queue: usize,
-    /// Whether there is a keyring.
+    /// Whether the node has at least one gossip encryption key.
     pub encrypted: bool,
-    /// How often this node's coordinate was reset; `None`: coordinates are off.
+    /// Number of times this node's network coordinate was reset, or `None` if coordinates are disabled.
     pub coordinate_resets: Option<u64>,
 }

@@ -14,27 +14,27 @@ use crate::registry::check::CheckSpec;
 use crate::requests::{RequestEvent, RequestId};
 use crate::trace::Trace;
 
-/// An action for the adapter or a notification, in the order in which the node decided it.
+/// An action for the driver to perform, or a notification for the application. Handle outputs in order.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Output {
-    /// Send a datagram from the gossip socket (its port is part of the protocol).
+    /// Send a UDP datagram. Use the gossip socket, because peers reply to the source port.
     Datagram {
         /// The peer's gossip address.
         to: SocketAddr,
-        /// The bytes: a slice of the node's reused buffer.
+        /// The bytes to send.
         payload: Bytes,
     },
-    /// Do something with a stream.
+    /// Open, write to or close a stream (TCP connection).
     Stream {
-        /// The stream.
+        /// The stream's ID.
         id: StreamId,
-        /// Connect, send or close.
+        /// The operation to perform on the stream.
         action: StreamAction,
     },
     /// The answer to a command.
     Reply {
-        /// As given with the command.
+        /// The token that was passed with the command.
         token: Token,
         /// The command's result.
         result: Result<Reply, CommandError>,
@@ -43,10 +43,10 @@ pub enum Output {
     Event(Event),
     /// Look up a host name and hand back [`Input::Resolved`](crate::Input::Resolved).
     ///
-    /// The node waits for [`Stream::timeout`](crate::config::Stream::timeout). A driver may give its own meaning to names
-    /// of the form `KIND=VALUE`, for which the node waits at least a minute.
+    /// The node waits for [`Stream::timeout`](crate::config::Stream::timeout). A driver may give its own meaning to
+    /// names of the form `KIND=VALUE`, for which the node waits at least a minute.
     Resolve {
-        /// Names this request.
+        /// The ID to pass back in `Input::Resolved`.
         id: ResolveId,
         /// The host name, never an address literal.
         host: String,
@@ -58,42 +58,45 @@ pub enum Output {
     Persist(Persist),
     /// Run a health probe and hand back [`Input::CheckResult`](crate::Input::CheckResult).
     RunCheck {
-        /// Names this request.
+        /// The ID to pass back in `Input::CheckResult`.
         id: CheckId,
-        /// What to do: its [`Probe::Run`](crate::registry::check::Probe::Run).
+        /// The check to run. Its `probe` field is a [`Probe::Run`](crate::registry::check::Probe::Run) with the action
+        /// and timeout.
         spec: Arc<CheckSpec>,
     },
-    /// Progress of a request to or from another member. Deliver it at once, in order, and to one reader.
+    /// Progress of a request to or from another member. The driver must pass these outputs to a single consumer, in
+    /// order and without delay.
     Request {
-        /// The request.
+        /// The request's ID.
         id: RequestId,
-        /// What has happened.
+        /// What happened to the request.
         news: RequestEvent,
     },
-    /// Report the wall-clock time as [`Input::Clock`](crate::Input::Clock), for comparison with other members. An
-    /// adapter without a clock may ignore this.
+    /// Report the wall-clock time as [`Input::Clock`](crate::Input::Clock), for comparison with other members. A driver
+    /// without a clock may ignore this.
     ReadClock,
-    /// A decision and its cause; only if [`Config::trace`](crate::Config::trace) is set.
+    /// A protocol decision and its cause, for debugging. Emitted only if [`Config::trace`](crate::Config::trace) is
+    /// set.
     Trace(Box<Trace>),
 }
 
-/// What to do with a stream. Deadlines, caps and retries are the core's; the adapter obeys.
+/// An operation that the driver must perform on a stream. The node takes care of timeouts, limits and retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamAction {
-    /// Open a connection, then report [`StreamEvent::Connected`](crate::StreamEvent::Connected)
-    /// or with [`Refused`](crate::StreamEvent::Refused) or [`Failed`](crate::StreamEvent::Failed).
+    /// Open a connection, then report [`StreamEvent::Connected`](crate::StreamEvent::Connected),
+    /// [`Refused`](crate::StreamEvent::Refused) or [`Failed`](crate::StreamEvent::Failed).
     Connect {
-        /// The peer's gossip address, or one to join through.
+        /// The address to connect to.
         to: SocketAddr,
     },
     /// Write these bytes after all earlier ones.
     Send(Bytes),
-    /// Write what is pending, then close. Nothing more is reported about this stream.
+    /// Flush any buffered data, then close the connection. Do not report further events for this stream.
     Close,
 }
 
-/// Bytes for stable storage.
+/// A write to stable storage that the driver must perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Persist {
@@ -101,7 +104,8 @@ pub enum Persist {
     Append {
         /// Complete lines, each ending in `\n`.
         lines: Bytes,
-        /// `true`: flush now (leaving, shutting down); `false`: whenever convenient.
+        /// Whether to flush immediately, for example because the node is leaving. Otherwise, the driver may buffer the
+        /// lines.
         flush: bool,
     },
     /// Replace the snapshot (atomically, by a temporary file and a rename).
@@ -112,23 +116,23 @@ pub enum Persist {
     /// Append lines to the snapshot that record delivered user events. The node delivers the events once the lines are
     /// reported durable. Only used with [`events.order_within`](crate::config::Events::order_within).
     Events {
-        /// Names this request; report it with [`Input::Persisted`](crate::Input::Persisted).
+        /// The ID to pass back in [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
         /// Complete lines, each ending in `\n`.
         lines: Bytes,
     },
-    /// Append to the log of registrations, or replace it. Report it only once it is durable.
+    /// Append to the log of registrations, or replace it. Confirm the write only once it is durable.
     Registry {
-        /// Names this request; report it with [`Input::Persisted`](crate::Input::Persisted).
+        /// The ID to pass back in [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
-        /// What to append, or the new content.
+        /// The bytes to append, or the log's entire new content if `replace` is set.
         bytes: Bytes,
-        /// It is the new content (to be put in place atomically).
+        /// Whether to replace the log atomically instead of appending to it.
         replace: bool,
     },
-    /// Replace the keyring file; the outcome decides the response to the key query.
+    /// Replace the keyring file. The node waits for the result before it responds to the key operation.
     Keyring {
-        /// Names this request; report it with [`Input::Persisted`](crate::Input::Persisted).
+        /// The ID to pass back in [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
         /// The keys, primary first.
         keys: Box<[Bytes]>,

@@ -4,7 +4,7 @@ use core::fmt;
 use core::ops::{Add, AddAssign};
 use core::time::Duration;
 
-/// A moment, in nanoseconds since an origin the caller picks.
+/// A point in time, in nanoseconds since an origin the caller picks.
 ///
 /// The core compares moments and adds to them; it never reads a clock.
 /// Arithmetic saturates, so no input can make it wrap.
@@ -22,18 +22,18 @@ use core::time::Duration;
 pub struct Time(u64);
 
 impl Time {
-    /// The caller's origin.
+    /// The origin from which time is measured, such as the start of the process.
     pub const ZERO: Time = Time(0);
-    /// Later than every deadline (about 584 years after the origin).
+    /// The latest representable time, about 584 years after the origin.
     pub const MAX: Time = Time(u64::MAX);
 
-    /// A moment `nanos` nanoseconds after the origin.
+    /// Returns the time `nanos` nanoseconds after the origin.
     #[must_use]
     pub const fn from_nanos(nanos: u64) -> Self {
         Time(nanos)
     }
 
-    /// Nanoseconds since the origin.
+    /// Returns the number of nanoseconds since [`Time::ZERO`].
     #[must_use]
     pub const fn as_nanos(self) -> u64 {
         self.0
@@ -44,7 +44,7 @@ impl Time {
         Time(self.0.saturating_sub(nanos(duration)))
     }
 
-    /// How long ago `earlier` was; zero if it is not in the past.
+    /// Returns the time elapsed from `earlier` to `self`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
@@ -71,7 +71,7 @@ impl AddAssign<Duration> for Time {
 }
 
 impl fmt::Display for Time {
-    /// Seconds with six decimals, as log lines and traces show it.
+    /// Formats the time as seconds with six decimal places, such as `1.500000s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:06}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000 / 1_000)
     }

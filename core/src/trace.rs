@@ -11,7 +11,7 @@ use crate::lamport::LamportTime;
 use crate::registry::record::{Key, Stamp};
 use crate::wire::member::{Incarnation, State, Status};
 
-/// A decision with its cause.
+/// A protocol decision that a node made, and its cause. Emitted if [`Config::trace`](crate::Config::trace) is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trace {
     /// The input or deadline that was being handled.
@@ -24,13 +24,13 @@ pub struct Trace {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
-    /// A deadline of its own.
+    /// One of the node's timers expired.
     Timer,
-    /// A command of the application.
+    /// A command from the application.
     Command,
     /// A datagram from this address.
     Packet(SocketAddr),
-    /// Data of a stream with the peer at this address.
+    /// Data received on a stream from the peer at this address.
     Stream(SocketAddr),
 }
 
@@ -38,130 +38,132 @@ pub enum Cause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProbeResult {
-    /// The target's ack came by datagram, directly or through a helper.
+    /// The target's ack arrived over UDP, directly or relayed by another member.
     Acked,
-    /// The target's ack came over a stream alone.
+    /// The target's ack arrived only over TCP.
     AckedByStream,
     /// No ack came in time.
     Failed {
-        /// Helpers that sent a nack in time.
+        /// Number of members that relayed the probe and sent a nack (negative ack) in time.
         nacks: u8,
-        /// Helpers of this probe that support nacks.
+        /// Number of nacks expected: one from each relaying member that supports them.
         expected: u8,
     },
 }
 
-/// A decision that a node made. Members are named by their unique names.
+/// A protocol decision that a node made, as reported in a [`Trace`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Decision {
     /// A probe begins: the target is pinged.
     ProbeStarted {
-        /// The member probed.
+        /// The name of the member being probed.
         target: Arc<str>,
-        /// The number that its ack has to carry.
+        /// The probe's sequence number.
         seq: u32,
     },
     /// The target's ack is late: indirect probes and a ping over TCP start.
     ProbeLate {
-        /// The member probed.
+        /// The name of the member being probed.
         target: Arc<str>,
-        /// The number of the probe.
+        /// The probe's sequence number.
         seq: u32,
     },
-    /// The probe that begins next is no step of the round robin: its target is the ring neighbour, or a suspect to confirm.
+    /// The next probe is in addition to the round-robin schedule. Its target is this node's neighbor on the hash ring,
+    /// or a suspect whose failure needs confirming.
     ExtraProbe {
-        /// The member probed.
+        /// The name of the member being probed.
         target: Arc<str>,
     },
     /// The target's TCP port is closed: the probe ends early.
     ProbeRefused {
-        /// The member probed.
+        /// The name of the member being probed.
         target: Arc<str>,
-        /// The number of the probe.
+        /// The probe's sequence number.
         seq: u32,
     },
     /// A probe is over.
     ProbeEnded {
-        /// The member probed.
+        /// The name of the member being probed.
         target: Arc<str>,
-        /// The number of the probe.
+        /// The probe's sequence number.
         seq: u32,
-        /// Whether it was answered, and how.
+        /// Whether the probe was answered, and how.
         result: ProbeResult,
     },
     /// A member's SWIM state changed.
     State {
         /// The member's name.
         member: Arc<str>,
-        /// The state held before; `None`: the member was unknown.
+        /// The previous state, or `None` if the member was unknown.
         before: Option<State>,
-        /// The state held now.
+        /// The new state.
         after: State,
-        /// The incarnation held now.
+        /// The member's incarnation number after the change.
         incarnation: Incarnation,
-        /// The member whose claim it was.
+        /// The name of the member that reported the new state.
         from: Arc<str>,
     },
     /// The Serf layer's status of a member changed.
     Status {
         /// The member's name.
         member: Arc<str>,
-        /// The status held before.
+        /// The previous status.
         before: Status,
-        /// The status held now.
+        /// The new status.
         after: Status,
-        /// The Lamport time of the change, on the clock of members.
+        /// The Lamport time of the change.
         ltime: LamportTime,
     },
-    /// A suspicion started, or a confirmation shortened it.
+    /// A member became suspected, or another member confirmed the suspicion and shortened its timeout.
     Suspicion {
         /// The suspected member.
         member: Arc<str>,
-        /// The member that suspects it.
+        /// The name of the member that raised or confirmed the suspicion.
         from: Arc<str>,
-        /// Other members that have suspected it since the first.
+        /// Number of members that confirmed the suspicion, not counting the one that raised it.
         confirmations: u32,
-        /// Time until it is declared dead, unless it refutes.
+        /// Time left for the member to refute the suspicion before it is declared dead.
         remaining: Duration,
     },
-    /// The accuser that was just counted found the suspect's TCP port closed.
+    /// A member that raised or confirmed a suspicion found the suspect's TCP port closed.
     PortClosed {
         /// The suspected member.
         member: Arc<str>,
-        /// The accuser.
+        /// The name of the member that found the port closed.
         from: Arc<str>,
     },
-    /// Fast detection has ceased to apply to a suspicion, which lasts longer for it.
+    /// A suspicion's timeout was extended because fast failure detection no longer applies.
     SuspicionExtended {
         /// The suspected member.
         member: Arc<str>,
-        /// Time until it is declared dead, unless it refutes.
+        /// Time left for the member to refute the suspicion before it is declared dead.
         remaining: Duration,
     },
     /// A suspicion ran out without a refutation: the member is declared dead.
     SuspicionOver {
         /// The suspected member.
         member: Arc<str>,
-        /// Other members that had suspected it since the first.
+        /// Number of members that confirmed the suspicion, not counting the one that raised it.
         confirmations: u32,
     },
-    /// A name is claimed at another address, and its old address does not answer: the name is free.
+    /// A node at a new address may take over a member's name, because the member's old address does not respond.
     Silent {
-        /// The name.
+        /// The member name being taken over.
         member: Arc<str>,
         /// The address that does not answer.
         addr: SocketAddr,
     },
     /// This node refuted a claim about itself.
     Refuted {
-        /// The accuser; this node's own name if the claim was a differing alive message.
+        /// The name of the member that made the claim, or this node's name if the claim was an `alive` message.
         from: Arc<str>,
-        /// The state claimed; [`State::Alive`]: alive, but not as it describes itself.
+        /// The state that this node was claimed to be in. [`State::Alive`] means an `alive` message with incorrect
+        /// details.
         accusation: State,
         /// The incarnation of the claim.
         accused: Incarnation,
-        /// The higher incarnation that it issued.
+        /// The new, higher incarnation number that this node announced.
         incarnation: Incarnation,
     },
     /// The local health score changed; 0 is best.
@@ -171,13 +173,13 @@ pub enum Decision {
         /// The score now, below [`Awareness::max`](crate::config::Awareness::max).
         after: u32,
     },
-    /// A broadcast left its queue.
+    /// A message was removed from the gossip queue.
     BroadcastFinished {
-        /// The member it is about; `None` for the Serf layer's messages.
+        /// The name of the member that the message is about, or `None` for Serf messages such as user events.
         member: Option<Arc<str>>,
-        /// Packets that carried it.
+        /// Number of packets that carried the message.
         transmits: u32,
-        /// It was superseded or evicted before it reached its retransmit limit.
+        /// Whether the message was superseded or evicted before it reached its retransmit limit.
         dropped: bool,
     },
     /// SWIM has forgotten a member that died or left long ago.
@@ -191,10 +193,10 @@ pub enum Decision {
         key: Box<Key>,
         /// The record's new version.
         stamp: Stamp,
-        /// The digest of its content; `None`: it was deleted.
+        /// The digest of the record's content, or `None` if the record was deleted.
         digest: Option<u64>,
     },
-    /// A query about the cluster's keys arrived, to be answered by the node itself.
+    /// A gossip key operation arrived. The node responds without involving the application.
     KeyQuery {
         /// The operation: `install-key`, `use-key`, `remove-key` or `list-keys`.
         operation: &'static str,

@@ -1,4 +1,4 @@
-//! A persistent view of the cluster.
+//! Immutable snapshots of the member list.
 
 use alloc::collections::BinaryHeap;
 use alloc::sync::Arc;
@@ -10,10 +10,10 @@ use crate::swim::table::member::{Member, Status};
 use crate::swim::table::version_counts::VersionCounts;
 use crate::trie::{self, Pool, Trie};
 
-/// The members as a node knew them at one moment. Cheap to clone; a clone never changes.
+/// An immutable snapshot of a node's member list. Cloning takes constant time.
 ///
-/// A member whose status is [`Status::None`] is held, because SWIM knows it, and hidden, because
-/// the application does not; [`View::all`] has it.
+/// Members with [`Status::None`], such as pruned members, are tracked only for the protocol's own use. They are visible
+/// only through [`View::all`].
 #[derive(Clone, Debug, Default)]
 pub struct View {
     members: Trie<Member>,
@@ -43,49 +43,49 @@ impl View {
         }
     }
 
-    /// Number of members the application knows of, of any status.
+    /// Returns the number of members, including those that have failed or left.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.known
     }
 
-    /// Whether there is none.
+    /// Returns whether the view has no members.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.known == 0
     }
 
-    /// Name of the node whose view this is.
+    /// Returns the name of the node that this view was taken from.
     #[must_use]
     pub fn local_name(&self) -> &str {
         &self.local
     }
 
-    /// The node whose view this is, as it sees itself.
+    /// Returns the local node's own entry, or `None` if the view does not list it.
     #[must_use]
     pub fn local(&self) -> Option<&Member> {
         self.get(&self.local)
     }
 
-    /// A member by name.
+    /// Returns the member with this name, or `None` if there is none.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Member> {
         self.find(name).filter(|member| known(member))
     }
 
-    /// All members the application knows of. The order differs between members: to choose members by their order, use
-    /// [`ranked`](Self::ranked).
+    /// Iterates over all members, including those that have failed or left. The order differs from node to node; use
+    /// [`ranked`](Self::ranked) for an order that all nodes share.
     #[must_use]
     pub fn iter(&self) -> Members<'_> {
         Members { all: self.members.iter(), left: self.known }
     }
 
-    /// All members the application knows of, of any status, in an order that depends on their names and the key alone, and
-    /// so is the same at all members. The first one owns the key: if a member joins or leaves, only its own keys move
-    /// (rendezvous hashing).
+    /// Iterates over all members, including those that have failed or left, in rendezvous hashing order for `key`. The
+    /// order depends only on `key` and the member names, so you can treat the first member as the key's owner. When a
+    /// member is added or removed, only that member's keys change owner.
     ///
-    /// Views of different members may differ for more than a minute, so that two of them may think that they own a key. It
-    /// costs one hash for each member.
+    /// Views on different members can disagree for more than a minute, so two members may both consider themselves the
+    /// owner. Each call computes one hash per member.
     ///
     /// ```
     /// # use tidings_core::{Config, Node, Time};
@@ -103,14 +103,14 @@ impl View {
         core::iter::from_fn(move || members.pop().map(|ranked| ranked.member))
     }
 
-    /// Everything held: also the members that only SWIM knows of. For ranks, walks, digests and
-    /// differences.
+    /// Returns the underlying trie, which also contains members with [`Status::None`]. Use it to look up members by
+    /// position or to compute the difference between two views.
     #[must_use]
     pub const fn all(&self) -> &Trie<Member> {
         &self.members
     }
 
-    /// Whether both hold the very same memory, and so the same members.
+    /// Returns whether both views share the same memory, which implies that they have the same members.
     #[must_use]
     pub fn same(&self, other: &View) -> bool {
         self.members.same(&other.members)
@@ -121,8 +121,8 @@ impl View {
         self.on_rings as usize
     }
 
-    /// Whether [fast failure detection](crate::config::Suspicion::fast) is in force: all members that are alive or
-    /// suspect take part in it.
+    /// Returns whether [fast failure detection](crate::config::Suspicion::fast) is in effect: all members that are
+    /// alive or suspect take part in it.
     #[must_use]
     pub fn has_fast_detection(&self) -> bool {
         self.with_fast_detection as usize == self.members.live()
@@ -223,7 +223,7 @@ fn known(member: &Member) -> bool {
     member.status != Status::None
 }
 
-/// The members of a [`View`] that the application knows of.
+/// An iterator over the members of a [`View`], returned by [`View::iter`].
 #[derive(Clone)]
 pub struct Members<'a> {
     all: trie::Iter<'a, Member>,

@@ -17,9 +17,10 @@ use crate::rng::Substream;
 use crate::time::Time;
 use crate::view::View;
 
-/// What an actor sees of its member, and how it acts.
+/// An actor's interface to its node, timers, storage and other members.
 ///
-/// Replies, responses, requests and commands leave in their order, once all that was persisted before them is on disk.
+/// Replies, responses, requests and commands are sent in order. Each waits until all earlier storage changes are on
+/// disk.
 pub struct Context<'a, A: Actor> {
     pub(super) now: Time,
     pub(super) node: &'a Node,
@@ -27,38 +28,38 @@ pub struct Context<'a, A: Actor> {
 }
 
 impl<'a, A: Actor> Context<'a, A> {
-    /// The member's monotonic time. It cannot be compared with that of other members, or of earlier runs.
+    /// Returns the member's monotonic time. It cannot be compared with that of other members, or of earlier runs.
     #[must_use]
     pub const fn now(&self) -> Time {
         self.now
     }
 
-    /// The node, to be read.
+    /// Returns a read-only reference to the node that this actor runs on.
     #[must_use]
     pub const fn node(&self) -> &'a Node {
         self.node
     }
 
-    /// The name of the member that this actor runs on.
+    /// Returns the name of the member that this actor runs on.
     #[must_use]
     pub fn name(&self) -> &'a str {
         self.node.members().local_name()
     }
 
-    /// The members as this one knows them now.
+    /// Returns this node's current member list.
     #[must_use]
     pub const fn members(&self) -> &'a View {
         self.node.members()
     }
 
-    /// The value of a member's property, as far as it has been replicated to this member. To set a property of this
-    /// member, pass [`Command::SetProperty`] to [`command`](Self::command).
+    /// Returns the value of a member's property, or `None` if it is not set or has not been replicated here yet. To set
+    /// a property of this member, pass [`Command::SetProperty`] to [`command`](Self::command).
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&'a str> {
         self.node.registry.as_ref()?.property(member, key)
     }
 
-    /// The keys and values of all properties of a member, sorted by key.
+    /// Returns the keys and values of all properties of a member, sorted by key.
     pub fn properties(&self, member: &str) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, A> {
         self.node
             .registry
@@ -76,12 +77,14 @@ impl<'a, A: Actor> Context<'a, A> {
         self.effects.tracer.record(|| ActorTrace::Log(message.to_string()));
     }
 
-    /// The next random number. It derives from the node's RNG seed, and does not affect what the node draws.
+    /// Returns a random number derived from the node's RNG seed. Calling this does not affect the node's own random
+    /// choices.
     pub fn random(&mut self) -> u64 {
         self.effects.rng.get_or_insert_with(|| self.node.cx.rng.substream(Substream::Actor)).u64()
     }
 
-    /// Sets a timer, or moves it. Timers with the same deadline expire in the order of their numbers.
+    /// Sets `timer` to expire after the given delay, replacing any previous deadline. Timers with the same deadline
+    /// expire in the order of their numbers.
     pub fn set_timer(&mut self, timer: Timer, after: Duration) {
         self.effects.timers.set(timer, self.now + after);
     }
@@ -91,7 +94,7 @@ impl<'a, A: Actor> Context<'a, A> {
         self.effects.timers.cancel(timer);
     }
 
-    /// Replies to a call, now or later.
+    /// Replies to a call. You can do so in [`Actor::on_call`] or in any later callback.
     pub fn reply(&mut self, id: CallId, reply: A::CallReply) {
         self.effects.push(ActorOutput::Reply { id, reply });
     }
@@ -102,41 +105,44 @@ impl<'a, A: Actor> Context<'a, A> {
         self.effects.push_command(Command::Request(RequestCommand::Answer { id, body: body.into() }), None);
     }
 
-    /// Rejects a request: it was not carried out, and will not be. Its sender gets
+    /// Rejects a request that the actor has not executed and never will. The sender gets
     /// [`RequestError::Refused`](super::RequestError::Refused).
     pub fn reject(&mut self, id: RequestId, reason: &str) {
         let command = RequestCommand::Refuse { id, reason: reason.into() };
         self.effects.push_command(Command::Request(command), None);
     }
 
-    /// Sends at most 1.5 MiB to the actor of a member, which may be this one. [`Actor::on_response`] gets the outcome,
-    /// with the token returned here.
+    /// Sends a request of at most 1.5 MiB to the actor of a member, which may be this one. [`Actor::on_response`] gets
+    /// the outcome, with the token returned here.
     ///
-    /// `timeout` runs from the moment when the request leaves until the response is complete, for 15 minutes at most. A
-    /// member that does not accept the request within 6 s is not reached, even if `timeout` is longer.
+    /// `timeout` covers the time from sending the request to receiving the whole response, and is capped at 15 minutes.
+    /// The request also fails if the member does not accept it within 6 s.
     pub fn request(&mut self, member: &str, body: impl Into<Bytes>, timeout: Duration) -> Token {
         let command = RequestCommand::Send { member: member.into(), body: body.into(), timeout };
         self.effects
             .push_command(Command::Request(command), Some(Callback::OnResponse { member: member.into() }))
     }
 
-    /// Sends a command to the node: a user event, a query, tags, a property, a leave. [`Actor::on_reply`] gets the reply,
-    /// with the token returned here.
+    /// Sends a command to the node: a user event, a query, tags, a property, a leave. [`Actor::on_reply`] gets the
+    /// reply, with the token returned here.
     pub fn command(&mut self, command: Command) -> Token {
         self.effects.push_command(command, Some(Callback::OnReply))
     }
 
-    /// What this member has persisted, in earlier runs too. A change shows at once, before it is on disk.
+    /// Returns the actor's stored keys and values, including those from before a restart. Changes are visible here
+    /// immediately, before they reach the disk.
     #[must_use]
     pub const fn storage(&self) -> &BTreeMap<Vec<u8>, Bytes> {
         self.effects.storage.entries()
     }
 
-    /// Stores a value. Changes reach the disk in their order, and a crash may lose the last ones, but none that an output
-    /// has followed. What must change together belongs in one value.
+    /// Stores `value` under `key`. Changes reach the disk in order. A crash may lose the latest changes, but never one
+    /// made before a reply, response, request or command that was sent. To update several things atomically, put them
+    /// in one value.
     ///
     /// # Errors
-    /// [`PersistError`], and nothing has changed.
+    /// Fails if the actor has no storage file, the entry is too large, or the storage is full. The storage is then
+    /// unchanged.
     pub fn persist(&mut self, key: &[u8], value: impl Into<Bytes>) -> Result<(), PersistError> {
         let value = value.into();
         self.effects.storage.put(key, value.clone())?;

@@ -16,30 +16,32 @@ use crate::rng::Rng;
 /// The bit that marks the tokens of an actor's commands.
 const ACTOR_TOKEN: u64 = 1 << 62;
 
-/// Something that a driver does for an actor.
+/// An action that the driver must perform for an actor.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum ActorOutput<A: Actor> {
     /// Pass this to the node as [`Input::Command`](crate::Input::Command).
     Command {
-        /// At least 2<sup>62</sup>: the driver's own tokens must be smaller.
+        /// The token to pass with the command. It is at least 2<sup>62</sup>, so the driver's own tokens must be
+        /// smaller.
         token: Token,
-        /// The command.
+        /// The command for the node to execute.
         command: Command,
     },
     /// Write to the actor's file, and call [`ActorRunner::handle_persisted`](super::ActorRunner::handle_persisted) once
-    /// it is durable. No other write follows before that. If it fails, end the node.
+    /// the data is durable. Only one write is outstanding at a time. If the write fails, shut down the node.
     Persist {
-        /// What to append, or the new content.
+        /// The bytes to append, or the file's entire new content if `replace` is set.
         bytes: Bytes,
-        /// It is the new content, to be put in place atomically. The first write of each run is.
+        /// Whether to replace the file atomically instead of appending to it. Always `true` for the first write after
+        /// startup.
         replace: bool,
     },
-    /// Return this to a caller.
+    /// Deliver the actor's reply to the task that made the call.
     Reply {
-        /// The call.
+        /// The ID of the call being replied to.
         id: CallId,
-        /// The reply.
+        /// The value to return to the caller.
         reply: A::CallReply,
     },
 }

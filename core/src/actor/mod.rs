@@ -1,12 +1,14 @@
-//! A service that is written once, tested in the simulator, and run in production as it is.
+//! Actors: distributed services whose code runs unchanged in the simulator and in production.
 //!
 //! An [`Actor`] is a state machine beside the [`Node`](crate::Node) of each member. It has one method for each kind of
 //! event, and acts through a [`Context`]: timers, requests to other members, commands to the node, and durable storage.
 //! `tidings-sim` runs it on many members with faults; `tidings-tokio` and `tidings-async-std` run it on a real network.
-//! The [front page](crate#a-service-on-every-member) has an example, `core/docs/actor-reference.md` all rules and limits.
+//! The [front page](crate#a-service-on-every-member) has an example, and `core/docs/actor-reference.md` lists all rules
+//! and limits.
 //!
-//! An actor must be deterministic: no clock, thread, environment, global variable, or map with a random hasher. It runs
-//! in the node's task, so slow work belongs to the rest of the program, which exchanges it by calls.
+//! An actor must be deterministic, so it must not use system clocks, threads, environment variables, global variables
+//! or randomly seeded hash maps. It runs in the node's task, so do slow work in another task and pass the result in
+//! through [`Actor::on_call`].
 //!
 //! Drivers run an actor with an [`ActorRunner`].
 
@@ -39,41 +41,44 @@ pub use crate::requests::{RequestError, RequestId};
 #[doc(no_inline)]
 pub use crate::time::Time;
 
-/// Names a call of the rest of the program; chosen by the driver.
+/// Identifies a call to [`Actor::on_call`], so that the reply reaches the caller. The driver assigns the ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// A service on each member: a state machine beside the node.
+/// A distributed service, written as a state machine that runs alongside the node on each member.
 ///
-/// Its methods are called one at a time, in the order of the node's outputs. All but [`on_call`](Self::on_call) have a
-/// default, which does nothing; that of [`on_request`](Self::on_request) rejects.
+/// Methods are called one at a time, in the order of the node's outputs. Only [`on_call`](Self::on_call) is required.
+/// By default, [`on_request`](Self::on_request) rejects the request and the other methods do nothing.
 #[allow(unused_variables)]
 pub trait Actor: Sized + Send + 'static {
-    /// What other tasks of the program can call; [`Infallible`](core::convert::Infallible): nothing.
+    /// The message type that other tasks in the program send to the actor. Use
+    /// [`Infallible`](core::convert::Infallible) if the actor takes no calls.
     type Call: Debug + Send + 'static;
-    /// What a call returns.
+    /// The type of the actor's reply to a [`Call`](Self::Call).
     type CallReply: Debug + Send + 'static;
 
-    /// Another task of the program calls. Answer now or later with [`Context::reply`]: a call has no time-out.
+    /// Handles a call from another task in the program. Reply now or later with [`Context::reply`]; calls do not time
+    /// out.
     fn on_call(&mut self, cx: &mut Context<'_, Self>, id: CallId, call: Self::Call);
 
-    /// The process has started. [`Context::storage`] has what earlier runs persisted; the node may know only itself.
+    /// Called once at startup. [`Context::storage`] already contains any persisted data, but the node may not have
+    /// joined a cluster yet.
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {}
 
-    /// An event of the node: members, user events, queries, properties.
+    /// Called for each [`Event`] from the node, such as a membership change, user event or query.
     fn on_event(&mut self, cx: &mut Context<'_, Self>, event: &Event) {}
 
-    /// A timer has expired. It does not repeat unless it is set again.
+    /// Called when a timer expires. The timer does not repeat unless it is set again.
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {}
 
-    /// A member, perhaps this one, sends a request. `from` is the name that it claims. Answer now or later with
-    /// [`Context::respond`] or [`Context::reject`].
+    /// Handles a request from a member, which may be this one. `from` is the sender's self-reported name. Answer now or
+    /// later with [`Context::respond`] or [`Context::reject`].
     fn on_request(&mut self, cx: &mut Context<'_, Self>, id: RequestId, from: &str, body: &Bytes) {
         cx.reject(id, "its actor accepts no requests");
     }
 
-    /// The outcome of a [`Context::request`], once for each. Before you retry a failed request, check
-    /// [`RequestError::may_have_executed`].
+    /// Called once for each [`Context::request`], with the response or an error. Before you retry a failed request,
+    /// check [`RequestError::may_have_executed`].
     fn on_response(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -82,7 +87,7 @@ pub trait Actor: Sized + Send + 'static {
     ) {
     }
 
-    /// The node's reply to a [`Context::command`].
+    /// Called with the node's reply to a [`Context::command`].
     fn on_reply(&mut self, cx: &mut Context<'_, Self>, command: Token, result: &Result<Reply, CommandError>) {
     }
 }

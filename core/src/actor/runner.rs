@@ -18,7 +18,8 @@ use crate::output::Output;
 use crate::requests::{RequestCommand, RequestError, RequestEvent, RequestId};
 use crate::time::Time;
 
-/// Bytes of a response at most. The sender of the request gets [`RequestError::AnswerLost`] for a longer one.
+/// Maximum size of a response in bytes (16 MiB). The sender of the request gets [`RequestError::AnswerLost`] for a
+/// longer one.
 pub const RESPONSE_MAX: usize = 16 << 20;
 
 /// Commands at one instant, and timers too. An actor in an endless loop must not keep the node from its probes.
@@ -26,9 +27,9 @@ const BURST_MAX: u32 = 256;
 /// After that many, the rest waits for so long, or for the next input.
 const BURST_PAUSE: Duration = Duration::from_millis(1);
 
-/// An actor with its timers, requests and storage, as a state machine without I/O. Only drivers need it.
+/// Runs an actor and manages its timers, requests and storage, without doing any I/O. Only drivers need it.
 ///
-/// It is driven like the node beside it, which needs `registry.enabled` and `requests.enabled`:
+/// The node must have `registry.enabled` and `requests.enabled` set. Drive the runner as follows:
 ///
 /// 1. Call [`open_storage`](Self::open_storage) if there is a file, then [`start`](Self::start).
 /// 2. Pass each output of the node to [`handle_output`](Self::handle_output). When the node has no more, execute those of
@@ -53,7 +54,7 @@ struct SentRequest {
 }
 
 impl<A: Actor> ActorRunner<A> {
-    /// An actor that has not started yet, and has no storage.
+    /// Creates a runner for `actor`, without starting the actor or opening its storage.
     #[must_use]
     pub fn new(actor: A) -> Self {
         ActorRunner {
@@ -66,10 +67,12 @@ impl<A: Actor> ActorRunner<A> {
         }
     }
 
-    /// Gives the actor storage, before it starts. `log` is the content of its file; empty if there is none yet.
+    /// Loads the actor's storage. Call this before [`start`](Self::start). `log` is the content of the storage file, or
+    /// empty if the file does not exist yet.
     ///
     /// # Errors
-    /// [`StorageError`]. A torn end is no error: that write was never confirmed.
+    /// Fails if the file is corrupt, is not actor storage, or has a newer format. An incomplete last write is ignored,
+    /// because it was never confirmed.
     pub fn open_storage(&mut self, log: &[u8]) -> Result<(), StorageError> {
         self.effects.storage = Storage::open(log)?;
         Ok(())
@@ -81,12 +84,12 @@ impl<A: Actor> ActorRunner<A> {
         self.effects.tracer.enable();
     }
 
-    /// The oldest recorded step. Unlike outputs, steps do not wait for the disk.
+    /// Removes and returns the oldest trace record, if any. Unlike outputs, trace records do not wait for disk writes.
     pub fn poll_trace(&mut self) -> Option<ActorTrace> {
         self.effects.tracer.poll()
     }
 
-    /// The actor, to be read.
+    /// Returns a reference to the actor.
     #[must_use]
     pub const fn actor(&self) -> &A {
         &self.actor
@@ -97,7 +100,7 @@ impl<A: Actor> ActorRunner<A> {
         self.run(now, node, A::on_start);
     }
 
-    /// Handles a call of the rest of the program. Its reply comes as [`ActorOutput::Reply`].
+    /// Passes a call from another task to the actor. The reply is output as [`ActorOutput::Reply`].
     pub fn handle_call(&mut self, now: Time, node: &Node, id: CallId, call: A::Call) {
         self.run(now, node, |actor, cx| actor.on_call(cx, id, call));
     }
@@ -115,7 +118,8 @@ impl<A: Actor> ActorRunner<A> {
         }
     }
 
-    /// Handles an output of the node. Returns whether it was for the actor alone; otherwise the driver executes it too.
+    /// Passes one of the node's outputs to the actor. Returns `true` if the actor consumed the output, or `false` if
+    /// the driver must still handle it.
     pub fn handle_output(&mut self, now: Time, node: &Node, output: &Output) -> bool {
         match output {
             Output::Event(event) => {
@@ -194,12 +198,12 @@ impl<A: Actor> ActorRunner<A> {
         true
     }
 
-    /// The last [`ActorOutput::Persist`] is durable. The outputs that waited for it follow.
+    /// Confirms that the last [`ActorOutput::Persist`] is durable, which releases the outputs that were waiting for it.
     pub const fn handle_persisted(&mut self) {
         self.effects.storage.on_persisted();
     }
 
-    /// The next thing to do; `None`: nothing until the next input.
+    /// Returns the next action for the driver to perform, or `None` if there are no more until the next input.
     pub fn poll_output(&mut self) -> Option<ActorOutput<A>> {
         if let Some((bytes, replace)) = self.effects.storage.poll_write() {
             return Some(ActorOutput::Persist { bytes, replace });
@@ -213,7 +217,8 @@ impl<A: Actor> ActorRunner<A> {
         self.effects.outbox.pop_front().map(|(_, output)| output)
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout); `None`: never. Ask after the outputs are drained.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout) next, or `None` if there is no deadline. Call this
+    /// after draining the outputs.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
         let resume = self.now + BURST_PAUSE;

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use crate::log::{self, Defect, Entry, Fault, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// Bytes that an actor stores at most: all keys and values together.
+/// Maximum total size of an actor's stored keys and values, in bytes (64 MiB).
 pub const STORAGE_MAX: usize = 64 << 20;
 
 const MARKER: &[u8] = b"actor";
@@ -26,16 +26,16 @@ pub enum PersistError {
     /// The driver has no file for the actor.
     #[error("the actor has no storage file: set `actor_storage` in the driver's options")]
     NoStorage,
-    /// The key has more than 4 KiB, or the value more than 1 MiB.
+    /// The key is larger than 4 KiB, or the value is larger than 1 MiB.
     #[error(
         "the entry is too large: the key is {key_bytes} bytes (limit {KEY_BYTES_MAX}) and the value is \
          {value_bytes} bytes (limit {VALUE_BYTES_MAX})"
     )]
     #[non_exhaustive]
     TooLarge {
-        /// Bytes of the key.
+        /// Size of the key in bytes.
         key_bytes: usize,
-        /// Bytes of the value.
+        /// Size of the value in bytes.
         value_bytes: usize,
     },
     /// All keys and values together would exceed [`STORAGE_MAX`].
@@ -45,26 +45,26 @@ pub enum PersistError {
     Full,
 }
 
-/// Why a file cannot be opened as the storage of an actor. It must be left as it is.
+/// Why an actor's storage file could not be opened. The driver must not modify the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StorageError {
-    /// It has other content.
+    /// The file is not an actor storage file.
     #[error("not an actor storage file: choose another file")]
     Foreign,
-    /// A later release wrote it, in the format of this number.
+    /// The file was written by a newer release. Contains the file's format version.
     #[error(
         "the file has format version {0}, but this release only reads version {FORMAT}: use the \
          release that wrote it"
     )]
     Version(u8),
-    /// It is damaged in a way that no crash explains.
+    /// The file is corrupt in a way that an interrupted write cannot explain.
     #[error(
         "the file is damaged at byte {at}: restore a backup, or delete the file to start with empty storage"
     )]
     #[non_exhaustive]
     Damaged {
-        /// The offset of the first invalid entry.
+        /// The byte offset of the first invalid entry.
         at: usize,
     },
 }

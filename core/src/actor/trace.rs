@@ -9,7 +9,8 @@ use super::Timer;
 use crate::command::Token;
 use crate::requests::RequestError;
 
-/// A step of an actor that its outputs do not show. See [`ActorRunner::enable_trace`](super::ActorRunner::enable_trace).
+/// A record of an actor's internal activity, for debugging. See
+/// [`ActorRunner::enable_trace`](super::ActorRunner::enable_trace).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ActorTrace {

@@ -22,7 +22,7 @@ const fn secs(n: u64) -> Duration {
 pub(super) const DAY: Duration = secs(24 * 60 * 60);
 
 impl Config {
-    /// For one local network: Serf's `lan` profile.
+    /// Returns the default settings for a cluster on a local network (Serf's `lan` profile).
     #[must_use]
     pub fn lan(name: impl Into<String>, advertise: SocketAddr) -> Self {
         Config {
@@ -140,7 +140,7 @@ impl Config {
         }
     }
 
-    /// For networks between sites: Serf's `wan` profile.
+    /// Returns settings with longer timeouts, for a cluster that spans several sites (Serf's `wan` profile).
     #[must_use]
     pub fn wan(name: impl Into<String>, advertise: SocketAddr) -> Self {
         let mut config = Self::lan(name, advertise);
@@ -156,7 +156,7 @@ impl Config {
         config
     }
 
-    /// For one host: Serf's `local` profile.
+    /// Returns settings with shorter timeouts, for a cluster on a single host (Serf's `local` profile).
     #[must_use]
     pub fn local(name: impl Into<String>, advertise: SocketAddr) -> Self {
         let mut config = Self::lan(name, advertise);

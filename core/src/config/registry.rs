@@ -7,43 +7,43 @@ use core::time::Duration;
 use crate::registry::node::NodeInfo;
 use crate::registry::service::Text;
 
-/// Services and checks.
+/// Settings for the registry of services and health checks.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Registry {
-    /// Replicate a registry with the members that also have one, default off. Without it a node sends exactly what a
-    /// Serf agent does, as recorded traffic and simulation digests verify. With it, three bytes after the tags announce
-    /// the registry.
+    /// Whether to run the service registry and replicate it with other members that run it, default off. When on, the
+    /// node advertises support in three extra bytes after its tags. When off, it sends no registry traffic.
     pub enabled: bool,
-    /// Number of this run, greater than that of any earlier run; default 0. Use the wall-clock start time in
-    /// milliseconds, as `tidings-tokio` does instead of 0: then TTL checks count the agent's downtime.
+    /// A number that must increase each time the node restarts, default 0. Use the start time in milliseconds since the
+    /// Unix epoch, so that TTL checks account for downtime. `tidings-tokio` replaces 0 with that time.
     pub generation: u64,
-    /// Seconds for which the host had been running when this node started. The default, `u32::MAX`, stands for unknown. If
-    /// the host has rebooted since the last run, restored checks are critical until they are probed, however short the
-    /// downtime was.
+    /// Seconds for which the host had been running when this node started. The default, `u32::MAX`, stands for unknown.
+    /// If the host has rebooted since the last run, restored checks are critical until they are probed, however short
+    /// the downtime was.
     pub host_uptime_secs: u32,
     /// Persist each registration (as [`Persist::Registry`](crate::Persist::Registry)) before confirming it, default
-    /// off: registrations end with the process.
+    /// off. When off, registrations are lost when the process exits.
     pub durable: bool,
-    /// This agent's node record.
+    /// The ID, metadata and other details to publish about this node in the catalog, default `None`.
     pub node: Option<Box<NodeInfo>>,
-    /// IDs and names of instances, default none, that only
-    /// [`Announce`](crate::registry::command::RegistryCommand::Announce) registers here.
+    /// Service IDs and names that only [`Announce`](crate::registry::command::RegistryCommand::Announce) may register
+    /// on this node, default none.
     pub reserved: Vec<Text>,
     /// Maximum number of records, default 1,048,576; local registrations may exceed it.
     pub records_max: usize,
     /// Maximum bytes of records in memory, default 512 MiB; local registrations may exceed it.
     pub records_bytes_max: usize,
-    /// Records registered at this agent at most, default 65,536.
+    /// Maximum number of records registered on this agent, default 65,536.
     pub own_records_max: usize,
-    /// Maximum number of tombstones, default 65,536; the oldest are evicted first.
+    /// Maximum number of tombstones (markers of deleted records), default 65,536; the oldest are evicted first.
     pub tombstones_max: usize,
-    /// Lifetime of tombstones, default 72 h. After a longer partition, deleted records may briefly reappear.
+    /// Lifetime of tombstones (markers of deleted records), default 72 h. After a longer partition, deleted records may
+    /// briefly reappear.
     pub tombstone_for: Duration,
     /// Store only the status of checks, not their output, default off.
     pub discard_output: bool,
-    /// Longest delay before a change of only a check's output is gossiped, default 5 min. It applies only to output
-    /// that changes constantly.
+    /// Maximum delay before a check's new output is gossiped if its status has not changed, default 5 min. Only output
+    /// that changes constantly is delayed.
     pub output_interval: Duration,
 }
 

@@ -1,16 +1,15 @@
 //! Requests to other members.
 
-/// Requests between the applications of two members. Each has a stream of its own,
-/// which [`Stream::open_max`](super::Stream::open_max) does not count.
+/// Settings for direct requests between applications on different members. Each request uses its own stream, which does
+/// not count toward [`Stream::open_max`](super::Stream::open_max).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Requests {
-    /// Send and accept requests, default off. Support is announced in the registry's marker, so this needs
-    /// [`registry.enabled`](super::Registry::enabled).
+    /// Whether to send and accept requests, default off. Requires [`registry.enabled`](super::Registry::enabled).
     pub enabled: bool,
-    /// Maximum open requests in each direction, default 1024; more are refused.
+    /// Maximum number of open requests in each direction, default 1024. Further requests are rejected.
     pub open_max: u16,
-    /// Those among them that go to one member, or come from one, default 256.
+    /// Maximum number of open requests to or from a single member, default 256.
     pub per_member_max: u16,
     /// A request that follows an answer at once takes over its stream, and so saves two round trips. If it fails, it
     /// may have been executed. All members must agree on this, so only the WAN pool has it.

@@ -14,7 +14,7 @@ impl Config {
     /// Checks that every field is within its range.
     ///
     /// # Errors
-    /// The first invalid field, with its allowed values.
+    /// Returns a [`ConfigError`] that describes the first invalid field.
     pub fn validate(&self) -> Result<(), ConfigError> {
         match self.protocol {
             0..2 => return Err(ConfigError::ProtocolTooLow(self.protocol)),

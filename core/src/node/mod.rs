@@ -37,8 +37,8 @@ const IDLE_OUTPUTS_CAPACITY: usize = 2;
 /// One member of a cluster, as a state machine without I/O.
 ///
 /// Pass each input to [`handle_input`](Self::handle_input), call [`poll_output`](Self::poll_output) until it returns
-/// `None`, and come back no later than [`poll_timeout`](Self::poll_timeout). Several inputs before one drain are legal,
-/// draining is always legal, and superfluous time-outs are harmless.
+/// `None`, and come back no later than [`poll_timeout`](Self::poll_timeout). You can pass several inputs before
+/// draining the outputs, and extra timeouts are harmless.
 ///
 /// A clone has the same state and RNG, so the same inputs give the same outputs; it shares the member table. Clones are
 /// for simulators that explore several futures. With encryption keys, never let two clones send: they would use the
@@ -67,7 +67,7 @@ impl Node {
     /// from a secure source and never be reused, since nonces derive from it.
     ///
     /// # Errors
-    /// What [`Config::validate`] finds.
+    /// Fails if `config` does not pass [`Config::validate`].
     pub fn new(config: impl Into<Arc<Config>>, seed: [u8; 32], now: Time) -> Result<Node, ConfigError> {
         Self::restore(config, seed, now, &Restored::default())
     }
@@ -76,7 +76,7 @@ impl Node {
     /// new ones. To rejoin the cluster, pass [`Command::Rejoin`] with the snapshot's members.
     ///
     /// # Errors
-    /// What [`Config::validate`] finds.
+    /// Fails if `config` does not pass [`Config::validate`].
     pub fn restore(
         config: impl Into<Arc<Config>>,
         seed: [u8; 32],
@@ -102,7 +102,7 @@ impl Node {
         Ok(node)
     }
 
-    /// The configuration it was made with.
+    /// Returns the node's configuration.
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.config
@@ -110,11 +110,12 @@ impl Node {
 
     /// Handles one input that occurred at `now`.
     ///
-    /// Changes what [`poll_output`](Self::poll_output) and [`poll_timeout`](Self::poll_timeout)
-    /// answer.
+    /// Afterward, drain [`poll_output`](Self::poll_output) and get the new deadline from
+    /// [`poll_timeout`](Self::poll_timeout).
     ///
     /// # Errors
-    /// [`Misuse`]: the caller violated the contract; the node is unchanged.
+    /// Returns [`Misuse`] if `now` is earlier than the previous input's time, or if an incoming stream has an invalid
+    /// ID. The node is unchanged.
     pub fn handle_input(&mut self, now: Time, input: Input<'_>) -> Result<(), Misuse> {
         if now < self.cx.now {
             return Err(Misuse::TimeWentBack);
@@ -174,46 +175,49 @@ impl Node {
         Ok(())
     }
 
-    /// The next thing to do; `None`: nothing until the next input.
+    /// Returns the next output for the driver to handle, or `None` if there are no more until the next input.
     #[inline]
     pub fn poll_output(&mut self) -> Option<Output> {
         self.cx.poll_output()
     }
 
-    /// When to pass [`Input::Timeout`]; `None`: never. Any input may change it.
+    /// Returns the deadline for the next [`Input::Timeout`], or `None` if no timer is set. Any input may change the
+    /// deadline.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
         self.cx.timers.next()
     }
 
-    /// The node's counters.
+    /// Returns the node's counters.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.cx.metrics
     }
 
-    /// The members as they are now: an immutable copy, made in O(1).
+    /// Returns an immutable snapshot of the current member list, in O(1) time.
     #[must_use]
     pub fn view(&self) -> View {
         self.swim.members.view().clone()
     }
 
-    /// As [`view`](Self::view), borrowed.
+    /// Returns a reference to the current member list. Use [`view`](Self::view) for an owned snapshot.
     #[must_use]
     pub const fn members(&self) -> &View {
         self.swim.members.view()
     }
 
-    /// Whether `view` is still the current [`view`](Self::view). Copies nothing.
+    /// Returns whether `view` is still the current [`view`](Self::view). Copies nothing.
     #[must_use]
     pub fn shows(&self, view: &View) -> bool {
         self.swim.members.view().same(view)
     }
 
-    /// An estimate of how many members this node reaches: itself, and the other alive members times the share of its probes
-    /// that were answered in the last five probe intervals. 1 if there was no probe, as after a freeze.
+    /// Estimates how many members this node can reach, including itself. The number of other alive members is scaled by
+    /// the fraction of probes acknowledged in the last five probe intervals. Returns 1 if there were no probes, for
+    /// example after the process was frozen.
     ///
-    /// It falls within seconds of a partition, long before the view does. It is no lease (`core/docs/actor-reference.md#leases`).
+    /// The estimate drops within seconds of a partition, long before the member list changes. It is not a substitute
+    /// for a lease (`core/docs/actor-reference.md#leases`).
     #[must_use]
     pub fn reachable_members(&self, now: Time) -> usize {
         let others = self.swim.members.with_status(Status::Alive).saturating_sub(1);
@@ -230,14 +234,14 @@ impl Node {
         Some(self.cx.now.since(self.swim.members.departed(name)?.crashed_at?))
     }
 
-    /// The Lamport times of the member, event and query clocks.
+    /// Returns the Lamport times of the member, event and query clocks.
     #[must_use]
     pub const fn clocks(&self) -> [u64; 3] {
         let clocks = &self.serf.clocks;
         [clocks.member.now().0, clocks.event.now().0, clocks.query.now().0]
     }
 
-    /// Current member counts, clocks and queue depths.
+    /// Returns the current member counts, clocks and queue depths.
     #[must_use]
     pub fn stats(&self) -> Stats {
         let (swim, serf) = (&self.swim, &self.serf);
@@ -258,14 +262,14 @@ impl Node {
         }
     }
 
-    /// The address peers reach this node at.
+    /// Returns the address peers reach this node at.
     #[must_use]
     pub fn advertised(&self) -> SocketAddr {
         self.swim.addr
     }
 
-    /// The estimated position of a member (this node included) in the network; `None`: unknown,
-    /// or coordinates are off.
+    /// Returns the network coordinate of the named member, which may be this node. Returns `None` if the coordinate is
+    /// unknown or coordinates are disabled.
     #[must_use]
     pub fn coordinate(&self, name: &str) -> Option<Coordinate> {
         let client = self.serf.coordinates.as_ref()?;

@@ -7,18 +7,18 @@ use crate::registry::service::Text;
 use crate::registry::{OwnCheck, RegistryView};
 
 impl Node {
-    /// The records of this node's registry: an immutable copy, made in O(1). Empty without a registry.
+    /// Returns an immutable snapshot of the registry's records, in O(1) time. It is empty if the registry is disabled.
     #[must_use]
     pub fn registry(&self) -> RegistryView {
         self.registry.as_ref().map_or_else(RegistryView::default, |it| it.view())
     }
 
-    /// The checks registered at this node, by ID.
+    /// Iterates over the health checks registered on this node, sorted by ID.
     pub fn checks(&self) -> impl Iterator<Item = OwnCheck<'_>> {
         self.registry.iter().flat_map(|registry| registry.checks())
     }
 
-    /// A check registered at this node.
+    /// Returns the health check with this ID, if it is registered on this node.
     #[must_use]
     pub fn check(&self, id: &str) -> Option<OwnCheck<'_>> {
         self.registry.as_ref()?.check(id)
@@ -31,15 +31,15 @@ impl Node {
         self.registry.as_ref().is_some_and(|registry| registry.is_registered_by_client(kind, id))
     }
 
-    /// The agent to which a registry command is forwarded: the one that a catalog write is about, or the owner of its
-    /// external node. `None`: this agent executes it.
+    /// Returns the name of the agent that `command` would be forwarded to, or `None` if this node would execute it. A
+    /// catalog write goes to the agent that owns the target node's records.
     #[must_use]
     pub fn decided_by(&self, command: &RegistryCommand) -> Option<Text> {
         self.registry.as_ref()?.decided_by(&self.swim, command)
     }
 
-    /// Whether this node has completed anti-entropy with another member, if any has a registry. Until then, as
-    /// after a restart, its catalog may be incomplete, and clients would treat missing services as removed.
+    /// Returns whether this node has synced its registry with another member, or has no member to sync with. Until
+    /// then, for example just after a restart, services may be missing from the catalog.
     #[must_use]
     pub fn has_compared_registry(&self) -> bool {
         self.registry.as_ref().is_none_or(|registry| registry.has_compared())

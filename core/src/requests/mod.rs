@@ -1,4 +1,4 @@
-//! Requests to another member: opaque bytes there and opaque bytes back, on a stream of their own.
+//! Direct requests between members. Requests and responses are opaque bytes, and each request uses its own stream.
 //!
 //! ```text
 //! application --Ask--> node ==========stream=========> node --Asked--> application
@@ -33,18 +33,18 @@ use crate::context::Context;
 use crate::input::StreamId;
 use crate::output::Output;
 
-/// Bytes of a request at most.
+/// Maximum size of a request body in bytes (1.5 MiB).
 pub const REQUEST_MAX: usize = 1536 << 10;
-/// After this time without a message, the peer counts as unreachable.
+/// Maximum time that a peer may stay silent during a request before it is considered unreachable (6 s).
 pub const SILENCE_MAX: Duration = Duration::from_secs(6);
-/// Maximum duration of a request and its answer.
+/// Maximum time from sending a request to receiving the whole response (15 minutes).
 pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Maximum bytes of one write to a channel.
 #[doc(hidden)]
 pub const CHANNEL_WRITE_MAX: usize = frames::PART;
 
-/// Names a request that is under way, at one of its two members.
+/// Identifies a request in progress. The ID is meaningful only on the node that issued it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId {
     stream: StreamId,
@@ -61,45 +61,47 @@ impl RequestId {
     }
 }
 
-/// What an application does about requests, sent as [`Command::Request`](crate::Command::Request). All but
-/// [`Ask`](Self::Ask) and [`Send`](Self::Send) are answered by [`Reply::Done`](crate::Reply::Done), also where the request is over.
+/// A command to send, respond to or cancel a request, passed as [`Command::Request`](crate::Command::Request). Except
+/// for [`Ask`](Self::Ask) and [`Send`](Self::Send), the reply is [`Reply::Done`](crate::Reply::Done), even if the
+/// request has already ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestCommand {
     /// Send a request to another member. [`Reply::Asked`](crate::Reply::Asked) follows at once, then the answer or an
     /// error as [`Output::Request`](crate::Output::Request).
     Ask {
-        /// The name of the member.
+        /// The name of the member that the request is addressed to.
         member: String,
         /// The request, at most [`REQUEST_MAX`] bytes.
         body: Bytes,
-        /// Time in which the member must take the request, at most [`SILENCE_MAX`]. Its answer may take longer.
+        /// How long the member has to accept the request, capped at [`SILENCE_MAX`]. The response may take longer.
         within: Duration,
     },
-    /// As [`Ask`](Self::Ask), with one time-out for the request and its answer. The member may be this node: then both
-    /// sides have the same [`RequestId`].
+    /// Send a request like [`Ask`](Self::Ask), but with a timeout that also covers the response. A node can send a
+    /// request to itself, in which case both sides see the same [`RequestId`].
     Send {
-        /// The name of the member.
+        /// The name of the member that the request is addressed to.
         member: String,
         /// The request, at most [`REQUEST_MAX`] bytes.
         body: Bytes,
-        /// From now until the answer is complete, at most [`REQUEST_TIME_MAX`].
+        /// Maximum time to wait for the whole response, capped at [`REQUEST_TIME_MAX`].
         timeout: Duration,
     },
-    /// A part of an answer was read, so one more may be sent. A few parts are sent ahead to fill the connection.
+    /// Acknowledge a [`RequestEvent::Part`], which lets the peer send another. This provides flow control: only a few
+    /// parts can be unacknowledged at a time.
     Read(RequestId),
     /// Answer another member's request.
     Answer {
-        /// The request.
+        /// The ID of the incoming request.
         id: RequestId,
-        /// The answer, of any length.
+        /// The response body, of any length.
         body: Bytes,
     },
     /// Notify another member that its request was not executed, and never will be.
     Refuse {
-        /// The request.
+        /// The ID of the incoming request.
         id: RequestId,
-        /// The reason, for the client.
+        /// The reason for the rejection, which is reported to the sender.
         reason: String,
     },
     /// Abandon a request. An outgoing one is cancelled; the client of an incoming one learns that no answer will come,
@@ -118,24 +120,24 @@ pub enum RequestCommand {
     Write { id: RequestId, bytes: Bytes },
 }
 
-/// Progress of a request, for the application.
+/// An update on an incoming or outgoing request, delivered in [`Output::Request`](crate::Output::Request).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestEvent {
-    /// A request of another member has arrived.
+    /// A request from another member has arrived.
     Asked {
-        /// The name that the client claims.
+        /// The sender's self-reported member name.
         from: Arc<str>,
-        /// The request.
+        /// The request body.
         body: Bytes,
     },
-    /// The client is unreachable, or has cancelled the request.
+    /// The sender of an incoming request has canceled it or become unreachable.
     Withdrawn,
-    /// The next part of the answer to an own request; to be confirmed by [`RequestCommand::Read`].
+    /// The next chunk of the response to an outgoing request. Acknowledge it with [`RequestCommand::Read`].
     Part(Bytes),
-    /// The answer to an own request is complete.
+    /// The response to an outgoing request is complete.
     Answered,
-    /// There will be no answer to an own request, or no more of it.
+    /// An outgoing request has failed. No more response data will arrive.
     Failed(RequestError),
     /// The request is now a channel, until it has [`Failed`](Self::Failed).
     #[doc(hidden)]
@@ -151,7 +153,7 @@ pub enum RequestEvent {
 #[doc(hidden)]
 pub use self::RequestEvent as RequestNews;
 
-/// Why another member gave no answer.
+/// Why a request to another member failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RequestError {
@@ -161,40 +163,40 @@ pub enum RequestError {
     /// The request is too large, and was not sent.
     #[error("the request has {size} bytes; at most {max} are allowed")]
     TooLarge {
-        /// Its bytes.
+        /// Size of the request in bytes.
         size: usize,
-        /// The limit, 1.5 MiB.
+        /// The maximum size in bytes (1.5 MiB).
         max: usize,
     },
-    /// The member was not reached. The request was certainly not carried out.
+    /// The member could not be reached, so the request was not executed.
     #[error("node \"{member}\" is unavailable: {reason}")]
     NotReached {
-        /// The target member.
+        /// The name of the member that the request is addressed to.
         member: String,
-        /// Why not.
+        /// Why the member could not be reached.
         reason: String,
     },
-    /// The request was refused, by that member or by a bound of this node. It was certainly not carried out.
+    /// The target member rejected the request, or this node reached one of its limits. The request was not executed.
     #[error("node \"{member}\" rejected the request: {reason}")]
     Refused {
-        /// The target member.
+        /// The name of the member that the request is addressed to.
         member: String,
-        /// Why not.
+        /// Why the request was rejected.
         reason: String,
     },
-    /// The member has the request, and may have carried it out. Its answer is lost.
+    /// The member received the request and may have executed it, but the response was lost.
     #[error("node \"{member}\" received the request, but its response was lost: {reason}")]
     AnswerLost {
-        /// The target member.
+        /// The name of the member that the request is addressed to.
         member: String,
-        /// What has happened.
+        /// Why the response was lost.
         reason: String,
     },
 }
 
 impl RequestError {
-    /// Whether the receiver may have executed the request. If so, a retry may execute it twice. If not, a retry is
-    /// safe.
+    /// Returns whether the receiver may have executed the request. If so, a retry may execute it twice. If not, a retry
+    /// is safe.
     #[must_use]
     pub const fn may_have_executed(&self) -> bool {
         match self {
