@@ -20,7 +20,7 @@ use crate::protocol::{
 };
 use crate::subscription::Subscription;
 
-/// Time-outs and size limits of a connection.
+/// Timeouts and size limits for an RPC connection. Pass them to [`Client::connect_with`].
 ///
 /// ```
 /// use std::time::Duration;
@@ -32,13 +32,16 @@ use crate::subscription::Subscription;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Time-out for each of: resolving the agent's name, connecting, and the handshake.
+    /// Timeout for each step of connecting: the DNS lookup, each connection attempt, and the handshake. The default is
+    /// 10 s.
     pub connect: Duration,
-    /// Time-out for writing one request.
+    /// Timeout for writing one request. The default is 10 s.
     pub write: Duration,
-    /// Bytes of one object from the agent; the list of members is the largest.
+    /// Maximum size in bytes of one message from the agent, such as the member list. A larger message closes the
+    /// connection. The default is 128 MiB.
     pub object_bytes_max: usize,
-    /// Records that a subscription buffers.
+    /// Maximum number of unread records that each [`Subscription`] buffers. Further records are dropped. The default is
+    /// 512.
     pub records_max: usize,
 }
 
@@ -57,10 +60,10 @@ impl Default for Limits {
 /// Capacity of the write queue; further callers wait.
 const OUTGOING_MAX: usize = 64;
 
-/// A connection to an agent. Clones share it, and may be used at the same time.
+/// An RPC connection to a Tidings or Serf agent. Clones share the connection and can send requests concurrently.
 ///
-/// Once connected, requests have no time-out: a leave or a key command may take long. Dropping all clones and
-/// subscriptions closes the connection.
+/// The client waits for responses with no timeout, because some commands, such as `leave`, can take a long time.
+/// Dropping all clones and subscriptions closes the connection.
 #[derive(Clone, Debug)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -88,16 +91,16 @@ impl Client {
     /// Must be called inside a tokio runtime with I/O and time enabled.
     ///
     /// # Errors
-    /// [`Error::Dial`] when the agent cannot be reached, [`Error::Silent`] when it does not answer,
-    /// [`Error::Agent`] when it refuses the key.
+    /// [`Error::Dial`] if the agent cannot be reached, [`Error::Silent`] if the handshake times out, or
+    /// [`Error::Agent`] if the agent rejects `auth_key`.
     pub async fn connect(addr: &str, auth_key: Option<&str>) -> Result<Client, Error> {
         Client::connect_with(addr, auth_key, Limits::default()).await
     }
 
-    /// As [`connect`](Self::connect), with other bounds.
+    /// Like [`connect`](Self::connect), but with custom timeouts and size limits.
     ///
     /// # Errors
-    /// As [`connect`](Self::connect).
+    /// The same errors as [`connect`](Self::connect).
     pub async fn connect_with(addr: &str, auth_key: Option<&str>, limits: Limits) -> Result<Client, Error> {
         let halves = dial(addr, limits.connect).await?;
         let (outgoing, requests) = mpsc::channel(OUTGOING_MAX);
@@ -116,79 +119,81 @@ impl Client {
     /// Sends a user event to the cluster.
     ///
     /// # Errors
-    /// [`Error::Agent`] when it is too large.
+    /// [`Error::Agent`] if the event is too large.
     pub async fn user_event(&self, event: Event) -> Result<(), Error> {
         self.inner.request(&Request::Event(event)).await
     }
 
-    /// Marks a failed member as left; with `prune` it is forgotten at once.
+    /// Marks a failed member as left. If `prune` is true, also deletes the member from the member list immediately.
     ///
     /// # Errors
-    /// [`Error::Agent`] when the leave intent could not be broadcast.
+    /// [`Error::Agent`] if the agent could not broadcast the change.
     pub async fn force_leave(&self, node: &str, prune: bool) -> Result<(), Error> {
         self.inner.request(&Request::ForceLeave(ForceLeave { node: node.to_owned(), prune })).await
     }
 
-    /// Joins a cluster through any of the addresses and returns how many worked.
+    /// Makes the agent join a cluster through the given addresses, and returns the number that it contacted
+    /// successfully. If `replay` is true, the agent also delivers user events that were sent before it joined.
     ///
     /// # Errors
-    /// [`Error::Agent`] when none did.
+    /// [`Error::Agent`] if no address could be joined.
     pub async fn join(&self, addresses: Vec<String>, replay: bool) -> Result<i64, Error> {
         let request = Request::Join(Join { existing: addresses, replay });
         Ok(self.inner.request_body::<JoinResponse>(&request).await?.num)
     }
 
-    /// All members, in no particular order.
+    /// Returns all members that the agent knows, in no particular order.
     ///
     /// # Errors
-    /// As for every request: [`Error::Closed`], [`Error::Agent`].
+    /// [`Error::Closed`] if the connection is closed, or [`Error::Agent`] if the agent rejects the request.
     pub async fn members(&self) -> Result<Vec<Member>, Error> {
         Ok(self.inner.request_body::<MembersResponse>(&Request::Members).await?.members)
     }
 
-    /// The members that match.
+    /// Returns the members whose name, status and tags match the regular expressions in `filter`.
     ///
     /// # Errors
-    /// [`Error::Closed`] also when an expression is not valid: Serf's agent closes the connection.
+    /// [`Error::Closed`] if a regular expression is invalid, because the agent then closes the connection.
     pub async fn members_filtered(&self, filter: MembersFiltered) -> Result<Vec<Member>, Error> {
         Ok(self.inner.request_body::<MembersResponse>(&Request::MembersFiltered(filter)).await?.members)
     }
 
-    /// Makes the agent leave its cluster and end.
+    /// Makes the agent leave its cluster gracefully and exit.
     ///
     /// # Errors
-    /// [`Error::Agent`] when it is leaving already.
+    /// [`Error::Agent`] if the agent is already leaving.
     pub async fn leave(&self) -> Result<(), Error> {
         self.inner.request(&Request::Leave).await
     }
 
-    /// Changes the agent's tags: deletions first, then settings.
+    /// Changes the agent's tags: removes the keys in `delete`, then adds or updates the tags in `set`.
     ///
     /// # Errors
-    /// [`Error::Agent`] when they become too large.
+    /// [`Error::Agent`] if the resulting tags would be too large.
     pub async fn update_tags(&self, set: BTreeMap<String, String>, delete: Vec<String>) -> Result<(), Error> {
         self.inner.request(&Request::Tags(Tags { tags: set, delete_tags: delete })).await
     }
 
-    /// Describes the agent: groups of named values.
+    /// Returns the agent's statistics as key-value pairs, grouped by section.
     ///
     /// # Errors
-    /// As for every request: [`Error::Closed`], [`Error::Agent`].
+    /// [`Error::Closed`] if the connection is closed, or [`Error::Agent`] if the agent rejects the request.
     pub async fn stats(&self) -> Result<StatsResponse, Error> {
         self.inner.request_body(&Request::Stats).await
     }
 
-    /// The network coordinate of a member; `None` if it is unknown.
+    /// Returns a member's network coordinate, for estimating round-trip times, or `None` if the agent has no coordinate
+    /// for that member.
     ///
     /// # Errors
-    /// As for every request: [`Error::Closed`], [`Error::Agent`].
+    /// [`Error::Closed`] if the connection is closed, or [`Error::Agent`] if the agent rejects the request.
     pub async fn coordinate(&self, node: &str) -> Result<Option<Coordinate>, Error> {
         let request = Request::GetCoordinate(GetCoordinate { node: node.to_owned() });
         let response: CoordinateResponse = self.inner.request_body(&request).await?;
         Ok(response.ok.then_some(response.coord))
     }
 
-    /// Installs a key (base64) on all members.
+    /// Installs a base64-encoded gossip encryption key on all members.
     ///
     /// # Errors
     /// [`Error::Keys`] with each node's response if any of them failed.
@@ -196,51 +201,52 @@ impl Client {
         self.keys(&Request::InstallKey(KeyRequest { key: key.to_owned() })).await
     }
 
-    /// Makes an installed key (base64) the primary key on all members.
+    /// Makes all members encrypt gossip with the given base64-encoded key, which must already be installed.
     ///
     /// # Errors
-    /// As [`install_key`](Self::install_key).
+    /// The same errors as [`install_key`](Self::install_key).
     pub async fn use_key(&self, key: &str) -> Result<KeyResponse, Error> {
         self.keys(&Request::UseKey(KeyRequest { key: key.to_owned() })).await
     }
 
-    /// Removes a key (base64) from all members.
+    /// Removes a base64-encoded gossip encryption key from all members.
     ///
     /// # Errors
-    /// As [`install_key`](Self::install_key).
+    /// The same errors as [`install_key`](Self::install_key).
     pub async fn remove_key(&self, key: &str) -> Result<KeyResponse, Error> {
         self.keys(&Request::RemoveKey(KeyRequest { key: key.to_owned() })).await
     }
 
-    /// Lists the keys of all members.
+    /// Lists the gossip encryption keys in the cluster, with the number of members that have each key.
     ///
     /// # Errors
-    /// As [`install_key`](Self::install_key).
+    /// The same errors as [`install_key`](Self::install_key).
     pub async fn list_keys(&self) -> Result<KeyResponse, Error> {
         self.keys(&Request::ListKeys).await
     }
 
-    /// The apps that are registered at the agent by its REST interface.
+    /// Returns the applications registered through the agent's Blued-compatible REST API. See [`MicroApp`].
     ///
     /// # Errors
-    /// [`Error::Agent`] when it has none; [`Error::Closed`] when it does not know the command, as
-    /// Serf's agents do not.
+    /// [`Error::Agent`] if the agent's REST API (`-rest-addr`) is not enabled. [`Error::Closed`] if the agent does not
+    /// support the command, which is the case for Serf agents.
     pub async fn micro_apps(&self) -> Result<Vec<MicroApp>, Error> {
         self.inner.request_body(&Request::ListMicroApps).await
     }
 
-    /// The addresses that the agent knows for each service.
+    /// Returns the addresses that the agent knows for each service that a [`MicroApp`] provides.
     ///
     /// # Errors
-    /// As [`micro_apps`](Self::micro_apps).
+    /// The same errors as [`micro_apps`](Self::micro_apps).
     pub async fn routers(&self) -> Result<Vec<Router>, Error> {
         self.inner.request_body(&Request::ListRouters).await
     }
 
-    /// Imports the service addresses that another agent knows.
+    /// Imports service addresses into the agent, typically the result of calling [`routers`](Self::routers) on another
+    /// agent.
     ///
     /// # Errors
-    /// As [`micro_apps`](Self::micro_apps).
+    /// The same errors as [`micro_apps`](Self::micro_apps).
     pub async fn update_routers(&self, routers: Vec<Router>) -> Result<(), Error> {
         self.inner.request(&Request::UpdateRouters(routers)).await
     }
@@ -248,17 +254,18 @@ impl Client {
     /// Reloads the agent's configuration, and waits until it is applied.
     ///
     /// # Errors
-    /// [`Error::Agent`] when it cannot be used, and nothing has changed; [`Error::Closed`] when the agent does
-    /// not know the command, as Serf's agents do not.
+    /// [`Error::Agent`] if the new configuration cannot be applied. The old configuration then stays in effect.
+    /// [`Error::Closed`] if the agent does not support the command, which is the case for Serf agents.
     pub async fn reload(&self) -> Result<(), Error> {
         self.inner.request(&Request::Reload).await
     }
 
-    /// Runs an operation of the table in `adapters/agent/docs/control.md`, with JSON in and out.
+    /// Runs a named control operation on a Tidings agent. `body` contains the arguments as JSON, and the result is also
+    /// JSON. The operations are listed in `adapters/agent/docs/control.md`.
     ///
     /// # Errors
-    /// [`Error::Agent`] with what was wrong; [`Error::Closed`] when the agent does not know the command, as Serf's
-    /// agents do not.
+    /// [`Error::Agent`] if the operation fails. [`Error::Closed`] if the agent does not support the command, which is
+    /// the case for Serf agents.
     pub async fn call(&self, operation: &str, body: impl Into<Bytes>) -> Result<Bytes, Error> {
         let request = Request::Call(Call { name: operation.to_owned(), body: body.into() });
         Ok(self.inner.request_body::<CallResponse>(&request).await?.body)
@@ -267,12 +274,13 @@ impl Client {
     /// Responds to a query that was received on a stream of this connection.
     ///
     /// # Errors
-    /// [`Error::Agent`] when it is unknown, expired, answered already, or the answer is too large.
+    /// [`Error::Agent`] if the query is unknown, has expired or already has a response, or if `payload` is too large.
     pub async fn respond(&self, id: u64, payload: Bytes) -> Result<(), Error> {
         self.inner.request(&Request::Respond(Respond { id, payload })).await
     }
 
-    /// Receives events from now on: a comma list such as `member-join,user:deploy,query`, or `*`.
+    /// Subscribes to the agent's future events. `event_type` is a comma-separated list of event types, such as
+    /// `member-join,user:deploy,query`, or `*` for all events.
     ///
     /// # Errors
     /// [`Error::Agent`] when the list holds an unknown event type.
@@ -281,7 +289,8 @@ impl Client {
         self.inner.subscribe(&request, true).await
     }
 
-    /// Receives the agent's log, the last lines first. One monitor per connection.
+    /// Subscribes to the agent's log at `log_level` and above. The agent sends its recent log lines, followed by new
+    /// lines as they are written. Each connection can have only one monitor.
     ///
     /// # Errors
     /// [`Error::Agent`] when the level is unknown or there is a monitor already.
@@ -290,7 +299,8 @@ impl Client {
         self.inner.subscribe(&request, true).await
     }
 
-    /// Sends a query; acks and responses arrive until it times out.
+    /// Sends a query to the cluster, and returns a subscription that yields acknowledgments and responses until the
+    /// query ends.
     ///
     /// # Errors
     /// [`Error::Agent`] when the query is too large or its name reserved.

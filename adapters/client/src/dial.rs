@@ -14,7 +14,8 @@ use crate::error::DialError;
 /// The read and write halves of a connection.
 pub(crate) type Halves = (Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>);
 
-/// The socket file that an agent's address names, if it names one: `unix:///run/tidings.sock` or the path alone.
+/// Returns the Unix socket path in an agent address, or `None` if the address is not a Unix socket. Accepts a `unix://`
+/// URL or an absolute path.
 ///
 /// ```
 /// use std::path::Path;

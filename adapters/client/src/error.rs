@@ -5,22 +5,22 @@ use std::path::PathBuf;
 
 use tidings_core::Malformed;
 
-/// Why a request, or the connection, failed. The texts are those of Serf's client.
+/// The reason an RPC request or connection failed. Error messages follow the wording of Serf's client.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The agent could not be reached.
     #[error(transparent)]
     Dial(#[from] DialError),
-    /// The agent refused the request; the connection stays usable.
+    /// The agent responded with this error message. The connection is still usable.
     #[error("{0}")]
     Agent(String),
-    /// A key command failed; the report has each node's response.
+    /// A command to change or list the gossip keys failed.
     #[error("{error}")]
     Keys {
-        /// The overall error.
+        /// The agent's summary of the failure.
         error: String,
-        /// The answers.
+        /// The members' results, including their error messages.
         report: crate::protocol::KeyResponse,
     },
     /// The connection has ended.
@@ -52,34 +52,34 @@ pub enum DialError {
     /// The address is empty.
     #[error("dial tcp: missing address")]
     MissingAddress,
-    /// The address is not `host:port`.
+    /// The address is not in the form `host:port`.
     #[error("dial tcp: address {addr}: {problem}")]
     Address {
-        /// The address as given.
+        /// The invalid address, or only its port if the port is invalid.
         addr: String,
-        /// What is wrong with it.
+        /// Why the address is invalid, such as `missing port in address`.
         problem: &'static str,
     },
-    /// The host name has no address.
+    /// The host name could not be resolved.
     #[error("dial tcp: lookup {host}: no such host")]
     Lookup {
-        /// The name.
+        /// The host name that was looked up.
         host: String,
     },
-    /// The connection to a socket file was not made.
+    /// Connecting to a Unix socket failed.
     #[error("dial unix {}: {problem}", path.display())]
     Unix {
-        /// The file.
+        /// The path of the socket.
         path: PathBuf,
-        /// The OS error.
+        /// Why the connection failed, such as `connect: connection refused`.
         problem: String,
     },
-    /// The connection was not made.
+    /// Connecting over TCP failed.
     #[error("dial tcp {addr}: {problem}")]
     Connect {
-        /// The address.
+        /// The last address that the client tried.
         addr: String,
-        /// The OS error.
+        /// Why the connection failed, such as `connect: connection refused`.
         problem: String,
     },
 }

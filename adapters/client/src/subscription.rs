@@ -12,10 +12,10 @@ use crate::error::Error;
 use crate::pending::Tally;
 use crate::protocol::{Message, Request, Stop};
 
-/// Records of one stream, monitor or query, in the order they came.
+/// The events, log lines or query responses that the agent streams for one request, in order of arrival.
 ///
-/// The agent's side is never blocked: records that find the queue full are dropped and counted
-/// ([`missed`](Self::missed)). Dropping a stream or monitor stops it at the agent.
+/// A slow reader never blocks the agent. When the buffer is full, new records are dropped and counted in
+/// [`missed`](Self::missed). Dropping an event or log subscription tells the agent to stop sending.
 #[derive(Debug)]
 pub struct Subscription<M> {
     records: mpsc::Receiver<Bytes>,
@@ -43,11 +43,11 @@ impl<M: Message> Subscription<M> {
         self.must_stop = false;
     }
 
-    /// The next record; `None` once a query has ended. Cancel-safe.
+    /// Waits for the next record. For a query, returns `None` after the query has ended. Cancel safe.
     ///
     /// # Errors
-    /// [`Error::Closed`] when the connection has ended before, [`Error::Answer`] for a record that
-    /// cannot be understood (the next one may be).
+    /// [`Error::Closed`] if the connection has closed. [`Error::Answer`] if a record cannot be decoded, in which case
+    /// you can continue with the next record.
     pub async fn next(&mut self) -> Result<Option<M>, Error> {
         match self.records.recv().await {
             Some(record) => Ok(Some(M::decode(&record)?)),
@@ -56,14 +56,14 @@ impl<M: Message> Subscription<M> {
         }
     }
 
-    /// Records dropped so far because the queue was full.
+    /// Returns the number of records dropped so far because the buffer was full.
     #[must_use]
     pub fn missed(&self) -> u64 {
         self.tally.missed.load(Ordering::Relaxed)
     }
 
-    /// Ends it and waits until the agent has. A query cannot be ended early: it is only no longer
-    /// listened to.
+    /// Stops the subscription and waits for the agent to confirm. A query cannot be canceled, so for a query this only
+    /// discards the remaining responses.
     ///
     /// # Errors
     /// [`Error::Closed`] when the connection has ended.

@@ -23,7 +23,8 @@ use super::store::agent::Lock;
 use super::store::{Elections, Lease, Store};
 use super::{EXIT_TIMEOUT, instance, open, timed};
 
-/// A named leader election. Each candidate waits until it leads.
+/// A named leader election. Call [`lead`](Self::lead) to become a candidate, or [`observe`](Self::observe) to watch who
+/// the leader is.
 ///
 /// ```no_run
 /// use tidings_client::discovery::Discovery;
@@ -77,15 +78,17 @@ impl Election {
         Ok(Election { valid: Ok(()), ..Election::new(Arc::new(agent), "") })
     }
 
-    /// How long the store keeps a leader's lease without a renewal: 2 s to an hour, at agents and Consul 10 s to 90 s.
-    /// Leadership is valid for two thirds of it.
+    /// Sets how long the store keeps a candidate's lease without a renewal. The TTL must be between 2 s and one hour,
+    /// and defaults to 15 s. With Tidings and Consul agents, the maximum is 90 s.
+    ///
+    /// After each renewal, leadership is valid for two thirds of the TTL, but for at most 40 s with an agent.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
     }
 
-    /// The value that observers see while this candidate leads. To publish a host and a port, use
+    /// Sets the value that observers see while this candidate is the leader. To publish a host and a port, use
     /// [`address`](Self::address) instead. A candidate cannot have both.
     #[must_use]
     pub fn proposal(mut self, who: impl Into<Vec<u8>>) -> Self {
@@ -146,21 +149,24 @@ impl Election {
         self
     }
 
-    /// Joins the election, and waits until this candidate leads. Dropping the future withdraws it.
+    /// Joins the election, and waits until this candidate becomes the leader. Dropping the future withdraws the
+    /// candidate.
     ///
     /// # Errors
-    /// A setting is invalid, or the store refuses or does not support elections. While the store is unavailable, this
-    /// waits, and [`last_error`](Self::last_error) has the reason.
+    /// Fails if a setting is invalid, or if the store rejects the request or does not support elections. If the store
+    /// is unavailable, the call keeps waiting and [`last_error`](Self::last_error) reports the reason.
     pub async fn lead(&self) -> Result<Leadership, Error> {
         self.lead_unless(std::future::pending::<()>()).await?.ok_or(Error::Gone)
     }
 
-    /// Like [`lead`](Self::lead), but returns `None` if `cancel` completes first. The candidate has then withdrawn,
-    /// whereas dropping the future and exiting leaves its lease behind for a TTL. An unavailable store is retried for 5
-    /// s.
+    /// Like [`lead`](Self::lead), but if `cancel` completes first, withdraws the candidate and returns `None`. The call
+    /// waits up to 5 s for the store to confirm the withdrawal.
+    ///
+    /// Use this for a clean shutdown. If you drop the future of `lead` and exit immediately, the candidate's lease
+    /// stays in the store until its TTL expires.
     ///
     /// # Errors
-    /// As for [`lead`](Self::lead).
+    /// The same errors as [`lead`](Self::lead).
     pub async fn lead_unless<T>(&self, cancel: impl Future<Output = T>) -> Result<Option<Leadership>, Error> {
         self.valid.clone()?;
         if !(Duration::from_secs(2)..=Duration::from_secs(3600)).contains(&self.ttl) {
@@ -199,8 +205,8 @@ impl Election {
         }
     }
 
-    /// The error that a candidate is retrying, such as an unreachable store or an agent whose store is full. It is `None`
-    /// while requests succeed, so a candidate that waits then is waiting for another leader. Clones share this value.
+    /// Returns a receiver for the latest error that made the candidate retry, such as an unreachable or full store. The
+    /// value is `None` while requests succeed. Clones of this `Election` share the value.
     #[must_use]
     pub fn last_error(&self) -> watch::Receiver<Option<Error>> {
         self.last_error.subscribe()
@@ -226,7 +232,7 @@ impl Election {
         }
     }
 
-    /// Watches the leader of this election.
+    /// Returns a stream of this election's leaders, without becoming a candidate.
     #[must_use]
     pub fn observe(&self) -> Leaders {
         Leaders::of(self.store.clone(), self.name.clone())
@@ -266,13 +272,15 @@ impl Default for State {
 #[error("leadership lost: another candidate may now be the leader")]
 pub struct Lost;
 
-/// This program leads, until it is [`lost`](Self::lost) or this is dropped.
+/// A guard that represents this program's leadership of an election. Leadership lasts until it is [`lost`](Self::lost)
+/// or you drop the guard.
 ///
-/// There is no other leader meanwhile, provided that the store keeps confirmed writes. No clock can stop work that began
-/// before the process was paused: storage should reject a [`token`](Self::token) smaller than one it has seen.
+/// There is only one leader at a time, provided that the store does not lose confirmed writes. However, a paused
+/// process can resume a write after its leadership has expired. To be safe, send the fencing [`token`](Self::token)
+/// with each write, and have your storage reject tokens lower than the highest it has seen.
 ///
-/// Drop it when the work has ended, also after the lead was lost: the next candidate then leads at once, and otherwise when
-/// the TTL is over.
+/// Drop the guard when your work has stopped, even if leadership was already lost. The next candidate can then take
+/// over immediately, instead of waiting for the TTL to expire.
 #[must_use = "dropping this value gives up leadership"]
 pub struct Leadership {
     guard: watch::Sender<()>,
@@ -283,13 +291,15 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// The fencing token. It grows with every leader; send it with each write.
+    /// Returns the fencing token, a number that increases with each new leader. Send it with each write, so that your
+    /// storage can reject writes from former leaders.
     #[must_use]
     pub fn token(&self) -> u64 {
         self.token
     }
 
-    /// No other candidate leads before this time. Each confirmed renewal extends it.
+    /// Returns the time at which leadership expires unless it is renewed. No other candidate becomes the leader before
+    /// then. If leadership is already lost, returns the current time.
     #[must_use]
     pub fn valid_until(&self) -> std::time::Instant {
         self.until().unwrap_or_else(Instant::now).into_std()
@@ -301,9 +311,9 @@ impl Leadership {
         self.valid_until()
     }
 
-    /// Deadline by which the leader's work must have stopped, by force if need be; the time from
-    /// [`valid_until`](Self::valid_until) on is for stopping it. Renewals extend it, and it still holds after leadership
-    /// is lost.
+    /// Returns the deadline by which the leader's work must have stopped completely. The time between
+    /// [`valid_until`](Self::valid_until) and this deadline is a grace period for stopping the work. Renewals extend
+    /// the deadline, and it still applies after leadership is lost.
     #[must_use]
     pub fn end_by(&self) -> std::time::Instant {
         let end_by = self.state.borrow().end_by;
@@ -342,7 +352,7 @@ impl Leadership {
         }
     }
 
-    /// Does work for as long as this program leads.
+    /// Runs `work` and returns its output, or cancels it if leadership is lost first.
     ///
     /// # Errors
     /// Leadership was lost, and the work was cancelled.
@@ -361,7 +371,7 @@ impl Leadership {
     /// Gives up leadership. When this returns, the next candidate may lead.
     ///
     /// # Errors
-    /// The store did not answer; the lease expires after its TTL.
+    /// Fails if the store does not confirm the resignation. The lease then expires after its TTL.
     pub async fn resign(self) -> Result<(), Error> {
         // The work ends after four fifths of the TTL, and the lease after all of it.
         let free = Instant::from_std(self.end_by()) + self.ttl / 5;

@@ -18,12 +18,16 @@ use super::query::Query;
 use super::view::View;
 use super::watch::{Watch, seen};
 
-/// Changes of a service's instances, as a `tower::discover::Discover` of the value built for each.
+/// A `tower::discover::Discover` stream that keeps a tower load balancer up to date with a service's instances. Create
+/// it with [`Watch::endpoints`].
 ///
-/// It never ends and never fails, since either closes a balancer permanently. An instance whose address changes is
-/// removed and inserted again; other changes are ignored. One that [fails](Report::failed) is ejected for a while, but
-/// never more than half of all. One of weight 0 is removed while others exist; beyond that, the balancer distributes the
-/// load.
+/// The stream never ends or fails, because either would close the balancer permanently. It removes an available
+/// instance from the balancer only in these cases:
+///
+/// - The instance's address changes. The instance is inserted again with its new address.
+/// - You report a [failure](Report::failed). The removal is temporary, and affects at most half of the instances at a
+///   time.
+/// - The instance has weight 0, and an instance with a higher weight is usable. Weights have no other effect.
 pub struct Endpoints<F> {
     /// Keeps what is polled alive.
     _feed: Arc<Feed>,
@@ -39,8 +43,10 @@ pub struct Endpoints<F> {
 }
 
 impl Watch {
-    /// Feeds the instances to a `tower` balancer. `make` builds the service for an instance, which reports its outcomes:
-    /// call [`Report::failed`] on a refused connection, for example.
+    /// Converts the watch into a stream of endpoints for a `tower` load balancer.
+    ///
+    /// `make` builds the tower service for each instance. That service should use the given [`Report`] to record the
+    /// outcome of its requests, for example by calling [`Report::failed`] when a connection is refused.
     pub fn endpoints<T, F>(self, make: F) -> Endpoints<F>
     where
         F: FnMut(&Arc<Instance>, Report) -> T,

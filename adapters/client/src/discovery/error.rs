@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::discovery::Outcome;
 
-/// Why an operation failed. It never contains a password or a token.
+/// The reason a service discovery operation failed. The error never contains a password or a token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -14,42 +14,44 @@ pub enum Error {
     /// The store does not answer, or is temporarily unavailable. A retry may succeed.
     #[error("{store} is unavailable: {reason}")]
     Unreachable {
-        /// The store, as in its URL, without secrets.
+        /// The store's URL or description, without credentials.
         store: String,
-        /// What happened at each address.
+        /// Why the request failed, for each address that was tried.
         reason: String,
     },
-    /// The store rejects the request, and would do so again: credentials, a quota, an invalid value.
+    /// The store rejected the request, for example because of bad credentials, a quota or an invalid value. Retrying
+    /// the same request will not help.
     #[error("{store} rejected the request: {reason}")]
     Refused {
-        /// The store, as in its URL, without secrets.
+        /// The store's URL or description, without credentials.
         store: String,
         /// The store's error text.
         reason: String,
     },
-    /// The lease or its record no longer exists in the store.
+    /// The store no longer has the registration or election candidate, for example because its lease expired.
     #[error("the store no longer has the lease, or the record that was attached to the lease")]
     Gone,
-    /// Another program has registered an instance with the same ID since.
+    /// Another program replaced this instance by registering the same instance ID.
     #[error("this instance was replaced by another program that registered the same instance ID")]
     Replaced,
-    /// This store does not support the operation; the text names those that do.
+    /// The store does not support the operation. The message suggests an alternative.
     #[error("{0}")]
     Unsupported(String),
     /// [`wait_for_instances`](super::Watch::wait_for_instances) timed out.
     #[error("wait timeout exceeded: {} of {service:?} within {}", shortfall(*wanted), DisplayDuration(*wait))]
     Timeout {
-        /// The service.
+        /// The name of the watched service.
         service: String,
-        /// The number of instances required.
+        /// The minimum number of instances that the caller was waiting for.
         wanted: usize,
-        /// The time-out.
+        /// How long the caller waited.
         wait: Duration,
     },
 }
 
 impl Error {
-    /// Whether the same request would fail again, however long one waits.
+    /// Returns whether the error is permanent, so that retrying will not help. This is true for `Invalid`, `Refused`
+    /// and `Unsupported`.
     #[must_use]
     pub fn is_final(&self) -> bool {
         matches!(self, Error::Invalid(_) | Error::Refused { .. } | Error::Unsupported(_))
@@ -66,12 +68,12 @@ impl Error {
         }
     }
 
-    /// The store does not answer.
+    /// Creates an [`Error::Unreachable`], for a temporary failure of the store.
     pub fn unreachable(store: impl Into<String>, reason: impl Into<String>) -> Error {
         Error::Unreachable { store: store.into(), reason: reason.into() }
     }
 
-    /// The store rejects the request.
+    /// Creates an [`Error::Refused`], for a request that the store rejected.
     pub fn refused(store: impl Into<String>, reason: impl Into<String>) -> Error {
         Error::Refused { store: store.into(), reason: reason.into() }
     }

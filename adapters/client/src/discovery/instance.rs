@@ -18,44 +18,46 @@ const METADATA_MAX: usize = 64 << 10;
 /// How long an agent keeps a critical instance by default. This is Consul's minimum.
 pub(super) const DEFAULT_DEREGISTER_AFTER: Duration = Duration::from_secs(60);
 
-/// One of the programs that offer a service.
+/// One running instance of a service, with its address, metadata and health.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Instance {
     /// The service's name.
     pub service: String,
-    /// Unique within its service; with agents, per node.
+    /// The instance's ID, which is unique within the service. With Tidings and Consul agents, instances on different
+    /// nodes can have the same ID.
     pub id: String,
-    /// The node whose agent knows it, where the store has nodes. It changes if the program registers through another agent.
+    /// The name of the node whose agent the instance is registered with, or `None` for stores without nodes, such as
+    /// etcd. The name changes if the instance registers with another agent.
     pub node: Option<String>,
-    /// Where it is reached: an address or a host name.
+    /// The IP address or host name that clients connect to.
     pub host: String,
-    /// The port there; 0 if it has none.
+    /// The port that clients connect to, or 0 if the instance has no port.
     pub port: u16,
-    /// Its metadata.
+    /// The instance's key-value metadata, such as its version.
     pub attributes: BTreeMap<String, String>,
-    /// Labels.
+    /// The instance's tags: labels that a [`Query`](super::Query) can filter on.
     pub tags: Vec<String>,
-    /// The worst of its checks; [`Health::Passing`] where the store has none.
+    /// The worst status among the instance's health checks. Always [`Health::Passing`] if the store has no health
+    /// checks.
     pub health: Health,
-    /// Its share of the calls while it is passing, and while it is warning.
+    /// The instance's load balancing weights, for the passing and warning health states.
     pub weights: Weights,
-    /// Creation order: of two instances in one store, the older has the smaller number.
+    /// A number that orders the instances in a store by registration time. Older instances have smaller numbers.
     pub created: u64,
-    /// The URL for health probes. Stores do not return it.
+    /// The URL that an agent probes to check the instance's health. Used only when registering the instance.
     pub health_url: Option<String>,
-    /// The registration's [check interval](Registration::check_interval), for a store that is an agent. Stores do not
-    /// return it.
+    /// The [check interval](Registration::check_interval). Used only when registering the instance with an agent.
     pub check_interval: Option<Duration>,
-    /// The registration's [deregistration timeout](Registration::deregister_after), for a store that is an agent.
-    /// Stores do not return it.
+    /// The [deregistration timeout](Registration::deregister_after). Used only when registering the instance with an
+    /// agent.
     pub deregister_after: Option<Duration>,
     /// A random number that distinguishes registrations with the same ID. Stores do not return it.
     pub(super) registration: u64,
 }
 
 impl Instance {
-    /// A passing instance without attributes.
+    /// Creates a healthy instance with default weights and no attributes or tags.
     pub fn new(
         service: impl Into<String>,
         id: impl Into<String>,
@@ -80,7 +82,7 @@ impl Instance {
         }
     }
 
-    /// `host:port`, with brackets around an IPv6 address.
+    /// Returns the instance's address as `host:port`, with brackets around an IPv6 address.
     #[must_use]
     pub fn addr(&self) -> String {
         let host = &self.host;
@@ -148,7 +150,7 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// An instance of a service that listens on `port`.
+    /// Creates a registration for an instance of `service` that listens on `port`.
     ///
     /// By default, the ID is random, a heartbeat is sent every 5 s, and the TTL is 15 s.
     ///
@@ -160,40 +162,43 @@ impl Registration {
         Registration { instance, timing: Timing::default(), health: None, on_disconnect: None }
     }
 
-    /// Sets the ID. If several programs register with it, clients see the latest. Another takes over when that one ends;
-    /// until then its [`link`](super::ServiceHandle::link) reports [`Error::Replaced`].
+    /// Sets the instance ID. The default is a random UUID.
+    ///
+    /// If several programs register the same ID, clients see only the newest registration. An older registration's
+    /// [status](super::ServiceHandle::link) reports [`Error::Replaced`] until the newer one ends, and the older one is
+    /// then restored.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.instance.id = id.into();
         self
     }
 
-    /// Sets the host at which clients reach it.
+    /// Sets the IP address or host name that clients connect to. See [`new`](Self::new) for the default.
     pub fn host(mut self, host: impl Into<String>) -> Self {
         self.instance.host = host.into();
         self
     }
 
-    /// Sets an attribute. The last value of a key wins.
+    /// Sets a key-value attribute on the instance, replacing any earlier value for `key`.
     pub fn attribute(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.instance.attributes.insert(key.into(), value.into());
         self
     }
 
-    /// Adds a tag.
+    /// Adds a tag, which clients can filter on with [`Query::tag`](super::Query::tag).
     pub fn tag(mut self, tag: impl Into<String>) -> Self {
         self.instance.tags.push(tag.into());
         self
     }
 
-    /// Its share of a [`Picker`](super::Picker)'s calls while it is passing (at least 1), and while a check warns.
-    /// The default is 1 for both, as in Consul.
+    /// Sets the load balancing weights that a [`Picker`](super::Picker) uses when the instance's health is passing and
+    /// warning, respectively. `passing` must be at least 1. Both default to 1, as in Consul.
     pub fn weights(mut self, passing: u16, warning: u16) -> Self {
         self.instance.weights = Weights { passing, warning };
         self
     }
 
-    /// How long the store keeps it without a heartbeat: 1 s to a day. Three heartbeats are sent per TTL, unless you set
-    /// a [`check_interval`](Self::check_interval).
+    /// Sets how long the instance stays available without a heartbeat. The TTL must be between 1 s and one day, and
+    /// defaults to 15 s. Three heartbeats are sent per TTL, unless you set a [`check_interval`](Self::check_interval).
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.timing.ttl = Some(ttl);
         self
@@ -252,8 +257,8 @@ impl Registration {
         self
     }
 
-    /// Serves `GET /health` at this address: 200 with `{"alive": true}`. Agents and Consul probe it instead of waiting
-    /// for heartbeats.
+    /// Serves an HTTP health endpoint on `listen`, which responds to `GET /health` with status 200 and
+    /// `{"alive": true}`. Tidings and Consul agents probe this endpoint instead of waiting for heartbeats.
     pub fn health(mut self, listen: SocketAddr) -> Self {
         self.health = Some(listen);
         self

@@ -20,7 +20,8 @@ use super::{PACE, READ_TIME, timed};
 
 type Observed = Option<Result<Option<Leader>, Error>>;
 
-/// A stream of leaders that always yields the latest state. It ends only after a final error.
+/// A stream of an election's leader changes. If you read slowly, it skips to the latest leader. The stream ends only
+/// after a [permanent error](Error::is_final).
 pub struct Leaders {
     polled: Polled<Observed>,
     latest: watch::Receiver<Observed>,
@@ -35,20 +36,21 @@ impl Leaders {
         Leaders { polled: Polled::new(receiver.clone()), latest: receiver, task, is_over: false }
     }
 
-    /// The leader as the store last reported it, without waiting and whether or not [`next`](Self::next) is called.
-    /// While the store is unreachable it stays the last known one.
+    /// Returns the last known leader without waiting. The value is updated in the background, and is kept while the
+    /// store is unreachable.
     ///
-    /// `None`: there is no leader, the store has refused, or it has not answered yet. The first call of `next` waits
-    /// for that answer.
+    /// Returns `None` if there is no leader, or if the store has rejected the request or not responded yet. To wait for
+    /// the first response, call [`next`](Self::next).
     #[must_use]
     pub fn current(&self) -> Option<Leader> {
         self.latest.borrow().clone()?.ok()?
     }
 
-    /// The next leader; `Ok(None)`: there is none.
+    /// Waits until the leader changes, and returns the new leader. The first call returns the current leader.
+    /// `Some(Ok(None))` means that there is no leader, and `None` means that the stream has ended.
     ///
     /// # Errors
-    /// The store refuses; the stream ends.
+    /// Returns an error and ends the stream if the store rejects the request or does not support elections.
     pub async fn next(&mut self) -> Option<Result<Option<Leader>, Error>> {
         std::future::poll_fn(|cx| self.poll(cx)).await
     }

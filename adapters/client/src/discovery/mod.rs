@@ -129,7 +129,10 @@ const READ_TIME: Duration = Duration::from_secs(75);
 /// Minimum time between the starts of two reads. The next read returns the changes in between.
 const PACE: Duration = Duration::from_millis(20);
 
-/// A client of one store. Clones share their state, and watches of one service share their reads.
+/// A service discovery client for one store (a backend such as a Tidings agent or etcd). Use it to register services,
+/// find their instances and elect leaders.
+///
+/// Clones share their state. Multiple watches of the same service share their requests to the store.
 #[derive(Clone)]
 pub struct Discovery(Arc<Inner>);
 
@@ -150,7 +153,8 @@ impl fmt::Debug for Discovery {
 }
 
 impl Discovery {
-    /// Opens the store at a URL. It connects at the first request.
+    /// Creates a client for the store at `url`, such as `tidings://127.0.0.1:8500`. The client does not connect until
+    /// its first request.
     ///
     /// # Errors
     /// The URL is invalid. The error contains no secrets.
@@ -158,24 +162,27 @@ impl Discovery {
         open::url(url).map(Self::of)
     }
 
-    /// The store that the environment names: `TIDINGS_DISCOVERY` with a URL, or else the agent at `DISCOVERD`,
-    /// `TIDINGS_HTTP_ADDR` or `CONSUL_HTTP_ADDR`, or else the one on this machine.
+    /// Creates a client for the store specified by environment variables.
+    ///
+    /// If `TIDINGS_DISCOVERY` is set, it is the store's URL. Otherwise, the client uses the agent address in
+    /// `DISCOVERD`, `TIDINGS_HTTP_ADDR` or `CONSUL_HTTP_ADDR`, in that order. The default is the local agent at
+    /// `127.0.0.1:8500`.
     ///
     /// # Errors
-    /// As for [`open`](Self::open), with the variable's name.
+    /// [`Error::Invalid`] if a variable has an invalid value, or a token file cannot be read.
     pub fn from_env() -> Result<Self, Error> {
         Self::from_vars(|name| std::env::var(name).ok())
     }
 
-    /// Like [`from_env`](Self::from_env), with a custom source of variables.
+    /// Like [`from_env`](Self::from_env), but looks up each variable by calling `vars` with its name.
     ///
     /// # Errors
-    /// As for [`from_env`](Self::from_env).
+    /// The same errors as [`from_env`](Self::from_env).
     pub fn from_vars(vars: impl Fn(&str) -> Option<String>) -> Result<Self, Error> {
         open::vars(vars).map(Self::of)
     }
 
-    /// Uses a custom store.
+    /// Creates a client that uses the given [`Store`] implementation.
     pub fn with_store(store: impl Store) -> Self {
         Self::of(Arc::new(store))
     }
@@ -184,8 +191,8 @@ impl Discovery {
         Discovery(Arc::new(Inner { store, feeds: Mutex::default(), own: Mutex::default() }))
     }
 
-    /// Registers a service, and renews it in the background until the handle is dropped. See [`ServiceHandle::accepted`]
-    /// for the store's answer.
+    /// Registers a service instance in the background, and keeps it registered until you drop the returned handle. To
+    /// wait until the store has accepted the registration, call [`ServiceHandle::accepted`].
     ///
     /// # Errors
     /// The registration is invalid, the store does not support one of its settings, its health address cannot be bound,
@@ -218,10 +225,10 @@ impl Discovery {
         Ok(registered)
     }
 
-    /// The current instances of a service; there may be none.
+    /// Fetches the instances that currently match a service name or [`Query`]. The result can be empty.
     ///
     /// # Errors
-    /// The store does not answer within 10 s, or refuses.
+    /// Fails if the query is invalid, or if the store rejects the request or does not respond within 10 s.
     pub async fn list(&self, query: impl Into<Query>) -> Result<View, Error> {
         let query = query.into();
         let store = self.store_of(&query)?;
@@ -230,10 +237,11 @@ impl Discovery {
         Ok(View::empty(query).next(&found, Instant::now()).0)
     }
 
-    /// Waits, without a time-out, until the instances differ from those of a view.
+    /// Waits until the service's instances differ from those in the view `than`, and returns the new view. There is no
+    /// timeout.
     ///
     /// # Errors
-    /// The store refuses. While it does not answer, this waits.
+    /// Fails if the store rejects the request. If the store is unreachable, the call keeps waiting.
     pub async fn wait_for_change(&self, than: &View) -> Result<View, Error> {
         let mut watch = self.watch(than.query().clone());
         loop {
@@ -260,18 +268,19 @@ impl Discovery {
         self.wait_for_change(than).await
     }
 
-    /// The names of all services.
+    /// Returns the names of all services in the store.
     ///
     /// # Errors
-    /// As for [`list`](Self::list).
+    /// The same errors as [`list`](Self::list).
     pub async fn services(&self) -> Result<Vec<String>, Error> {
         within(self.0.store.services()).await
     }
 
-    /// All instances registered at the agent, by any program; with other stores, those of this program.
+    /// Returns the locally registered instances. If the store is an agent, these are all instances that any program has
+    /// registered with that agent. Otherwise, they are the instances registered through this client or its clones.
     ///
     /// # Errors
-    /// As for [`list`](Self::list).
+    /// The same errors as [`list`](Self::list).
     pub async fn local(&self) -> Result<Vec<Arc<Instance>>, Error> {
         if let Some(local) = self.0.store.local() {
             return Ok(within(local).await?.into_iter().map(Arc::new).collect());
@@ -280,10 +289,11 @@ impl Discovery {
         Ok(own.iter().filter_map(WeakRegistration::instance).collect())
     }
 
-    /// Follows the instances of a service from now on.
+    /// Starts watching the instances that match a service name or [`Query`]. The watch reports the current instances,
+    /// and then any changes.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Panics if called outside a tokio runtime.
     pub fn watch(&self, query: impl Into<Query>) -> Watch {
         let query = query.into();
         let store: Arc<dyn Store> = match self.store_of(&query) {
@@ -301,7 +311,8 @@ impl Discovery {
         Watch::new(feed, query)
     }
 
-    /// The election with this name. Nothing is written until a candidate [joins](Election::lead).
+    /// Returns a handle to the leader election called `name`. Nothing is written to the store until you call
+    /// [`Election::lead`].
     #[must_use]
     pub fn election(&self, name: &str) -> Election {
         Election::new(self.0.store.clone(), name)

@@ -19,7 +19,7 @@ use super::watch::seen;
 const EJECTION_MIN: Duration = Duration::from_secs(1);
 const EJECTION_MAX: Duration = Duration::from_secs(30);
 
-/// Picks instances of a service by weighted round robin. Clones share the rotation.
+/// A client-side load balancer that picks instances of a service by weighted round robin. Clones share their state.
 #[derive(Clone)]
 pub struct Picker(Arc<Inner>);
 
@@ -48,13 +48,14 @@ impl Picker {
         Picker(Arc::new(Inner { feed, state, ejections: Ejections::default() }))
     }
 
-    /// The next instance, and a [`Report`] for the outcome of the call. `None`: there is no instance.
+    /// Returns the instance to send the next request to, and a [`Report`] for recording the outcome. Returns `None` if
+    /// no instance is available.
     ///
-    /// Instances are picked in proportion to the [weight](Instance::weights) for their health. One whose weight is 0
-    /// is picked only if no other is left.
+    /// Instances are picked in proportion to the [weight](Instance::weights) for their current health. An instance with
+    /// weight 0 is picked only as a last resort.
     ///
-    /// An instance that has failed is ejected for a second, then for twice as long each time, up to 30 s; but never more
-    /// than half of all.
+    /// After you report a failure, the instance is skipped for 1 s. That time doubles with each consecutive failure, up
+    /// to 30 s. At most half of the instances are skipped at a time.
     #[must_use]
     pub fn pick(&self) -> Option<(Arc<Instance>, Report)> {
         let mut state = lock(&self.0.state);
@@ -104,7 +105,7 @@ struct Ejection {
     length: Duration,
 }
 
-/// Reports the outcome of a call to an instance.
+/// A handle for telling the load balancer whether a request to an instance succeeded.
 #[derive(Clone)]
 pub struct Report {
     key: Arc<str>,
@@ -118,8 +119,8 @@ impl std::fmt::Debug for Report {
 }
 
 impl Report {
-    /// The instance did not answer, or refused the connection: it is ejected for a while. Reports of one failure from
-    /// concurrent calls count once.
+    /// Reports that the instance failed, for example by timing out or refusing the connection. The load balancer skips
+    /// the instance for 1 s to 30 s, and ignores further failure reports during that time.
     pub fn failed(&self) {
         let now = Instant::now();
         let mut by_key = lock(&self.ejections.0.by_key);
@@ -132,7 +133,7 @@ impl Report {
         }
     }
 
-    /// The call succeeded: earlier failures are forgotten.
+    /// Reports that the request succeeded, which clears the instance's earlier failures.
     pub fn succeeded(&self) {
         if lock(&self.ejections.0.by_key).remove(&*self.key).is_some() {
             self.ejections.0.change();

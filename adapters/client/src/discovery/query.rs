@@ -2,7 +2,8 @@
 
 use super::instance::{Health, Instance};
 
-/// Selects instances of a service. A plain name selects all that are available.
+/// A service name with optional filters on its instances. Without filters, a query selects all instances whose health
+/// is passing or warning.
 ///
 /// ```
 /// use tidings_client::discovery::Query;
@@ -37,28 +38,30 @@ impl From<&String> for Query {
 }
 
 impl Query {
-    /// Only instances with this attribute.
+    /// Selects only instances whose attribute `key` equals `value`.
     #[must_use]
     pub fn attribute(mut self, key: &str, value: &str) -> Self {
         self.attributes.push((key.to_owned(), value.to_owned()));
         self
     }
 
-    /// Only instances with this tag.
+    /// Selects only instances that have this tag.
     #[must_use]
     pub fn tag(mut self, tag: &str) -> Self {
         self.tags.push(tag.to_owned());
         self
     }
 
-    /// Only instances with this health or better. By default, critical ones count as offline.
+    /// Selects only instances whose health is `worst` or better. The default is [`Health::Warning`], which excludes
+    /// critical instances.
     #[must_use]
     pub fn health(mut self, worst: Health) -> Self {
         self.worst = worst;
         self
     }
 
-    /// Queries another datacenter, if the store supports that.
+    /// Queries the named datacenter instead of the local one. Of the built-in stores, only Tidings and Consul agents
+    /// support this.
     #[must_use]
     pub fn datacenter(mut self, name: &str) -> Self {
         self.datacenter = Some(name.to_owned());

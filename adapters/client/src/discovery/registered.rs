@@ -21,14 +21,15 @@ use super::timing::Timing;
 /// The status of a registration, as far as this process knows.
 #[derive(Clone, Debug)]
 pub enum RegistrationStatus {
-    /// The store has not accepted it yet.
+    /// The store has not accepted the registration yet.
     Starting,
-    /// The store has it.
+    /// The instance is registered in the store.
     Up,
-    /// The last request failed, or health probes have stopped. The store still has it, unless the store lost its data or
-    /// another program [replaced](Error::Replaced) it.
+    /// The last request to the store failed, or the agent's health probes have stopped. The instance is still
+    /// registered, unless the store lost its data or another program [replaced](Error::Replaced) the instance.
     Doubtful(Arc<Error>),
-    /// No request has succeeded for a full TTL, so it has expired. It is registered again as soon as possible.
+    /// The registration has expired, because no request succeeded for a full TTL. The library keeps trying to register
+    /// the instance again.
     Gone(Arc<Error>),
 }
 
@@ -100,14 +101,15 @@ impl ServiceHandle {
     /// Waits until the store has accepted the registration.
     ///
     /// # Errors
-    /// The store refuses it. It is retried every 30 s.
+    /// Fails if the store rejects the registration. The library still retries every 30 s in the background.
     pub async fn accepted(&self) -> Result<(), Error> {
         let mut progress = self.progress.clone();
         let answered = progress.wait_for(|progress| progress.accepted.is_some()).await;
         answered.map_err(|_| Error::Gone)?.accepted.clone().unwrap_or(Ok(()))
     }
 
-    /// The instance as clients see it, or will. A host that must be detected is empty until then.
+    /// Returns the instance that this handle registers. If you did not set a host, `host` is empty until the library
+    /// has detected it, and stays empty if the store is an agent.
     #[must_use]
     pub fn instance(&self) -> Arc<Instance> {
         located(&self.desired.borrow(), &self.progress.borrow())
@@ -117,12 +119,14 @@ impl ServiceHandle {
         WeakRegistration { desired_rx: self.desired.subscribe(), progress: self.progress.clone() }
     }
 
-    /// Updates the registration. ID, TTL and health check stay the same. Clients see one change. The
-    /// [`on_disconnect`](Registration::on_disconnect) callback stays too, unless `service` has a new one.
+    /// Replaces the instance's host, port, attributes, tags and weights with those of `service`, in one update.
+    ///
+    /// The ID, TTL and health check do not change. The host and the [`on_disconnect`](Registration::on_disconnect)
+    /// callback change only if `service` sets them.
     ///
     /// # Errors
-    /// The registration is invalid, names another service, or sets a different check interval or deregistration
-    /// timeout. Nothing has changed.
+    /// Fails if `service` is invalid, has a different service name, or sets a different check interval or
+    /// deregistration timeout. The existing registration is then unchanged.
     pub fn replace(&self, mut service: Registration) -> Result<(), Error> {
         let (old, new) = (self.desired.borrow().instance.clone(), &mut service.instance);
         if new.service != old.service {
@@ -148,7 +152,8 @@ impl ServiceHandle {
         Ok(())
     }
 
-    /// The status, to read or to wait for. A slow reader blocks nothing.
+    /// Returns a receiver for reading the registration's status or waiting for it to change. Reading slowly does not
+    /// delay heartbeats.
     #[must_use]
     pub fn link(&self) -> watch::Receiver<RegistrationStatus> {
         self.link.clone()
@@ -156,11 +161,11 @@ impl ServiceHandle {
 
     /// Deregisters the service, and waits until the store has removed it.
     ///
-    /// A registration that was never [accepted](Self::accepted) is not removed. If one of its writes has timed out but
-    /// reached the store, the instance stays until its TTL ends.
+    /// If the registration was never [accepted](Self::accepted), no removal is sent. An attempt to register that timed
+    /// out may still have reached the store, in which case the instance stays until its TTL expires.
     ///
     /// # Errors
-    /// The store did not confirm before the TTL ended, at which point the service expires.
+    /// Fails if the store does not confirm the removal within the TTL. The registration then expires by itself.
     pub async fn leave(self) -> Result<(), Error> {
         self.desired.send_modify(|desired| desired.is_leaving = true);
         let mut progress = self.progress.clone();

@@ -76,7 +76,8 @@ impl View {
         }))
     }
 
-    /// The instances that can be used, the oldest first.
+    /// Returns the instances that match the query, oldest first. By default, this excludes instances whose health is
+    /// critical.
     #[must_use]
     pub fn available(&self) -> &[Arc<Instance>] {
         &self.0.online
@@ -88,14 +89,15 @@ impl View {
         self.available()
     }
 
-    /// The last known records of instances that were removed or no longer match the query, in order of removal: at most
-    /// 1,000, for ten minutes.
+    /// Returns the last known state of instances that were removed or no longer match the query, in order of removal. A
+    /// watch remembers up to 1,000 such instances, each for ten minutes.
     #[must_use]
     pub fn offline(&self) -> &[Arc<Instance>] {
         &self.0.offline
     }
 
-    /// An available instance with this ID; with agents, several nodes may have one.
+    /// Returns the available instance with this ID, if any. If instances on several nodes share the ID, returns the
+    /// first by node name.
     #[must_use]
     pub fn get(&self, id: &str) -> Option<&Arc<Instance>> {
         let by_key = &self.0.by_key;
@@ -103,7 +105,7 @@ impl View {
         by_key.get(at).filter(|instance| instance.id == id)
     }
 
-    /// Only the instances that have all these attributes.
+    /// Returns a view of only the instances that have all of the given `(key, value)` attributes.
     #[must_use]
     pub fn select(&self, attributes: &[(&str, &str)]) -> View {
         let has = |instance: &Instance, (key, value): &(&str, &str)| {
@@ -127,17 +129,17 @@ impl View {
         }))
     }
 
-    /// The oldest one, which is the same for all clients that see the same instances. Agents may disagree about
-    /// instances that were registered while the cluster had an agent of an earlier version.
+    /// Returns the available instance that registered first, if any. Clients that see the same instances get the same
+    /// result, except for instances that registered while some agent ran an older Tidings version.
     ///
-    /// That is a hint, never a lock: each side of a partition has one. An [election](super::Discovery::election)
-    /// guarantees a single leader.
+    /// Do not use this as a lock: during a network partition, each side has its own oldest instance. Use an
+    /// [election](super::Discovery::election) to guarantee a single leader.
     #[must_use]
     pub fn oldest(&self) -> Option<&Arc<Instance>> {
         self.0.online.first()
     }
 
-    /// Since when the store has been unavailable. `None`: the view is current.
+    /// Returns the time at which the store became unavailable, or `None` if the view is up to date.
     #[must_use]
     pub fn stale_since(&self) -> Option<std::time::Instant> {
         self.0.stale_since.map(Instant::into_std)

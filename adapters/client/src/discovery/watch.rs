@@ -17,24 +17,24 @@ use super::polled::Polled;
 use super::query::Query;
 use super::view::{Change, View};
 
-/// An event of a [`Watch`].
+/// A change that a [`Watch`] reports, either to a service's instances or to the store's availability.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Event {
     /// An instance was added or has changed.
     Up(Arc<Instance>),
-    /// An instance was removed, or no longer matches the query: its last known record.
+    /// An instance was removed or no longer matches the query. Contains the instance's last known state.
     Down(Arc<Instance>),
-    /// The watch has caught up: after the initial instances, and after each [`Stale`](Event::Stale).
+    /// The watch is up to date. Sent after the initial instances, and after recovering from [`Stale`](Event::Stale).
     Current,
-    /// The store is unavailable. The watch keeps its view and retries.
+    /// The store is unavailable. The watch keeps its last known instances and retries.
     Stale(Arc<Error>),
 }
 
 /// Reports changes to the instances of a service, and holds their current list.
 ///
-/// Use it as a stream, or call [`next`](Self::next). It ends only after a final error. A slow reader costs nothing: there
-/// is no queue, and it gets the difference between its last state and the current one.
+/// Use the watch as a stream, or call [`next`](Self::next). It ends only after a [permanent error](Error::is_final).
+/// Events do not pile up if you read slowly: you receive only the net changes since your last read.
 ///
 /// ```no_run
 /// use tidings_client::discovery::{Discovery, Event};
@@ -73,15 +73,15 @@ impl Watch {
         Watch { feed, polled, delivered, now, queue, is_current: false, is_stale: false, is_over: false }
     }
 
-    /// The next event. `None`: the watch has ended with an error.
+    /// Waits for the next event. Returns `None` if the watch has already ended with an error.
     ///
     /// # Errors
-    /// The store refuses; the watch ends.
+    /// Returns an error and ends the watch if the query is invalid or the store rejects it.
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
         std::future::poll_fn(|cx| self.poll(cx)).await
     }
 
-    /// The current instances, including changes not yet delivered.
+    /// Returns a snapshot of the current instances, including changes that [`next`](Self::next) has not reported yet.
     #[must_use]
     pub fn view(&self) -> View {
         let snapshot = self.feed.snapshot();
@@ -91,10 +91,10 @@ impl Watch {
         seen(&now, &snapshot)
     }
 
-    /// Waits until at least this many instances are available.
+    /// Waits until `at_least` or more instances are available, and returns a snapshot of them.
     ///
     /// # Errors
-    /// [`Error::Timeout`] after `wait`, or the store's refusal.
+    /// [`Error::Timeout`] if `wait` elapses first, or the store's error if it rejects the request.
     pub async fn wait_for_instances(&mut self, at_least: usize, wait: Duration) -> Result<View, Error> {
         let mut snapshot = self.feed.snapshot();
         let found = timeout(wait, async {
@@ -123,7 +123,8 @@ impl Watch {
         self.wait_for_instances(at_least, wait).await
     }
 
-    /// A load balancer over the instances. It updates itself.
+    /// Returns a load balancer for the watched instances. The balancer stays up to date even if you do not poll the
+    /// watch.
     #[must_use]
     pub fn picker(&self) -> Picker {
         Picker::new(self.feed.clone(), self.delivered.query().clone())

@@ -10,7 +10,7 @@ use super::{Malformed, Message};
 /// Lists each command once: its word, its name, and the body it has, if any.
 macro_rules! commands {
     ($($(#[$attr:meta])* $word:literal $name:ident $(($body:ty))?,)*) => {
-        /// The type of a request.
+        /// An RPC command, without its arguments. [`Request`] combines a command with its arguments.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Command {
@@ -18,10 +18,10 @@ macro_rules! commands {
         }
 
         impl Command {
-            /// All of them.
+            /// Every RPC command.
             pub const ALL: &'static [Command] = &[$(Command::$name),*];
 
-            /// The word in the header.
+            /// Returns the command's name as sent in the request header, such as `force-leave`.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
@@ -29,18 +29,18 @@ macro_rules! commands {
                 }
             }
 
-            /// Decodes the body that follows the header; commands without body have nothing to
-            /// decode, and `body` is not looked at.
+            /// Decodes `body` as this command's arguments, and returns the complete request. Ignores `body` if the
+            /// command takes no arguments.
             ///
             /// # Errors
-            /// If `body` is not this command's.
+            /// Fails if `body` is not a valid body for this command.
             pub fn decode_request(self, body: &[u8]) -> Result<Request, Malformed> {
                 Ok(match self {
                     $(Command::$name => commands!(@decode $name body $($body)?),)*
                 })
             }
 
-            /// Whether a body follows the header.
+            /// Returns whether a request for this command has a body after its header.
             #[must_use]
             pub const fn has_body(self) -> bool {
                 match self {
@@ -83,9 +83,9 @@ macro_rules! commands {
 }
 
 commands! {
-    /// Agree on the version; first of all.
+    /// Agree on the protocol version. This must be the first request on a connection.
     "handshake" Handshake(Handshake),
-    /// Authenticate with the agent's key.
+    /// Authenticate with the agent's RPC auth key.
     "auth" Auth(Auth),
     /// Send a user event.
     "event" Event(Event),
@@ -95,48 +95,48 @@ commands! {
     "join" Join(Join),
     /// List the members.
     "members" Members,
-    /// List members that match.
+    /// List the members that match a filter on name, status and tags.
     "members-filtered" MembersFiltered(MembersFiltered),
-    /// Receive events.
+    /// Subscribe to membership events, user events and queries.
     "stream" Stream(Stream),
-    /// Receive the log.
+    /// Subscribe to the agent's log.
     "monitor" Monitor(Monitor),
-    /// End a stream or monitor.
+    /// Cancel a `stream` or `monitor` subscription.
     "stop" Stop(Stop),
-    /// Leave the cluster and end the agent.
+    /// Make the agent leave the cluster and exit.
     "leave" Leave,
     /// Change the agent's tags.
     "tags" Tags(Tags),
     /// Send a query.
     "query" Query(Query),
-    /// Answer a query.
+    /// Respond to a query received on an event stream.
     "respond" Respond(Respond),
-    /// Install a key on all members.
+    /// Install a gossip encryption key on all members.
     "install-key" InstallKey(KeyRequest),
-    /// Change the primary key on all members.
+    /// Change the key that all members use to encrypt gossip.
     "use-key" UseKey(KeyRequest),
-    /// Remove a key from all members.
+    /// Remove a gossip encryption key from all members.
     "remove-key" RemoveKey(KeyRequest),
-    /// List the keys of all members.
+    /// List the gossip encryption keys of all members.
     "list-keys" ListKeys,
-    /// Describe the agent.
+    /// Get the agent's statistics.
     "stats" Stats,
     /// Get a member's network coordinate.
     "get-coordinate" GetCoordinate(GetCoordinate),
-    /// List the apps registered at the agent.
+    /// List the applications registered through the agent's REST API. See [`MicroApp`](super::MicroApp).
     "list-microapps" ListMicroApps,
     /// List the addresses of each service.
     "list-routers" ListRouters,
-    /// Import the service addresses that another agent knows.
+    /// Import service addresses, in the format that `list-routers` returns.
     "update-routers" UpdateRouters(Vec<Router>),
-    /// Reload the configuration.
+    /// Reload the agent's configuration.
     "reload" Reload,
-    /// Carry out one of the operations that are written in JSON.
+    /// Run a named control operation that takes and returns JSON. Serf agents do not support this command.
     "call" Call(Call),
 }
 
 impl Command {
-    /// The command with this word; `None` if there is none.
+    /// Returns the command with the given name, such as `force-leave`, or `None` if the name is unknown.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Command> {
         Command::ALL.iter().copied().find(|command| command.as_str() == word)
@@ -144,7 +144,7 @@ impl Command {
 }
 
 impl Request {
-    /// Appends header and body to `out`.
+    /// Encodes the request's header and body with the sequence number `seq`, and appends them to `out`.
     pub fn encode(&self, seq: u64, out: &mut Vec<u8>) {
         RequestHeader { command: self.command().as_str().to_owned(), seq }.encode(out);
         self.encode_body(out);

@@ -7,31 +7,32 @@ use super::message::messages;
 use super::value::Element;
 
 messages! {
-    /// An app that is registered at the agent.
+    /// An application registered through the agent's Blued-compatible REST API. Blued is a service discovery agent
+    /// based on Serf.
     pub struct MicroApp {
-        /// Where it is reached: any text, usually a URL.
+        /// The application's address. It can be any string, but is usually a URL.
         addr: String = "Addr" @ 0,
-        /// The services it uses.
+        /// The names of the services that the application uses.
         consumers: Vec<String> = "Consumers" @ 2,
-        /// The services it offers.
+        /// The names of the services that the application provides.
         providers: Vec<String> = "Providers" @ 1,
     }
 
-    /// A service and its addresses.
+    /// A routing table entry: a service name and the addresses of the [`MicroApp`]s that provide the service.
     pub struct Router {
-        /// The addresses it is at.
+        /// The addresses of the service's providers.
         addrs: Vec<RouterAddr> = "Addrs" @ 1,
-        /// 16 bytes: the sum of the MD5 digests of the addresses, byte by byte.
+        /// A 16-byte checksum of the addresses: the bytewise sum of their MD5 digests.
         checksum: Bytes = "Checksum" @ 2,
         /// The service's name.
         service: String = "Service" @ 0,
     }
 
-    /// An address of a service.
+    /// The address of one provider of a service in a [`Router`].
     pub struct RouterAddr {
-        /// The address, as the app gave it.
+        /// The address that the application registered.
         addr: String = "Addr" @ 1,
-        /// The member that announced it.
+        /// The name of the member that announced this address.
         node: String = "Node" @ 0,
     }
 }

@@ -5,17 +5,17 @@ use tidings_core::wire::msgpack::{Dialect, Reader, Writer};
 use super::value::Value;
 use crate::protocol::Malformed;
 
-/// An object of the protocol: a header, a body or a record.
+/// An RPC header, body or streamed record that can be encoded to and decoded from MessagePack.
 pub trait Message: Sized {
-    /// Appends the object's encoding to `out`, byte for byte as Serf's agent and client write it (maps with more than one
-    /// free key excepted: theirs come in random order, ours sorted).
+    /// Appends the message's MessagePack encoding to `out`. The bytes are identical to Serf's, except that maps such as
+    /// tags are sorted by key, whereas Serf writes them in random order.
     fn encode(&self, out: &mut Vec<u8>);
 
-    /// Decodes one object. Unknown keys are ignored, missing ones and nil are the zero value, and a
-    /// struct may come as an array.
+    /// Decodes a message from one MessagePack object. Unknown fields are ignored, and missing or nil fields become zero
+    /// or empty. A struct can be encoded as either a map or an array.
     ///
     /// # Errors
-    /// If `object` is not exactly one object of this kind.
+    /// Fails if `object` is not a valid encoding of this type, or has trailing bytes.
     fn decode(object: &[u8]) -> Result<Self, Malformed>;
 }
 

@@ -1,12 +1,12 @@
-//! The agent's RPC protocol, IPC version 1 (`adapters/agent/docs/rpc.md`).
+//! Message types and encoding for the agent's RPC protocol, which is described in `adapters/agent/docs/rpc.md`.
 //!
-//! A connection carries bare MessagePack objects in both directions, one after another. Each
-//! request is a [`RequestHeader`] and, for most commands, a body; each response is a
-//! [`ResponseHeader`] and, for some commands, a body; a stream, a monitor and a query send further
-//! header and record pairs with the sequence number of their request.
+//! Each side sends a sequence of MessagePack objects with no extra framing. A request is a [`RequestHeader`], usually
+//! followed by a body. A response is a [`ResponseHeader`], followed by a body for some commands. After a `stream`,
+//! `monitor` or `query` request, the agent also sends a series of records, each preceded by a header with the request's
+//! sequence number.
 //!
-//! Everything here is plain data and bytes: [`ObjectBuffer`] cuts what arrives into objects,
-//! [`Message`] turns an object into a struct and back, [`Request`] joins header and body.
+//! This module does no I/O. [`ObjectBuffer`] splits received bytes into objects, [`Message`] encodes and decodes each
+//! object, and [`Request`] encodes a header together with its body.
 
 mod command;
 mod discovery;
@@ -32,29 +32,29 @@ pub use response::{
 };
 pub use tidings_core::Malformed;
 
-/// The only version of the protocol.
+/// The RPC protocol version to send in the [`Handshake`]. No other version exists.
 pub const VERSION: i64 = 1;
 
-/// Texts of errors that both sides must know word for word (`adapters/agent/docs/rpc.md#errors`).
+/// The exact error messages that an agent sends in [`ResponseHeader::error`], for clients to compare against.
 pub mod error_text {
-    /// A command that needs authentication came before it. No body follows, whatever the command.
+    /// The client sent a command before authenticating. A response with this error never has a body.
     pub const AUTHENTICATION_REQUIRED: &str = "Authentication required";
-    /// The key given is not the agent's.
+    /// The key in an `auth` request does not match the agent's RPC auth key.
     pub const INVALID_AUTHENTICATION_TOKEN: &str = "Invalid authentication token";
-    /// A command came before the handshake; the agent closes the connection.
+    /// The client sent a command before the handshake. The agent closes the connection.
     pub const HANDSHAKE_REQUIRED: &str = "Handshake required";
-    /// The second handshake of a connection.
+    /// The client sent a second handshake on the same connection.
     pub const HANDSHAKE_ALREADY_PERFORMED: &str = "Handshake already performed";
     /// The handshake requests a version that is not [`VERSION`](super::VERSION).
     pub const UNSUPPORTED_IPC_VERSION: &str = "Unsupported IPC version";
-    /// No such command; the agent closes the connection.
+    /// The agent does not recognize the command, and closes the connection.
     pub const UNSUPPORTED_COMMAND: &str = "Unsupported command";
-    /// A stream requests an unknown event type.
+    /// A `stream` request contains an unknown event type.
     pub const INVALID_EVENT_FILTER: &str = "Invalid event filter";
-    /// A stream reuses the sequence number of a running one.
+    /// A `stream` request has the same sequence number as a stream that is still active.
     pub const STREAM_EXISTS: &str = "Stream with given sequence exists";
-    /// The second monitor of a connection.
+    /// The client sent a `monitor` request on a connection that already has a log monitor.
     pub const MONITOR_EXISTS: &str = "Monitor already exists";
-    /// An answer to a query that is unknown, expired, or another connection's.
+    /// A `respond` request refers to a query that is unknown, has expired, or was received on another connection.
     pub const NO_SUCH_QUERY: &str = "No pending queries matching ID";
 }

@@ -5,11 +5,10 @@ use tidings_core::wire::msgpack::Scanner;
 
 use crate::protocol::Malformed;
 
-/// Collects bytes as they arrive and hands out complete objects.
+/// Buffers bytes from a connection and splits them into complete MessagePack objects.
 ///
-/// It holds at most one incomplete object of the size given to [`new`](Self::new), and what was
-/// [`extend`](Self::extend)ed behind it; an object that claims more is refused as soon as the claim
-/// can be seen.
+/// An object that exceeds the size limit passed to [`new`](Self::new) is rejected as soon as its declared length shows
+/// that it is too large, without waiting for the rest of its bytes.
 ///
 /// ```
 /// use tidings_client::protocol::ObjectBuffer;
@@ -29,32 +28,34 @@ pub struct ObjectBuffer {
 }
 
 impl ObjectBuffer {
-    /// Refuses objects of more than `object_bytes_max` bytes.
+    /// Creates an empty buffer that rejects objects larger than `object_bytes_max` bytes.
     #[must_use]
     pub fn new(object_bytes_max: usize) -> Self {
         ObjectBuffer { buffer: BytesMut::new(), scanner: Scanner::new(object_bytes_max), object_bytes_max }
     }
 
-    /// Adds bytes that arrived.
+    /// Appends received bytes to the buffer.
     pub fn extend(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The buffer to read into; appended bytes count as received.
+    /// Returns the internal buffer, so that you can read from a socket directly into it. Only append to it. Appending
+    /// has the same effect as [`extend`](Self::extend).
     pub fn spare(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
-    /// Whether nothing is held, so that the end of the stream here cuts no object.
+    /// Returns whether the buffer is empty. Use it at the end of a stream to check that no partial object remains.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty()
     }
 
-    /// The next complete object, if there is one.
+    /// Removes and returns the next complete object, or returns `None` if more bytes are needed.
     ///
     /// # Errors
-    /// If the bytes are no MessagePack or the object is too large. The stream cannot be continued.
+    /// Fails if the bytes are not valid MessagePack or the object is too large. The rest of the stream is then
+    /// unreadable.
     pub fn next_object(&mut self) -> Result<Option<Bytes>, Malformed> {
         let Some(len) = self.scanner.scan(&self.buffer)? else { return Ok(None) };
         self.scanner = Scanner::new(self.object_bytes_max);

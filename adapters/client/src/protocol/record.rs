@@ -34,42 +34,42 @@ messages! {
     }
 }
 
-/// An event on a stream.
+/// A cluster event that the agent sends to a client after a `stream` request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum StreamRecord {
-    /// Members joined, left, failed, changed or were reaped.
+    /// Members joined, left, failed, were updated, or were removed from the member list (reaped).
     Members {
         /// `member-join`, `member-leave`, `member-failed`, `member-update` or `member-reap`.
         event: String,
         /// The affected members.
         members: Vec<Member>,
     },
-    /// A user event.
+    /// A custom event that a member broadcast to the cluster.
     User {
-        /// Receivers may coalesce events of this name into the newest.
+        /// Whether a receiver may deliver only the newest of several events with this name.
         coalesce: bool,
-        /// Its Lamport time.
+        /// The event's Lamport timestamp.
         ltime: u64,
-        /// Its name.
+        /// The event's name.
         name: String,
-        /// Its payload.
+        /// The event's payload.
         payload: Bytes,
     },
-    /// A query.
+    /// A query that the agent received, to which the client can respond.
     Query {
-        /// To be given in [`Respond`](super::Respond); counts on this connection only.
+        /// The ID to pass in [`Respond`](super::Respond). It is valid only on this connection.
         id: u64,
-        /// Its Lamport time.
+        /// The query's Lamport timestamp.
         ltime: u64,
         /// The query's name.
         name: String,
-        /// The question.
+        /// The query's payload.
         payload: Bytes,
     },
 }
 
 impl StreamRecord {
-    /// The word for the kind of event.
+    /// Returns the name of the event type, such as `member-join`, `user` or `query`.
     #[must_use]
     pub fn event(&self) -> &str {
         match self {
@@ -117,30 +117,30 @@ fn write_clocked(ltime: u64, name: &str, payload: &Bytes, writer: &mut RpcWriter
     writer.str("LTime").uint(ltime).str("Name").str(name).str("Payload").bytes_or_nil(payload);
 }
 
-/// What comes back for a query.
+/// An acknowledgment, response or end marker that the agent sends after a `query` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryRecord {
-    /// The sending member; empty in the final record.
+    /// The name of the member that acknowledged or responded. Empty in the final `Done` record.
     pub from: String,
-    /// What it is.
+    /// Whether this record is an acknowledgment, a response or the end of the query.
     pub kind: QueryRecordKind,
-    /// The answer; empty unless it is one.
+    /// The response payload. Empty unless `kind` is [`QueryRecordKind::Response`].
     pub payload: Bytes,
 }
 
-/// What a [`QueryRecord`] is.
+/// The type of a [`QueryRecord`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryRecordKind {
     /// A member received the query.
     Ack,
-    /// A member responds.
+    /// A member responded to the query.
     Response,
     /// The query has ended; nothing follows.
     Done,
 }
 
 impl QueryRecordKind {
-    /// The word on the wire.
+    /// Returns the name used in the protocol: `ack`, `response` or `done`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -7,33 +7,33 @@ use bytes::Bytes;
 use super::message::messages;
 
 messages! {
-    /// Precedes every request.
+    /// The header that a client sends at the start of every request.
     pub struct RequestHeader {
-        /// The command's word; see [`Command`](super::Command).
+        /// The command's name, such as `join`. See [`Command`](super::Command).
         command: String = "Command" @ 0,
-        /// Chosen by the client, echoed by every answer and record.
+        /// A sequence number chosen by the client. The agent repeats it in every response and record for this request.
         seq: u64 = "Seq" @ 1,
     }
 
     /// Body of `handshake`, the first request of a connection.
     pub struct Handshake {
-        /// Must be [`VERSION`](super::VERSION).
+        /// The RPC protocol version, which must be [`VERSION`](super::VERSION).
         version: i64 = "Version" @ 0,
     }
 
-    /// Body of `auth`.
+    /// Body of `auth`: authenticate the connection.
     pub struct Auth {
-        /// The agent's `rpc_auth`.
+        /// The secret key, which must match the agent's `rpc_auth` setting.
         auth_key: String = "AuthKey" @ 0,
     }
 
     /// Body of `event`: send a user event.
     pub struct Event {
-        /// Receivers may coalesce events of this name into the newest.
+        /// Whether a receiver may deliver only the newest of several events with this name.
         coalesce: bool = "Coalesce" @ 2,
         /// Name of the event.
         name: String = "Name" @ 0,
-        /// The payload; name and payload may have 512 bytes by default.
+        /// The event's payload. By default, the agent limits an event to 512 bytes, including its name.
         payload: Bytes = "Payload" @ 1,
     }
 
@@ -41,97 +41,100 @@ messages! {
     pub struct ForceLeave {
         /// Name of the member.
         node: String = "Node" @ 0,
-        /// Forget it at once as well.
+        /// Whether to also delete the member from the member list immediately.
         prune: bool = "Prune" @ 1,
     }
 
-    /// Body of `join`.
+    /// Body of `join`: make the agent join a cluster.
     pub struct Join {
-        /// Addresses, each `[node-name/]host[:port]`; all are tried.
+        /// Addresses of existing members, each in the form `[node-name/]host[:port]`. The agent tries all of them.
         existing: Vec<String> = "Existing" @ 0,
-        /// Deliver user events from before the join.
+        /// Whether the agent also delivers user events that were sent before it joined.
         replay: bool = "Replay" @ 1,
     }
 
-    /// Body of `members-filtered`. The agent wraps each expression as `^` expression `$`; an empty
-    /// status or name is no filter.
+    /// Body of `members-filtered`: list the members that match all of the filters. Each filter is a regular expression,
+    /// which the agent anchors with `^` and `$`.
     pub struct MembersFiltered {
-        /// Expression for the name.
+        /// A regular expression that the member's name must match. If empty, any name matches.
         name: String = "Name" @ 2,
-        /// Expression for the status word.
+        /// A regular expression that the member's status, such as `alive`, must match. If empty, any status matches.
         status: String = "Status" @ 1,
-        /// Expressions for tags, all of which must match; a missing tag counts as empty.
+        /// Maps tag names to regular expressions that the tags' values must match. A missing tag is treated as an empty
+        /// string.
         tags: BTreeMap<String, String> = "Tags" @ 0,
     }
 
-    /// Body of `stream`: send events from now on.
+    /// Body of `stream`: subscribe to the agent's future events.
     pub struct Stream {
-        /// Comma list of `member-join`, `user:deploy`, `query`, ...; empty and `*` are all.
+        /// A comma-separated list of event types, such as `member-join,user:deploy,query`. An empty string or `*`
+        /// selects all events.
         event_type: String = "Type" @ 0,
     }
 
-    /// Body of `monitor`: send the log from now on, the last lines first.
+    /// Body of `monitor`: subscribe to the agent's log. The agent sends its recent log lines, followed by new ones.
     pub struct Monitor {
-        /// Lines of this level and above, in any letter case.
+        /// The minimum level of the log lines to send, such as `info`. Case-insensitive.
         log_level: String = "LogLevel" @ 0,
     }
 
-    /// Body of `stop`: end a stream or monitor.
+    /// Body of `stop`: cancel a `stream` or `monitor` subscription.
     pub struct Stop {
-        /// Sequence number of the request that started it.
+        /// The sequence number of the `stream` or `monitor` request to cancel.
         stop: u64 = "Stop" @ 0,
     }
 
-    /// Body of `tags`: deletions first, then settings.
+    /// Body of `tags`: change the agent's tags. The agent removes `delete_tags` first, then sets `tags`.
     pub struct Tags {
-        /// Keys to remove.
+        /// The names of the tags to remove.
         delete_tags: Vec<String> = "DeleteTags" @ 1,
-        /// Keys to set.
+        /// The tags to add or update.
         tags: BTreeMap<String, String> = "Tags" @ 0,
     }
 
     /// Body of `query`: send a query to the cluster.
     pub struct Query {
-        /// Only these nodes answer; none: all.
+        /// The names of the nodes that should respond. If empty, nodes are not filtered by name.
         filter_nodes: Vec<String> = "FilterNodes" @ 0,
-        /// Only nodes whose tags match the expressions answer (unanchored). `None` and empty mean
-        /// the same and differ on the wire only.
+        /// Maps tag names to regular expressions. Only nodes whose tags match respond, and an expression can match any
+        /// part of a value. `None` and an empty map both disable this filter.
         filter_tags: Option<BTreeMap<String, String>> = "FilterTags" @ 1,
         /// Name of the query.
         name: String = "Name" @ 5,
-        /// The question.
+        /// The query's payload.
         payload: Bytes = "Payload" @ 6,
-        /// Number of members that also relay each response.
+        /// Number of other members through which each responder sends extra copies of its response, in case of packet
+        /// loss.
         relay_factor: u8 = "RelayFactor" @ 3,
         /// Request an ack from every receiver.
         request_ack: bool = "RequestAck" @ 2,
-        /// Nanoseconds to collect answers; 0: the agent's default.
+        /// How long to wait for responses, in nanoseconds. 0 selects the agent's default.
         timeout: i64 = "Timeout" @ 4,
     }
 
-    /// Body of `respond`: answer a query that came by a stream.
+    /// Body of `respond`: respond to a query received on an event stream.
     pub struct Respond {
-        /// The query's ID on this connection.
+        /// The `id` of a [`StreamRecord::Query`](super::StreamRecord::Query) received on this connection.
         id: u64 = "ID" @ 0,
-        /// The answer.
+        /// The response payload.
         payload: Bytes = "Payload" @ 1,
     }
 
     /// Body of `install-key`, `use-key` and `remove-key`.
     pub struct KeyRequest {
-        /// The key in base64.
+        /// The base64-encoded gossip encryption key.
         key: String = "Key" @ 0,
     }
 
-    /// Body of `call`: an operation of this agent alone, which Serf's do not know.
+    /// Body of `call`: run a named control operation on a Tidings agent. Serf agents do not support this command.
     pub struct Call {
-        /// What the operation takes, in JSON; empty: an empty object.
+        /// The operation's arguments as JSON. An empty body is equivalent to `{}`.
         body: Bytes = "Body" @ 1,
         /// The operation's name.
         name: String = "Name" @ 0,
     }
 
-    /// Body of `get-coordinate`.
+    /// Body of `get-coordinate`: get a member's network coordinate.
     pub struct GetCoordinate {
         /// Name of the member.
         node: String = "Node" @ 0,

@@ -11,95 +11,99 @@ use super::message::messages;
 use super::value::Element;
 
 messages! {
-    /// Precedes every response and record.
+    /// The header that the agent sends before every response and streamed record.
     pub struct ResponseHeader {
-        /// What went wrong; empty: nothing.
+        /// The error message, or an empty string if the request succeeded.
         error: String = "Error" @ 0,
-        /// The request's number.
+        /// The sequence number of the request that this response belongs to.
         seq: u64 = "Seq" @ 1,
     }
 
-    /// Answer to `join`, also when it failed.
+    /// The response to `join`. The agent sends it even if the join failed.
     pub struct JoinResponse {
-        /// Addresses that worked.
+        /// Number of addresses that the agent contacted successfully.
         num: i64 = "Num" @ 0,
     }
 
-    /// Answer to `members` and `members-filtered`.
+    /// The response to `members` and `members-filtered`.
     pub struct MembersResponse {
         /// The members, in no particular order.
         members: Vec<Member> = "Members" @ 0,
     }
 
-    /// Answer to the key commands, also when they failed.
+    /// The response to `install-key`, `use-key`, `remove-key` and `list-keys`. The agent sends it even if the command
+    /// failed.
     pub struct KeyResponse {
-        /// Nodes that hold each key; `None` unless keys were requested.
+        /// Maps each base64-encoded gossip key to the number of nodes that have it. `None` unless the command was
+        /// `list-keys`.
         keys: Option<BTreeMap<String, i64>> = "Keys" @ 1,
-        /// Messages by node, mostly errors.
+        /// Messages from individual nodes, keyed by node name. Most are error messages.
         messages: BTreeMap<String, String> = "Messages" @ 0,
-        /// Nodes that failed.
+        /// Number of nodes on which the command failed.
         num_err: i64 = "NumErr" @ 3,
-        /// Nodes queried.
+        /// Number of nodes that were asked to run the command.
         num_nodes: i64 = "NumNodes" @ 2,
-        /// Nodes that answered.
+        /// Number of nodes that responded.
         num_resp: i64 = "NumResp" @ 4,
     }
 
-    /// Answer to `call`.
+    /// The response to a [`Call`](super::Call) request.
     pub struct CallResponse {
         /// The result, in JSON.
         body: Bytes = "Body" @ 0,
     }
 
-    /// Answer to `get-coordinate`.
+    /// The response to `get-coordinate`.
     pub struct CoordinateResponse {
-        /// Where the member is; zeros when it is unknown.
+        /// The member's network coordinate. Meaningful only if `ok` is true.
         coord: Coordinate = "Coord" @ 0,
         /// Whether the member has a coordinate.
         ok: bool = "Ok" @ 1,
     }
 
-    /// A network coordinate; all in seconds, the error excepted.
+    /// A member's Vivaldi network coordinate. The [distance](Self::distance) between two coordinates estimates the
+    /// round-trip time between the members.
     pub struct Coordinate {
-        /// Correction learnt from recent measurements.
+        /// An offset in seconds that is added to distance estimates, based on recent measurements.
         adjustment: f64 = "Adjustment" @ 2,
-        /// Confidence: 0 is certain, 1.5 is anything.
+        /// The coordinate's estimated relative error, from 0 (accurate) to 1.5 (no confidence).
         error: f64 = "Error" @ 1,
-        /// Distance from the Euclidean space: the access link.
+        /// The latency of the member's own network link, in seconds. It is added to every distance estimate.
         height: f64 = "Height" @ 3,
-        /// Position in the Euclidean space; empty when unknown.
+        /// The member's position in Euclidean space, with each component in seconds. Empty if the coordinate is
+        /// unknown.
         vec: Vec<f64> = "Vec" @ 0,
     }
 
-    /// A member as the agent reports it. Versions: `protocol_*` are the gossip layer's,
-    /// `delegate_*` the Serf layer's.
+    /// A cluster member, as reported by the agent. The `protocol_*` fields are versions of the gossip (memberlist)
+    /// protocol, and the `delegate_*` fields are versions of the Serf protocol that runs on top of it.
     pub struct Member {
-        /// Its address.
+        /// The member's IP address.
         addr: IpAddr = "Addr" @ 1,
-        /// Serf protocol it speaks.
+        /// The Serf protocol version that the member currently uses.
         delegate_cur: u8 = "DelegateCur" @ 10,
-        /// Highest Serf protocol it understands.
+        /// The highest Serf protocol version that the member supports.
         delegate_max: u8 = "DelegateMax" @ 9,
-        /// Lowest Serf protocol it understands.
+        /// The lowest Serf protocol version that the member supports.
         delegate_min: u8 = "DelegateMin" @ 8,
-        /// Its name.
+        /// The member's node name.
         name: String = "Name" @ 0,
-        /// Its gossip port.
+        /// The member's gossip port.
         port: u16 = "Port" @ 2,
-        /// Gossip protocol it speaks.
+        /// The gossip protocol version that the member currently uses.
         protocol_cur: u8 = "ProtocolCur" @ 7,
-        /// Highest gossip protocol it understands.
+        /// The highest gossip protocol version that the member supports.
         protocol_max: u8 = "ProtocolMax" @ 6,
-        /// Lowest gossip protocol it understands.
+        /// The lowest gossip protocol version that the member supports.
         protocol_min: u8 = "ProtocolMin" @ 5,
-        /// `alive`, `leaving`, `left`, `failed` or `none`.
+        /// The member's status: `alive`, `leaving`, `left`, `failed` or `none`.
         status: String = "Status" @ 4,
-        /// Its tags.
+        /// The member's key-value tags.
         tags: BTreeMap<String, String> = "Tags" @ 3,
     }
 }
 
-/// Answer to `stats`: groups of named values.
+/// The response to `stats`: a map from each section name to that section's statistics, as key-value pairs.
 pub type StatsResponse = BTreeMap<String, BTreeMap<String, String>>;
 
 impl Element for Member {
@@ -107,7 +111,7 @@ impl Element for Member {
 }
 
 impl Member {
-    /// Where its gossip port is.
+    /// Returns the member's IP address and gossip port.
     #[must_use]
     pub const fn gossip_addr(&self) -> SocketAddr {
         SocketAddr::new(self.addr, self.port)
@@ -115,7 +119,8 @@ impl Member {
 }
 
 impl Coordinate {
-    /// The estimated round trip; `None` if one of the two is not of the space agents use.
+    /// Returns the estimated round-trip time between the two coordinates, or `None` if either does not have exactly 8
+    /// dimensions.
     #[must_use]
     pub fn distance(&self, other: &Coordinate) -> Option<Duration> {
         Some(self.in_space()?.distance(&other.in_space()?))

@@ -1,4 +1,4 @@
-//! A node in the same process as the store: no agent, no request over HTTP.
+//! A store backed by a Tidings node embedded in your process, for service discovery without a separate agent.
 
 use std::fmt;
 use std::str::FromStr as _;
@@ -27,11 +27,11 @@ const WAIT: Duration = Duration::from_secs(55);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_MAX: usize = 64 << 10;
 
-/// The registry of a [`tidings_tokio::Node`](Handle) in this process. All members with a registry see what is registered,
-/// as agents and their clients do.
+/// A [`Store`] that uses the service registry of a Tidings [node](Handle) in this process. Registrations are visible to
+/// all cluster members that enable the registry, including agents.
 ///
-/// Instances without a host have the node's address. There are no elections: no member decides for all. The node runs for
-/// as long as this is kept, unless it is shut down.
+/// An instance's host defaults to the node's address. Leader elections are not supported. The store holds a handle to
+/// the node, so dropping your other handles does not stop the node.
 ///
 /// ```
 /// use tidings_client::discovery::{Discovery, Registration, store::member::Member};
@@ -65,7 +65,8 @@ impl fmt::Debug for Member {
 }
 
 impl Member {
-    /// The store of a node, which needs [`registry.enabled`](tidings_core::config::Registry::enabled).
+    /// Creates a store backed by `node`, whose configuration must set
+    /// [`registry.enabled`](tidings_core::config::Registry::enabled).
     #[must_use]
     pub fn new(node: Handle) -> Member {
         Member { node, catalog: Arc::new(Mutex::new(Catalog::new(1))), putting: Arc::default() }

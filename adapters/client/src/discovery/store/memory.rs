@@ -14,9 +14,9 @@ use crate::discovery::instance::Instance;
 /// How long a read waits for a change.
 const WAIT: Duration = Duration::from_secs(55);
 
-/// A store in memory. Clones are the same store, as if several programs connected to it.
+/// An in-memory [`Store`] for tests. Clones share their data, so you can simulate several programs using one store.
 ///
-/// It uses tokio's clock, so a test with a paused clock simulates hours at once.
+/// The store uses tokio's clock, so a test that pauses the clock does not have to wait for TTLs in real time.
 ///
 /// ```
 /// use std::time::Duration;
@@ -91,7 +91,7 @@ impl Default for Memory {
 }
 
 impl Memory {
-    /// An empty store.
+    /// Creates an empty store.
     #[must_use]
     pub fn new() -> Memory {
         Memory::default()
@@ -113,17 +113,18 @@ impl Memory {
         self.hang()
     }
 
-    /// Refuses all requests with this reason, until [`heal`](Self::heal).
+    /// Makes all requests fail with [`Error::Refused`] and the reason `words`, until you call [`heal`](Self::heal).
     pub fn refuse(&self, words: &str) {
         self.set(|state| state.link = LinkState::Closed(words.to_owned()));
     }
 
-    /// Delays all further responses.
+    /// Adds `delay` to the round-trip time of every future request. Pass zero to remove the delay.
     pub fn slow(&self, delay: Duration) {
         self.set(|state| state.delay = delay);
     }
 
-    /// Makes the store answer again.
+    /// Undoes [`cut`](Self::cut), [`hang`](Self::hang) or [`refuse`](Self::refuse). A delay set with
+    /// [`slow`](Self::slow) remains.
     pub fn heal(&self) {
         self.set(|state| state.link = LinkState::Up);
     }
@@ -137,7 +138,8 @@ impl Memory {
         });
     }
 
-    /// Restarts the store empty. Versions start over, so elections are not safe afterwards.
+    /// Simulates a restart in which the store loses all of its data. Versions and fencing tokens start over, so
+    /// elections no longer guarantee a single leader.
     pub fn forget(&self) {
         self.set(|state| {
             let (link, delay, restarts) = (state.link.clone(), state.delay, state.restarts + 1);

@@ -1,7 +1,8 @@
-//! Storage back ends for registrations and elections.
+//! Storage backends for service registrations and leader elections.
 //!
-//! A store performs one operation and returns its result. Timers, retries and comparisons are implemented once, above it,
-//! so that all stores behave alike. The backends of the agent's key-value store are in the agent's own module `store`.
+//! To add a backend, implement [`Store`] and optionally [`Elections`]. Each method performs a single operation.
+//! [`Discovery`](super::Discovery) handles timers, retries and change detection, so all stores behave alike. These
+//! backends are separate from those of the agent's KV store.
 
 pub(super) mod agent;
 pub(super) mod etcd;
@@ -23,91 +24,102 @@ pub use self::agent::transport::{BoxFuture, Transport};
 use super::error::Error;
 use super::instance::Instance;
 
-/// What a store's method returns: a future of its result.
+/// The boxed future that the async methods of [`Store`] and [`Elections`] return.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// An opaque text by which a store finds a registration or a candidacy again.
+/// An opaque ID that a store assigns to a registration or an election candidate, used later to renew or remove it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lease(Arc<str>);
 
 impl Lease {
-    /// A lease with this text.
+    /// Creates a lease ID from a string, in a format of the store's choice.
     pub fn new(text: impl Into<Arc<str>>) -> Lease {
         Lease(text.into())
     }
 
-    /// The text it was made with.
+    /// Returns the lease ID as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// The version of a store's state. It only grows, unless the store loses its data.
+/// The version of a store's data, used to wait for changes with [`Store::read`]. It never decreases unless the store
+/// loses its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u64);
 
-/// Stores registrations.
+/// A backend that stores service registrations. Pass an implementation to
+/// [`Discovery::with_store`](super::Discovery::with_store).
 ///
-/// Methods may be called concurrently. Their futures may be dropped at any time, as they are when an answer takes too
-/// long: then the next call should try another address, if there are several.
+/// Methods may be called concurrently, and their futures may be dropped at any time, for example on a timeout. If the
+/// store has several servers, the call after a dropped future should try a different server.
 ///
-/// An [`Error::Unreachable`] is retried soon, an [`Error::Refused`] is reported to the program.
+/// Return [`Error::Unreachable`] to have the library retry soon, or [`Error::Refused`] to have it report the error to
+/// the application.
 pub trait Store: Send + Sync + 'static {
-    /// Registers an instance on a new lease, replacing an earlier one with its ID. It expires `ttl` after the last
-    /// [`keep`](Self::keep).
+    /// Registers an instance and returns its new lease, replacing any instance of the service with the same ID. The
+    /// lease expires unless [`keep`](Self::keep) renews it within each `ttl`.
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease>;
 
-    /// Renews a lease.
+    /// Renews a registration's lease for another TTL.
     ///
-    /// [`Error::Gone`]: the lease or its record no longer exists, for any reason.
-    /// [`Error::Replaced`]: another program has put an instance with the same ID since, and keeps it.
+    /// Fails with [`Error::Gone`] if the lease or its instance no longer exists, or with [`Error::Replaced`] if another
+    /// program's registration now holds the same instance ID.
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Deregisters the instance of a lease, but not one that replaced it. A missing instance is no error.
+    /// Deregisters the instance that belongs to `lease`. If the instance is already gone or has been replaced by
+    /// another registration, succeeds without removing anything.
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()>;
 
-    /// All instances of a service, in any order; none is no error. With `after` it waits for a different version, a
-    /// minute at most, and may return the same one.
+    /// Returns all instances of a service, in any order, and the current version. An unknown service yields an empty
+    /// list.
     ///
-    /// A version smaller than `after` counts as different: the store has lost its data.
+    /// If `after` is set, first waits up to a minute for the version to differ from `after`. The call may return an
+    /// unchanged version.
+    ///
+    /// A version lower than `after` also counts as a change, because it means that the store has lost its data.
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)>;
 
-    /// The names of all services, sorted.
+    /// Returns the names of all services, sorted.
     fn services(&self) -> Boxed<'_, Vec<String>>;
 
-    /// The store's leader elections. `None`: it does not support them.
+    /// Returns the store's implementation of leader elections, or `None` (the default) if it does not support them.
     fn ballots(&self) -> Option<&dyn Elections> {
         None
     }
 
-    /// Checks, without a request, that the store can hold an instance.
+    /// Validates an instance against the store's limits, without contacting the store. The default accepts every
+    /// instance.
     ///
     /// # Errors
-    /// [`Error::Invalid`] with the part that it would reject.
+    /// [`Error::Invalid`] if the store would reject the instance.
     fn check(&self, _instance: &Instance) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Whether the store is a node's agent: it fills in missing hosts, and probes [`health_url`](Instance::health_url)
-    /// instead of expecting heartbeats. An agent must also apply the instance's
-    /// [`check_interval`](Instance::check_interval) and [`deregister_after`](Instance::deregister_after), or reject
-    /// them.
+    /// Returns whether the store is an agent, such as a Tidings or Consul agent. The default is `false`.
+    ///
+    /// An agent fills in missing hosts, and probes [`health_url`](Instance::health_url) instead of expecting
+    /// heartbeats. It must also either apply or reject the instance's [`check_interval`](Instance::check_interval) and
+    /// [`deregister_after`](Instance::deregister_after).
     fn is_agent(&self) -> bool {
         false
     }
 
-    /// `host:port` of the store. Instances without a host get the address of this machine from which it is reached.
+    /// Returns the store's `host:port`, or `None` (the default) if it has no network address. The library uses the
+    /// local IP address that routes to the store as the default host for instances.
     fn address(&self) -> Option<String> {
         None
     }
 
-    /// All instances registered at the agent. `None`: the store is not an agent.
+    /// Lists all instances registered with this agent. Returns `None` (the default) if the store is not an agent.
     fn local(&self) -> Option<Boxed<'_, Vec<Instance>>> {
         None
     }
 
-    /// The store of another datacenter. `None`: there are none.
+    /// Returns a store for querying the named datacenter, or `None` (the default) if this store does not support
+    /// datacenters.
     fn elsewhere(&self, _datacenter: &str) -> Option<Arc<dyn Store>> {
         None
     }
@@ -116,37 +128,46 @@ pub trait Store: Send + Sync + 'static {
 /// The leader of an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// The value that it proposed. If it published an address, [`instance`](Self::instance) decodes this value.
+    /// The value that the leader published with [`Election::proposal`](super::Election::proposal). If the leader
+    /// published an address instead, decode this value with [`instance`](Self::instance).
     pub proposal: Vec<u8>,
-    /// The fencing token. It grows with every leader.
+    /// The fencing token, a number that increases with each new leader.
     pub token: u64,
 }
 
-/// Leader elections: each is a queue of candidates, and the first one leads.
+/// The operations that a [`Store`] provides to support leader elections. Each election is a queue of candidates, and
+/// the first candidate is the leader.
 pub trait Elections: Send + Sync {
-    /// Joins an election at the end of the queue. The lease expires `ttl` after the last [`hold`](Self::hold). If the store
-    /// can end it earlier, [`turn`](Self::turn) must keep the next candidate waiting until then.
+    /// Adds a candidate to the end of the election's queue, and returns the candidate's lease.
+    ///
+    /// The lease expires unless [`hold`](Self::hold) renews it within each `ttl`. If the store can revoke a lease
+    /// early, [`turn`](Self::turn) must still keep the next candidate waiting until the lease would have expired.
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease>;
 
-    /// Waits, without a time-out, until the candidate leads. Returns a fencing token greater than all earlier ones.
+    /// Waits, with no timeout, until the candidate with the lease `seat` becomes the leader. Returns a fencing token
+    /// greater than all earlier tokens.
     ///
-    /// [`Error::Gone`]: the lease no longer exists.
+    /// Fails with [`Error::Gone`] if the lease no longer exists.
     fn turn<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, u64>;
 
-    /// Renews a candidacy. It must succeed only if a quorum has the lease, never at a partitioned member.
+    /// Renews a candidate's lease. The call must succeed only if a quorum of the store's servers has the lease, so a
+    /// server that is cut off from the quorum must not confirm it.
     ///
-    /// [`Error::Gone`]: the lease no longer exists.
+    /// Fails with [`Error::Gone`] if the lease no longer exists.
     fn hold<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Withdraws a candidate, so that the next one leads at once. A leader's lease may already be gone.
+    /// Withdraws a candidate. If it was the leader, the next candidate takes over immediately. This may be called after
+    /// the lease has already expired.
     fn resign<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// How long after a renewal no other candidate can lead: `ttl`, unless the store may end a lease earlier.
+    /// Returns how long after a leader's renewal the store guarantees that no other candidate becomes the leader. The
+    /// default is `ttl`. Return less if the store can end a lease early.
     fn safe_time(&self, ttl: Duration) -> Duration {
         ttl
     }
 
-    /// The current leader. With `after` it waits for another state, as [`Store::read`] does.
+    /// Returns the current leader, if any, and the current version. If `after` is set, first waits for a change, as
+    /// [`Store::read`] does.
     fn leader<'a>(
         &'a self,
         election: &'a str,
