@@ -14,69 +14,70 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 /// Maximum list entries decoded; no member sends as many.
 const LIST_MAX: usize = 64;
 
-/// What a member has noticed in the last three minutes, and how it reaches others now.
+/// One member's diagnostic report: problems from the last three minutes, and its current connectivity to other members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberReport {
-    /// Its health score, 0 is best.
+    /// The member's local health score. 0 is healthy, and higher is worse.
     pub health: u32,
-    /// The worst score that it can have.
+    /// The worst possible value of `health` with the member's configuration.
     pub health_max: u32,
-    /// The longest time that its process did not get to run though something was due, in whole milliseconds.
+    /// The longest recent stall of the member's process, measured by how late a timer ran, in whole milliseconds.
     pub stalled: Duration,
-    /// How often that was longer than an ack may take.
+    /// Number of recent stalls that lasted longer than the probe timeout.
     pub stalls: u32,
-    /// Its wall-clock time of the report, since the Unix epoch, truncated to milliseconds; zero: unknown.
+    /// The member's wall-clock time when it made the report, since the Unix epoch, in whole milliseconds. Zero if
+    /// unknown.
     pub clock: Duration,
-    /// [Hashes](short_hash) of its encryption keys, the primary one first; none: it does not encrypt.
+    /// [Hashes](short_hash) of the member's gossip keys, primary key first. Empty if the member has no keys.
     pub keys: Vec<u32>,
-    /// Its resources that are near their limits.
+    /// The member's queues and tables that are nearly full.
     pub full: Vec<FullResource>,
-    /// Senders whose input it refused.
+    /// Senders whose messages the member recently rejected.
     pub refused: Vec<Refused>,
-    /// How it reaches others, those with trouble first.
+    /// The member's connectivity to other members. Peers with problems come first.
     pub peers: Vec<Peer>,
-    /// Number of entries that did not fit the response.
+    /// Number of list entries omitted to keep the report within the response size limit.
     pub left_out: u32,
-    /// What its host knows about its own addresses.
+    /// Problems with the network addresses of the member's host.
     pub network: HostNetwork,
 }
 
-/// What a host knows about its own addresses. The default claims no fault.
+/// Problems with a host's network addresses, as detected by the driver. The default value reports no problems.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostNetwork {
-    /// An address that the node listens on or advertises, and that the host had but has no longer.
+    /// An address that the node listens on or advertises, but that is no longer assigned to the host.
     pub lost: Option<IpAddr>,
-    /// No interface has the advertised address. Behind NAT that is no fault.
+    /// Whether the advertised address belongs to none of the host's interfaces. This is normal behind NAT.
     pub advertises_foreign: bool,
-    /// The gossip socket cannot send to other hosts over IPv4.
+    /// Whether the gossip socket is unable to send to other hosts over IPv4.
     pub lacks_ipv4: bool,
-    /// The gossip socket cannot send to other hosts over IPv6.
+    /// Whether the gossip socket is unable to send to other hosts over IPv6.
     pub lacks_ipv6: bool,
 }
 
 /// A queue or table that is nearly full.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FullResource {
-    /// The resource: `event queue`.
+    /// The resource's name, such as `event queue`.
     pub what: String,
-    /// The current amount.
+    /// The amount in use, in entries or bytes depending on the resource.
     pub held: u64,
-    /// The limit.
+    /// The maximum amount allowed, in the same unit as `held`.
     pub most: u64,
 }
 
-/// A sender whose input was refused.
+/// A sender whose messages the reporting member rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// Where it came from; with port 0 it came by a stream.
+    /// The sender's address. The port is 0 if the messages arrived over TCP.
     pub source: SocketAddr,
-    /// What was wrong with it.
+    /// Why the messages were rejected.
     pub why: Mismatch,
-    /// The member that it was about; empty: none.
+    /// The name of the member that the messages were about, or empty if there is none.
     pub about: String,
-    /// How often.
+    /// Number of messages rejected.
     pub count: u32,
 }
 
@@ -85,25 +86,25 @@ pub struct Refused {
 #[non_exhaustive]
 #[repr(u8)]
 pub enum Mismatch {
-    /// It encrypts with a key that is not known.
+    /// The sender encrypts with a gossip key that the reporting member does not have.
     Key = 1,
-    /// It does not encrypt.
+    /// The sender does not encrypt, but the reporting member requires encryption.
     Plain = 2,
-    /// It encrypts, and the reporter has no key.
+    /// The sender encrypts, but the reporting member has no gossip key.
     Encrypted = 3,
-    /// It has another label.
+    /// The sender uses a different cluster [label](crate::config::Security::label).
     Label = 4,
-    /// It speaks no common version.
+    /// The sender has no protocol version in common with the cluster.
     Version = 5,
-    /// It belongs to another datacenter.
+    /// The sender belongs to another datacenter.
     Datacenter = 6,
-    /// It is in a network that is not allowed.
+    /// The sender is in a network that is not allowed.
     Network = 7,
-    /// It expects another member at the reporter's address.
+    /// The sender expects a different member at the reporting member's address.
     Address = 8,
-    /// It has a name that a member has.
+    /// The sender claims a name that another member already has.
     Name = 9,
-    /// What it sends is no gossip, or was damaged.
+    /// The sender's messages are corrupt, or are not gossip messages.
     Damaged = 10,
 }
 
@@ -122,33 +123,33 @@ impl Mismatch {
     ];
 }
 
-/// How the reporter reaches a member.
+/// The reporting member's connectivity to one peer, based on test pings and recent probes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Peer {
-    /// The [hash](short_hash) of the member's name.
+    /// The [hash](short_hash) of the peer's name.
     pub member: u32,
-    /// How many small and as many full datagrams were sent to it just now; zero: it was not tried.
+    /// Number of UDP test pings of each size (small and full-size) sent to the peer. Zero if the peer was not tested.
     pub tries: u8,
-    /// Small ones that were answered.
+    /// Number of small test pings that the peer acknowledged.
     pub small: u8,
-    /// Full ones that were answered.
+    /// Number of full-size test pings that the peer acknowledged.
     pub full: u8,
     /// The outcome of a TCP ping.
     pub stream: StreamTrial,
-    /// The longest time that an answer took, in whole milliseconds.
+    /// The longest round-trip time of a test ping, in whole milliseconds.
     pub slowest: Duration,
-    /// It pings the reporter, although it does not answer.
+    /// Whether pings from the peer arrive even though pings to the peer go unanswered.
     pub heard: bool,
-    /// Of its last eight probes, those that it answered late.
+    /// How many of the last eight probes the peer acknowledged late.
     pub late: u8,
-    /// Those that it answered through others alone.
+    /// How many of the last eight probes the peer acknowledged only indirectly, through another member.
     pub by_helper: u8,
-    /// Those that it answered over a stream alone.
+    /// How many of the last eight probes the peer acknowledged only over TCP.
     pub by_stream: u8,
-    /// Those that it did not answer.
+    /// How many of the last eight probes the peer did not acknowledge.
     pub never: u8,
-    /// How often it accused the reporter of having failed.
+    /// Number of times the peer claimed that the reporting member had failed.
     pub accusations: u8,
 }
 
@@ -156,7 +157,7 @@ pub struct Peer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum StreamTrial {
-    /// None was attempted.
+    /// No TCP ping was attempted.
     #[default]
     None = 0,
     /// The member answered.
@@ -165,7 +166,7 @@ pub enum StreamTrial {
     Unanswered = 2,
     /// The host refused the connection: the port is closed.
     Refused = 3,
-    /// Nothing came back.
+    /// The connection attempt got no response.
     Silent = 4,
 }
 
@@ -174,7 +175,7 @@ impl StreamTrial {
 }
 
 impl Peer {
-    /// Whether there is nothing wrong.
+    /// Returns `true` if no ping was lost, no probe was missed or late, and the peer made no accusations.
     #[must_use]
     pub fn is_well(&self) -> bool {
         self.trouble() == 0
@@ -189,7 +190,7 @@ impl Peer {
     }
 }
 
-/// A name or a key in 32 bits. Of 10,000 members two share theirs in one cluster of a hundred.
+/// Returns a 32-bit hash of a member name or gossip key. Among 10,000 names, the chance of any collision is about 1%.
 #[must_use]
 pub fn short_hash(bytes: &[u8]) -> u32 {
     hash::bytes(0, bytes) as u32
@@ -211,10 +212,10 @@ impl MemberReport {
         "network",
     ];
 
-    /// Decodes what [`encode`](Self::encode) wrote. Of each list 64 entries are read.
+    /// Decodes a report written by [`encode`](Self::encode), keeping at most 64 entries of each list.
     ///
     /// # Errors
-    /// What is malformed.
+    /// Returns [`Malformed`] if `bytes` is not a valid report.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut this = MemberReport::default();
         Reader::new(bytes).fields(&Self::FIELDS, |index, r| {
@@ -236,7 +237,7 @@ impl MemberReport {
         Ok(this)
     }
 
-    /// Appends it.
+    /// Encodes the report and appends it to `out`.
     pub fn encode(&self, out: &mut impl BufMut) {
         let mut w = Writer::new(out, Dialect::Gossip);
         w.array(Self::FIELDS.len()).uint(self.health.into()).uint(self.health_max.into());

@@ -14,40 +14,41 @@ pub use self::member_report::{
     FullResource, HostNetwork, MemberReport, Mismatch, Peer, Refused, StreamTrial, short_hash,
 };
 
-/// The reports of all members, and the member list of the query's originator.
+/// The result of [`Command::Examine`](crate::Command::Examine): diagnostic reports from the members that responded, and
+/// the member list of the node that collected them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Evidence {
-    /// The originator's name.
+    /// The name of the node that collected the reports.
     pub asker: String,
-    /// The probe time-out: a slower ack is late.
+    /// The collecting node's probe timeout. An ack that takes longer counts as late.
     pub patience: Duration,
-    /// All members that the originator knows, including itself, sorted by name.
+    /// All members that the collecting node knows, including itself, sorted by name.
     pub members: Vec<KnownMember>,
-    /// The responses, in order of arrival.
+    /// The members' reports, in order of arrival.
     pub witnesses: Vec<Reporter>,
 }
 
-/// A member in the originator's view.
+/// An entry in the member list of the node that collected the diagnostic reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownMember {
-    /// Its unique name.
+    /// The member's unique name.
     pub name: String,
-    /// Its gossip address.
+    /// The member's gossip address.
     pub addr: SocketAddr,
-    /// Its status in that view.
+    /// The member's status, as seen by the collecting node.
     pub status: Status,
-    /// Whether it is known to send reports. Otherwise it may be a Serf member.
+    /// Whether the member is known to support diagnostic reports. If not, it may be a Serf agent.
     pub testifies: bool,
 }
 
-/// A member that answered.
+/// A member that sent a diagnostic report, together with that report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reporter {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// When its answer arrived.
+    /// When the report arrived, on the collecting node's clock.
     pub at: Time,
-    /// Its report.
+    /// The member's diagnostic report.
     pub said: MemberReport,
 }

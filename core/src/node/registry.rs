@@ -38,8 +38,9 @@ impl Node {
         self.registry.as_ref()?.decided_by(&self.swim, command)
     }
 
-    /// Returns whether this node has synced its registry with another member, or has no member to sync with. Until
-    /// then, for example just after a restart, services may be missing from the catalog.
+    /// Returns whether this node has synced its registry with another member, or has contacted the cluster and found no
+    /// other registry. Until then, for example just after a restart, services may be missing from the catalog. Always
+    /// `true` if the registry is disabled.
     #[must_use]
     pub fn has_compared_registry(&self) -> bool {
         self.registry.as_ref().is_none_or(|registry| registry.has_compared())

@@ -1,4 +1,5 @@
-//! The catalog: the view of the registry in which clients look up nodes, instances and checks.
+//! The catalog: the view of the registry in which clients look up nodes, instances and checks. An *instance* is one
+//! registration of a service on a node. An *external node* runs no agent; the agent that registered it is its *owner*.
 //!
 //! [`Catalog::update`] applies a node's current members and records, at a cost proportional to the changes, and returns
 //! those. It decides what is visible:
@@ -34,13 +35,13 @@ use addresses::AddressIndex;
 use index::{HasSortKey, Sorted, find};
 pub use update::Changes;
 
-/// A record as the catalog shows it.
+/// A service instance or health check in the catalog, with the indexes at which it was created and last changed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CatalogEntry {
     record: Record,
     /// The [index](Catalog::index) at which the record was created.
     pub created: u64,
-    /// The index of the record's last change.
+    /// The catalog index of the record's last change.
     pub modified: u64,
 }
 
@@ -49,20 +50,21 @@ pub struct CatalogEntry {
 pub type Shown = CatalogEntry;
 
 impl CatalogEntry {
-    /// The record.
+    /// Returns the registry record that describes the service instance or check.
     #[must_use]
     pub const fn record(&self) -> &Record {
         &self.record
     }
 
-    /// The instance's or check's ID.
+    /// Returns the instance's or check's ID.
     #[must_use]
     pub fn id(&self) -> &Text {
         &self.record.key().id
     }
 }
 
-/// A node: a member of the cluster, or an external node that a member owns.
+/// A node in the catalog: either a cluster member, or an external node, which runs no agent and is registered by a
+/// member.
 #[derive(Clone, Debug)]
 pub struct Node {
     name: Text,
@@ -74,11 +76,11 @@ pub struct Node {
     indexed_addr: Option<IpAddr>,
     /// The [index](Catalog::index) at which the node was created.
     pub created: u64,
-    /// The index of the last change of the node's address, meta data or membership.
+    /// The catalog index of the last change of the node's address, metadata or membership.
     pub modified: u64,
-    /// The index of the last change of its membership status.
+    /// The catalog index at which the node's membership status last changed.
     pub status_modified: u64,
-    /// The index of the last change of the node, or of an instance or check on it.
+    /// The catalog index of the last change of the node, or of an instance or check on it.
     pub touched: u64,
 }
 
@@ -94,25 +96,25 @@ struct Claim {
 static NO_ENTRIES: Set<Sorted<CatalogEntry>> = Set::new();
 
 impl Node {
-    /// The node's name.
+    /// Returns the node's name.
     #[must_use]
     pub const fn name(&self) -> &Text {
         &self.name
     }
 
-    /// The node's membership; `None` for an external node.
+    /// Returns the node's entry in the member list, or `None` for an external node.
     #[must_use]
     pub const fn member(&self) -> Option<&Member> {
         self.member.as_ref()
     }
 
-    /// What is registered about the node itself.
+    /// Returns the node's registered details, such as its ID and metadata, if it has any.
     #[must_use]
     pub fn info(&self) -> Option<&NodeInfo> {
         self.claims.first()?.info.as_ref()?.node()
     }
 
-    /// The agent that owns the node's records: the node itself, unless it is external. While an external node
+    /// Returns the agent that owns the node's records: the node itself, unless it is external. While an external node
     /// awaits a new owner, this is a placeholder that names no member.
     #[must_use]
     pub fn owner(&self) -> &Text {
@@ -120,25 +122,26 @@ impl Node {
         owner.filter(|owner| !owner.is_empty()).unwrap_or(&self.name)
     }
 
-    /// The address that the node gossips at; `None` for an external node.
+    /// Returns the node's gossip address, or `None` for an external node.
     #[must_use]
     pub fn gossip_addr(&self) -> Option<SocketAddr> {
         self.member.as_ref().map(Member::addr)
     }
 
-    /// The status of the node's check `serfHealth`; `None` for an external node.
+    /// Returns the status of the built-in `serfHealth` check: critical if the member has failed, and passing otherwise.
+    /// Returns `None` for an external node.
     #[must_use]
     pub fn membership(&self) -> Option<Health> {
         let status = self.member.as_ref()?.status();
         Some(if status == Status::Failed { Health::Critical } else { Health::Passing })
     }
 
-    /// The instances on the node, by ID.
+    /// Iterates over the service instances on this node, sorted by ID.
     pub fn services(&self) -> impl Iterator<Item = &CatalogEntry> {
         self.claims.first().into_iter().flat_map(|claim| claim.services.keys()).map(|it| &it.0)
     }
 
-    /// The instance with this ID.
+    /// Returns the service instance with this ID, if the node has one.
     #[must_use]
     pub fn service(&self, id: &str) -> Option<&CatalogEntry> {
         let (found, ()) =
@@ -146,12 +149,13 @@ impl Node {
         Some(&found.0)
     }
 
-    /// The node's own checks without `serfHealth`, then those of its instances.
+    /// Iterates over the node-level checks, then the checks of the node's service instances. Omits `serfHealth`.
     pub fn checks(&self) -> impl Iterator<Item = &CatalogEntry> {
         self.claims.first().into_iter().flat_map(|claim| claim.checks.keys()).map(|it| &it.0)
     }
 
-    /// The checks of one of its instances; of the node itself for an empty ID, without `serfHealth`.
+    /// Iterates over the checks of the given service instance. An empty `service_id` selects the node-level checks,
+    /// except `serfHealth`.
     pub fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a CatalogEntry> {
         let all = self.claims.first().map_or(&NO_ENTRIES, |claim| &claim.checks);
         let checks = all
@@ -160,7 +164,7 @@ impl Node {
         checks.take_while(move |shown| shown.sort_key()[1] == service_id)
     }
 
-    /// The worst status among the node's own checks and its membership.
+    /// Returns the worst status among the node-level checks, including `serfHealth`.
     #[must_use]
     pub fn health(&self) -> Health {
         let checks = self.checks_of("").filter_map(|shown| shown.record.check());
@@ -179,14 +183,14 @@ impl Claim {
     }
 }
 
-/// An instance and its node.
+/// A service instance, together with the node that it runs on.
 #[derive(Clone, Copy, Debug)]
 pub struct Instance<'a> {
     /// The node that the instance runs on.
     pub node: &'a Node,
     /// The instance's record, and when it changed.
     pub shown: &'a CatalogEntry,
-    /// The instance itself.
+    /// The instance's service name, address, port and other registered details.
     pub service: &'a Service,
 }
 
@@ -197,20 +201,21 @@ impl<'a> Instance<'a> {
         Some(Instance { node, shown, service: shown.record.service()? })
     }
 
-    /// The checks that concern the instance: the node's own without `serfHealth`, then the instance's.
+    /// Iterates over the checks that affect this instance: the node-level checks except `serfHealth`, then the
+    /// instance's checks.
     pub fn checks(&self) -> impl Iterator<Item = &'a CatalogEntry> + use<'a> {
         let node = self.node;
         node.checks_of("").chain(node.checks_of(self.shown.id()))
     }
 
-    /// The worst status among the instance's checks, the node's own, and the node's membership.
+    /// Returns the worst status among the instance's checks and the node-level checks, including `serfHealth`.
     #[must_use]
     pub fn health(&self) -> Health {
         let own = self.node.checks_of(self.shown.id()).filter_map(|shown| shown.record.check());
         own.map(|check| check.status).max().unwrap_or(Health::Passing).max(self.node.health())
     }
 
-    /// The address at which the instance is reached: its own, or else its node's.
+    /// Returns the instance's address, or its node's address if the instance was registered without one.
     #[must_use]
     pub fn address(&self) -> String {
         use alloc::string::ToString;
@@ -258,8 +263,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Creates an empty catalog whose index starts at `start`. With the wall-clock time in milliseconds, the index
-    /// grows across restarts and is similar at all agents.
+    /// Creates an empty catalog whose index starts at `start`. Pass the wall-clock time in milliseconds, so that the
+    /// index grows across restarts and is similar at all agents.
     #[must_use]
     pub fn new(start: u64) -> Self {
         let index = start.max(1);
@@ -279,7 +284,7 @@ impl Catalog {
         }
     }
 
-    /// The index, which grows with each change and is never 0.
+    /// Returns the catalog's current index: a version number that increases with each change and is never 0.
     #[must_use]
     pub const fn index(&self) -> u64 {
         self.index
@@ -294,49 +299,50 @@ impl Catalog {
         record.check()
     }
 
-    /// The index at which a node was last added, removed or changed.
+    /// Returns the index at which a node was last added, removed or changed.
     #[must_use]
     pub const fn nodes_index(&self) -> u64 {
         self.nodes_modified
     }
 
-    /// The index at which an instance was last added, removed or changed.
+    /// Returns the index at which an instance was last added, removed or changed.
     #[must_use]
     pub const fn services_index(&self) -> u64 {
         self.services_modified
     }
 
-    /// The index at which a check was last added, removed or changed.
+    /// Returns the index at which a check was last added, removed or changed.
     #[must_use]
     pub const fn checks_index(&self) -> u64 {
         self.checks_modified
     }
 
-    /// The index at which a look-up of this service last changed. For a service without instances, the index of the
-    /// last removal of any service.
+    /// Returns the index at which this service's instances, or their nodes or checks, last changed. For a service
+    /// without instances, returns the index at which any service was last removed.
     #[must_use]
     pub fn service_index(&self, name: &str) -> u64 {
         self.services.get(&*lower(name)).map_or(self.removed, |named| named.modified)
     }
 
-    /// The index of the last change on this node; for an unknown node, that of the last change of any node.
+    /// Returns the index at which the named node, or an instance or check on it, last changed. For an unknown node,
+    /// returns [`nodes_index`](Self::nodes_index).
     #[must_use]
     pub fn node_index(&self, name: &str) -> u64 {
         self.node(name).map_or(self.nodes_modified, |node| node.touched)
     }
 
-    /// All nodes by name.
+    /// Iterates over all nodes, sorted by name.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values().map(|node| &**node).filter(|node| node.shown)
     }
 
-    /// The node with this name.
+    /// Returns the node with this name, or `None` if there is none.
     #[must_use]
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.get(name).map(|node| &**node).filter(|node| node.shown)
     }
 
-    /// The instances of a service, by node and ID. The name is case-insensitive.
+    /// Returns the instances of a service, sorted by node and ID. The name is case-insensitive.
     pub fn service(&self, name: &str) -> impl Iterator<Item = Instance<'_>> {
         let named = self.services.get(&*lower(name));
         let instances = named.into_iter().flat_map(|named| named.instances.keys());
@@ -357,7 +363,7 @@ impl Catalog {
         self.view.all().len() + self.records.len()
     }
 
-    /// The names of all services, each with the tags of its instances.
+    /// Returns the names of all services, each with the tags of its instances.
     #[must_use]
     pub fn services(&self) -> BTreeMap<&Text, BTreeSet<&Text>> {
         let mut all: BTreeMap<&Text, BTreeSet<&Text>> = BTreeMap::new();
@@ -368,7 +374,7 @@ impl Catalog {
         all
     }
 
-    /// All checks with this status but `serfHealth`, by node.
+    /// Iterates over all checks with this status, sorted by node. Omits `serfHealth` checks.
     pub fn checks_with_status(&self, health: Health) -> impl Iterator<Item = (&Node, &CatalogEntry)> {
         self.by_health[health as usize].keys().filter_map(|Sorted(entry)| {
             let node = self.node(&entry.key.node)?;
@@ -382,7 +388,7 @@ impl Catalog {
         self.checks_with_status(health)
     }
 
-    /// The number of instances of all services.
+    /// Returns the number of instances of all services.
     #[must_use]
     pub fn instances(&self) -> usize {
         self.services.values().map(|named| named.instances.len()).sum()

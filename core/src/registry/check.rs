@@ -1,4 +1,4 @@
-//! Health checks: the replicated record, and the definition that its owner runs.
+//! Health checks: their definitions ([`CheckSpec`]) and their replicated results ([`Check`]).
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use super::service::Text;
 
-/// The status of a check, or the worst of several. The worse one is greater.
+/// The status of a health check. Statuses are ordered from best to worst, so `max` returns the worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Health {
@@ -23,7 +23,7 @@ pub enum Health {
 }
 
 impl Health {
-    /// The lower-case name of the status.
+    /// Returns the lower-case name of the status.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -33,7 +33,7 @@ impl Health {
         }
     }
 
-    /// Parses the lower-case name of a status.
+    /// Parses `passing`, `warning` or `critical`. Returns `None` for any other string.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
         [Health::Passing, Health::Warning, Health::Critical]
@@ -41,7 +41,7 @@ impl Health {
             .find(|health| health.as_str() == word)
     }
 
-    /// The status that this number stands for on the wire.
+    /// Converts a wire value (0 to 2) to a status. Returns `None` for any other value.
     #[must_use]
     pub const fn from_u8(byte: u8) -> Option<Self> {
         Some(match byte {
@@ -59,7 +59,7 @@ impl fmt::Display for Health {
     }
 }
 
-/// A check as all members know it. Its ID is in the record's key.
+/// The state of a health check, as replicated to all members. Its ID is in the record's key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Check {
     /// A human-readable name.
@@ -68,23 +68,23 @@ pub struct Check {
     pub status: Health,
     /// Human-readable notes.
     pub notes: Text,
-    /// The output of the last probe or report. If only this changes, other members receive it late
-    /// ([`output_interval`](crate::config::Registry::output_interval)).
+    /// The output of the last probe or report. If the status stays the same, new output may reach other members after a
+    /// delay ([`output_interval`](crate::config::Registry::output_interval)).
     pub output: Text,
-    /// The ID of the instance that is checked; empty for the node.
+    /// The ID of the service instance being checked. Empty for a node-level check.
     pub service_id: Text,
-    /// The name of that instance's service.
+    /// The name of the service being checked. Empty for a node-level check.
     pub service_name: Text,
-    /// That instance's tags when the check was registered.
+    /// The tags that the service instance had when the check was registered.
     pub service_tags: Box<[Text]>,
-    /// `ttl`, `http`, `tcp`, `udp`, `script`, `grpc`, `alias`, `maintenance`, or nothing.
+    /// The check's type: `ttl`, `http`, `tcp`, `udp`, `script`, `grpc`, `alias`, `maintenance`, or empty.
     pub kind: Text,
-    /// The definition, for programs that probe external nodes.
+    /// How an external monitoring program should run the check, if the catalog write specified that.
     pub definition: Option<Box<Definition>>,
 }
 
-/// How another program is to carry out a check, as written to the catalog. What was left out is empty or
-/// zero.
+/// Instructions for an external monitoring program that runs a check. Tidings only stores them in the catalog. Omitted
+/// fields are empty or zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Definition {
     /// The URL of an HTTP check.
@@ -101,7 +101,7 @@ pub struct Definition {
     pub tcp: Text,
     /// The time from one probe to the next.
     pub interval: Duration,
-    /// The time that a probe may take.
+    /// Maximum time that one probe may take.
     pub timeout: Duration,
     /// How long the check may be critical before its instance is deregistered.
     pub deregister_after: Duration,
@@ -110,7 +110,7 @@ pub struct Definition {
 /// The default of [`CheckSpec::output_max`], in bytes.
 pub const OUTPUT_MAX: usize = 4096;
 
-/// A check as it is registered at the agent that carries it out.
+/// The definition of a health check, registered on the agent that runs it.
 ///
 /// ```
 /// use core::time::Duration;
@@ -129,20 +129,20 @@ pub struct CheckSpec {
     pub name: Text,
     /// Human-readable notes.
     pub notes: Text,
-    /// The ID of the instance that is checked; empty for the node.
+    /// The ID of the service instance being checked. Empty for a node-level check.
     pub service_id: Text,
     /// The status until the first result. If this is `None`, a check that replaces one of the same ID and kind
     /// takes over its status, and any other starts critical.
     pub status: Option<Health>,
-    /// How the status is found out.
+    /// How the check's status is determined.
     pub probe: Probe,
-    /// How many results in a row have to be passing before the check is. 0 means 1.
+    /// Number of consecutive passing results required before the check becomes passing. 0 (default) is treated as 1.
     pub success_before_passing: u32,
-    /// How many results in a row have to be critical before the check is. 0 means 1.
+    /// Number of consecutive critical results required before the check becomes critical. 0 (default) is treated as 1.
     pub failures_before_critical: u32,
-    /// The instance is deregistered when the check has been critical for so long; zero means never.
+    /// How long the check may stay critical before its service instance is deregistered. Zero (default) means never.
     pub deregister_after: Duration,
-    /// Bytes of output that are kept; zero means [`OUTPUT_MAX`].
+    /// Maximum number of bytes of check output to keep. Zero (default) means [`OUTPUT_MAX`].
     pub output_max: usize,
 }
 
@@ -155,30 +155,31 @@ impl CheckSpec {
     }
 }
 
-/// How the status of a check is found out.
+/// How the check's status is determined.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub enum Probe {
-    /// A TTL check: the program reports the status. Without a report for this time it turns critical.
+    /// A TTL check, whose status the application reports. The check becomes critical if no report arrives for this
+    /// long.
     Ttl(Duration),
-    /// The adapter probes it.
+    /// The driver runs a probe periodically, such as an HTTP request or a script.
     Run {
         /// The time from the end of one probe to the start of the next.
         interval: Duration,
-        /// The time that a probe may take.
+        /// Maximum time that one probe may take.
         timeout: Duration,
-        /// What the adapter does.
+        /// The probe that the driver runs.
         action: Arc<Action>,
     },
-    /// The status stays as it was written.
+    /// The check is never probed, and keeps the status that it was registered with.
     #[default]
     Fixed,
-    /// The check exists, and is critical, during maintenance.
+    /// A check that marks a node or service instance as under maintenance. It is always critical.
     Maintenance,
 }
 
 impl Probe {
-    /// The kind of check that listings show; empty for [`Probe::Fixed`].
+    /// Returns the check's type, such as `ttl` or `http`. Returns an empty string for [`Probe::Fixed`].
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -190,7 +191,7 @@ impl Probe {
     }
 }
 
-/// What an adapter does for a check (`adapters/agent/docs/http.md#checks`).
+/// The probe that a driver runs for a health check (`adapters/agent/docs/http.md#checks`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
@@ -226,20 +227,20 @@ pub enum Action {
         /// Accept any TLS certificate.
         tls_skip_verify: bool,
     },
-    /// Takes over the status of another node or instance.
+    /// Mirrors the health of another node or service instance.
     Alias {
-        /// The node's name; empty for the check's own node.
+        /// The name of the node to mirror. Empty means the node that the check is registered on.
         node: String,
-        /// The instance's ID; empty for the node itself.
+        /// The ID of the service instance to mirror. Empty means the node itself.
         service: String,
     },
     /// An [`Http`](Self::Http) or [`Grpc`](Self::Grpc) action with further options.
     Tuned {
-        /// One of those two.
+        /// The `Http` or `Grpc` action that the options apply to.
         action: Box<Action>,
-        /// The name that the server's certificate must have; empty for that of the address.
+        /// The name to verify the server's TLS certificate against. Empty means the host being connected to.
         tls_server_name: String,
-        /// An HTTP redirect is not followed: its own status counts.
+        /// Whether to use the status code of an HTTP redirect as the result, instead of following the redirect.
         disable_redirects: bool,
     },
     /// Sends a UDP datagram.
@@ -251,15 +252,15 @@ pub enum Action {
     TcpTls {
         /// The address as `host:port`.
         address: String,
-        /// The name that the server's certificate must have; empty for that of the address.
+        /// The name to verify the server's TLS certificate against. Empty means the host being connected to.
         tls_server_name: String,
         /// Accept any TLS certificate.
         tls_skip_verify: bool,
     },
-    /// Any other action, for a check that turns to warning before it turns critical. The core applies the threshold,
-    /// and the adapter only runs the inner action.
+    /// Wraps another action so that the check turns to warning before it turns critical. The core applies the
+    /// threshold, and the driver only runs the inner action.
     WarnFirst {
-        /// What the adapter does.
+        /// The probe that the driver runs.
         action: Box<Action>,
         /// Number of consecutive failures after which the check is a warning. It has no effect unless it is less than
         /// [`CheckSpec::failures_before_critical`].
@@ -268,7 +269,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The kind of check that listings show.
+    /// Returns the check's type, such as `http` or `tcp`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {

@@ -11,35 +11,35 @@ use super::node::NodeInfo;
 use super::record::{Body, Key};
 use super::service::{Service, Text};
 
-/// A command to the registry, sent as [`Command::Registry`](crate::Command::Registry). The answer is
-/// [`Reply::Done`](crate::Reply::Done) as soon as the change is in force here and, if registrations are
-/// [kept](crate::config::Registry::durable), on disk.
+/// A command to the registry, sent as [`Command::Registry`](crate::Command::Registry). The node replies with
+/// [`Reply::Done`](crate::Reply::Done) once the change has been applied and, if the registry is
+/// [durable](crate::config::Registry::durable), written to disk.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum RegistryCommand {
-    /// Register an instance at this agent, replacing one with the same ID.
+    /// Register a service instance on this agent, replacing one with the same ID.
     Register {
         /// The instance's ID, unique at this agent.
         id: Text,
-        /// The instance.
+        /// The service name, address, port and other details to register.
         service: Service,
         /// The instance's checks. Their IDs are unique at this agent.
         checks: Vec<CheckSpec>,
-        /// Remove checks of the instance that are not among these.
+        /// Whether to remove the instance's existing checks that are not in `checks`.
         replace_checks: bool,
     },
-    /// Register a check of this node, or of an instance registered here.
+    /// Register a health check for this node or for one of its service instances.
     RegisterCheck(CheckSpec),
-    /// Remove an instance and its checks. It is no error if there is none with this ID.
+    /// Remove an instance and its checks. It is not an error if there is none with this ID.
     Deregister(Text),
-    /// Remove a check. It is no error if there is none with this ID.
+    /// Remove a check. It is not an error if there is none with this ID.
     DeregisterCheck(Text),
-    /// Register or remove an instance that only this agent may write: its ID is among those
-    /// [reserved](crate::config::Registry::reserved).
+    /// Register or remove a service instance with a [reserved](crate::config::Registry::reserved) ID, which other
+    /// commands cannot change.
     Announce {
         /// The instance's ID.
         id: Text,
-        /// The instance; `None` removes it.
+        /// The service instance to register, or `None` to remove it.
         service: Option<Service>,
     },
     /// Report the status of a TTL check, which restarts its TTL.
@@ -48,38 +48,40 @@ pub enum RegistryCommand {
         check: Text,
         /// The check's new status.
         status: Health,
-        /// A text for people, cut to the check's [`output_max`](CheckSpec::output_max).
+        /// Human-readable output, truncated to the check's [`output_max`](CheckSpec::output_max).
         output: String,
     },
     /// Begin or end maintenance mode, in which the node or instance receives no traffic.
     Maintain {
-        /// The ID of an instance; `None` for the node.
+        /// The ID of the affected service instance, or `None` for the whole node.
         service: Option<Text>,
-        /// The reason to begin maintenance; `None` ends it.
+        /// `Some(reason)` begins maintenance, and `None` ends it.
         reason: Option<String>,
     },
-    /// Set this agent's node record.
+    /// Set the ID, metadata and other details that the catalog shows for this node.
     DescribeNode(NodeInfo),
-    /// Write to the catalog. A write about an agent is forwarded to that agent, which registers it as its own. A write
-    /// about an external node is forwarded to its owner, if that is alive; otherwise this agent becomes the owner.
+    /// Register a node, service instance or checks directly in the catalog. If the node is an agent, the write is
+    /// forwarded to that agent. For an external node, the write is forwarded to the owning agent; if there is no live
+    /// owner, this agent becomes the owner.
     Write(Write),
-    /// Remove from the catalog. This is forwarded like a write, since only the owner of a record removes it.
+    /// Remove a node, service instance or check from the catalog. This is forwarded like a write, since only the owner
+    /// of a record removes it.
     Erase(Erase),
     /// Executes a registration on behalf of a configuration file, and records that no client made it.
     #[doc(hidden)]
     Configured(Box<RegistryCommand>),
 }
 
-/// A write to the catalog about one node.
+/// A catalog registration for one node, optionally with a service instance and checks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Write {
     /// The node's name.
     pub node: Text,
-    /// The node itself; `None` leaves it as it is.
+    /// The node's address and metadata, or `None` to leave them unchanged.
     pub info: Option<NodeInfo>,
-    /// The ID of an instance, and the instance.
+    /// A service instance to register on the node, as an (ID, service) pair.
     pub service: Option<(Text, Service)>,
-    /// Checks by ID. They keep the status written here, since no agent probes them.
+    /// Checks to register, as (ID, check) pairs. They keep the status written here, since no agent probes them.
     pub checks: Vec<(Text, Check)>,
 }
 
@@ -95,16 +97,16 @@ impl Write {
     }
 }
 
-/// A removal from the catalog.
+/// A request to remove a node, service instance or check from the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Erase {
     /// The node's name.
     pub node: Text,
-    /// What of the node is removed.
+    /// Whether to remove the whole node, one service instance or one check.
     pub what: Erased,
 }
 
-/// What is removed.
+/// What an [`Erase`] removes from the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Erased {
     /// The node and everything on it.
@@ -115,11 +117,11 @@ pub enum Erased {
     Check(Text),
 }
 
-/// Why the registry refused a command. Nothing has changed, unless the variant documents it.
+/// Why a registry command failed. Nothing has changed unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RegistryError {
-    /// This node has no registry.
+    /// The registry is disabled on this node.
     #[error("the registry is disabled: `registry.enabled` is not set")]
     Off,
     /// A check belongs to an instance that is not registered here.
@@ -128,63 +130,64 @@ pub enum RegistryError {
     /// Maintenance was requested for an instance that is not registered here.
     #[error("No service registered with ID \"{0}\"")]
     UnknownService(String),
-    /// A report is for a check that is not registered here. The text ends as that of [`NotTtl`](Self::NotTtl),
-    /// which clients look for.
+    /// A status was reported for a check that is not registered on this agent. The message ends like that of
+    /// [`NotTtl`](Self::NotTtl), because clients match on that text.
     #[error(
         "Unknown check ID \"{0}\". Ensure that the check ID is passed, not the check name: CheckID \"{0}\" does not \
          have associated TTL"
     )]
     UnknownCheck(String),
-    /// A report is for a check that is no TTL check.
+    /// A status was reported for a check that is not a TTL check.
     #[error("CheckID \"{0}\" does not have associated TTL")]
     NotTtl(String),
-    /// The node is an agent that has failed. Only that agent could decide.
+    /// The target node's agent is not alive, and only that agent can change the node's catalog entries.
     #[error("the agent on node \"{0}\" is not alive, and only that agent can change its catalog entries")]
     NotAlive(String),
     /// The node is a live agent, which cannot be deregistered.
     #[error("node \"{0}\" is a live agent: it is removed when it leaves the cluster")]
     IsAlive(String),
-    /// The node is a member that keeps no registry.
+    /// The target node is a member that does not run the registry.
     #[error("node \"{0}\" does not run the service registry, so nothing can be registered on it")]
     NoRegistry(String),
-    /// The agent that decides was not reached, or did not answer in time. In the second case the write may be
-    /// in force.
+    /// The agent that owns the target node was unreachable or did not respond in time. If only the response was lost,
+    /// the write may have taken effect. Contains the agent's name and the reason.
     #[error("the agent on node \"{0}\" did not respond: {1}")]
     NotForwarded(String, String),
-    /// The owner refused the write, with this message.
+    /// The agent that owns the target node rejected the write with this message.
     #[error("{0}")]
     Refused(String),
-    /// The check is probed by its agent, which alone writes its status.
+    /// The check's status cannot be set, because its agent determines the status by running the check.
     #[error("check \"{0}\" is run by its agent, so its status cannot be set")]
     Probed(String),
     /// The external node is unknown, and the write has no address.
     #[error("Must provide address if SkipNodeUpdate is not set")]
     NoAddress,
-    /// The instance is reserved for the agent itself.
+    /// The service ID or name is reserved for the agent itself.
     #[error("\"{0}\" is reserved for agents: clients cannot register, change or remove it")]
     Reserved(String),
     /// A part of the registration is too large.
     #[error("the {what} has {size} bytes; at most {max} are allowed")]
     TooLarge {
-        /// The part, such as `service name`.
+        /// The part that is too large, such as `service name`.
         what: &'static str,
-        /// Bytes that the part has.
+        /// The actual size in bytes.
         size: usize,
-        /// Bytes that it may have.
+        /// The maximum size in bytes.
         max: usize,
     },
     /// A part of the registration is missing or malformed.
     #[error("the {what} {why}")]
     Unusable {
-        /// The part, such as `service ID`.
+        /// The invalid part, such as `service ID`.
         what: &'static str,
         /// What is wrong with the part.
         why: &'static str,
     },
-    /// This agent has as many registrations as it may have.
+    /// This agent has reached its [limit on registrations](crate::config::Registry::own_records_max). Contains the
+    /// limit.
     #[error("this agent has reached its limit of {0} registrations")]
     TooMany(usize),
-    /// The change is in force, but could not be written to disk. A restart of the agent undoes it.
+    /// The change is in effect, but could not be written to disk. A restart of the agent undoes it.
     #[error("the change is in effect, but could not be written to disk and will be lost on restart: {0}")]
     NotKept(String),
 }

@@ -1,7 +1,7 @@
-//! Updates as bytes, the same on the wire between members and in the log on disk.
+//! The binary encoding of registry updates, used both on the network and on disk.
 //!
-//! MessagePack arrays with their values in a fixed order. A reader skips values behind those it knows, so
-//! that later versions can append some.
+//! Updates are MessagePack arrays with values in a fixed order. Decoders ignore extra trailing values, so that later
+//! releases can add fields.
 //!
 //! | array | values |
 //! |---|---|
@@ -32,19 +32,19 @@ mod told;
 #[allow(deprecated, reason = "programs may still name it")]
 pub use self::told::Told;
 
-/// Bytes of an encoded record at most. Larger ones are refused where they are registered.
+/// Maximum size of an encoded record in bytes. Larger registrations are rejected.
 pub const RECORD_MAX: usize = REGISTRY_RECORD_MAX;
-/// Bytes of an instance's or check's ID, and of a service's name, at most.
+/// Maximum length in bytes of a service instance ID, check ID or service name.
 pub const ID_MAX: usize = 1024;
 
 /// The stamp whose encoding is the longest.
 const LARGEST_STAMP: Stamp = Stamp { generation: u64::MAX, version: u64::MAX };
 
 impl Record {
-    /// Makes a record for tables of this hash seed.
+    /// Creates a record. `seed` must be the [hash seed](crate::Config::hash_seed) of the registry that will hold it.
     ///
     /// # Panics
-    /// If `key` is that of another kind of record than `body`.
+    /// Panics if `key.kind` differs from `body.kind()`.
     #[must_use]
     pub fn of(seed: u64, key: Key, stamp: Stamp, body: Body) -> Self {
         Record::with_registration_time(seed, key, stamp, body, 0)
@@ -61,7 +61,7 @@ impl Record {
 }
 
 impl Update {
-    /// Appends the encoded update.
+    /// Encodes the update and appends it to `out`.
     pub fn encode(&self, out: &mut impl BufMut) {
         let (body, registered_at) = match self {
             Update::Put(record) => (Some(record.body()), record.entry().registered_at),

@@ -1,12 +1,12 @@
-//! The registry: services, checks and nodes, known to every member.
+//! The service registry, which replicates services, health checks and nodes to every member.
 //!
 //! # One writer for each record
 //! Each agent is the only writer of its own records. The [`Stamp`](record::Stamp) of a record shows when its owner
-//! wrote it; of two versions the newer one holds, and nothing else needs to be reconciled. An external node,
-//! which runs no agent, is registered through an agent, and that one owns the records about it.
+//! wrote it; of two versions the newer one wins, and nothing else needs to be reconciled. An external node, which runs
+//! no agent, is registered through an agent, and that agent owns the records about it.
 //!
 //! # How changes spread
-//! A change is gossiped to the members that have a registry. What gossip misses is found by comparison: members
+//! A change is gossiped to the members that have a registry. Anti-entropy repairs whatever gossip misses: members
 //! compare digests of all their records, and exchange those that differ (`sketch`).
 //!
 //! # The files, from the bottom up

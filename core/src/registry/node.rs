@@ -1,28 +1,31 @@
-//! The content of node records.
+//! The details that the registry stores about a node.
 
 use super::service::{Meta, Text};
 use crate::lamport::LamportTime;
 
-/// What an agent registers about its own node, or about an external one.
+/// A node's details in the catalog. An agent registers them for itself, or for an external node (one that runs no
+/// agent).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// A UUID; may be empty.
+    /// The node's UUID, which may be empty.
     pub id: Text,
-    /// The address of an external node; empty for an agent, whose membership has it.
+    /// The address of an external node. Empty for an agent, whose gossip address is used instead.
     pub address: Text,
-    /// Further addresses by name, in the order of the names.
+    /// Additional addresses, as (name, address) pairs sorted by name.
     pub tagged_addresses: Meta,
-    /// Free texts by name.
+    /// User-defined metadata, as key-value pairs sorted by key.
     pub meta: Meta,
     /// The name of the datacenter.
     pub datacenter: Text,
-    /// For an external node: the Lamport time at which the agent claimed it. The later of two claims wins; a tie goes
-    /// to the greater name.
+    /// For an external node, the Lamport time at which the agent claimed ownership. If two agents claim the node, the
+    /// later claim wins. A tie goes to the agent whose name sorts last.
     pub claimed: LamportTime,
-    /// For an agent: its records of earlier generations than this are void. For an external node: 1 if the agent
-    /// has adopted the node and no client has written to it since, and otherwise 0.
+    /// For an agent, the oldest [generation](crate::registry::record::Stamp::generation) whose records are still valid.
+    ///
+    /// For an external node, a flag: 1 if the owner took the node over from a departed agent and no client has written
+    /// to it since, and otherwise 0.
     pub floor: u64,
-    /// For an agent: it answers the cluster's DNS at the address that it gossips at.
+    /// Whether the agent serves the cluster's DNS interface on its gossip IP address.
     pub answers_dns: bool,
 }
 

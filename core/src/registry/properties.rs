@@ -19,8 +19,8 @@ use crate::event::Event;
 /// The name of the node that properties are about.
 pub(super) const NODE: &str = "tidings-properties";
 
-/// The key of the property in which a member may name the version of its program. It is never stored, since the next run
-/// may be of a release that would not correct it, and it does not count towards
+/// The key of the [property](crate::Command::SetProperty) in which a member can publish its software version. This
+/// property is not saved to disk, because the version may change with a restart. It does not count toward
 /// [`own_records_max`](crate::config::Registry::own_records_max).
 pub const VERSION_PROPERTY: &str = "tidings-version";
 

@@ -1,4 +1,4 @@
-//! A record, its key and its stamp, and the update that carries a change of one.
+//! Records, the registry's unit of replication, along with their keys, versions and updates.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -11,15 +11,15 @@ use super::service::{Service, Text};
 use crate::hash;
 use crate::trie;
 
-/// When a record was written, on its owner's count: newer ones win.
+/// The version of a record, assigned by the agent that owns it. Of two versions, the one with the greater stamp wins.
 ///
-/// The generation grows with each start of the owner, so that it never writes a stamp twice even
-/// if it forgot what it wrote last.
+/// The generation increases each time the owner restarts, so stamps are never reused, even if the owner loses its
+/// state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stamp {
-    /// Which run of the owner wrote it.
+    /// The owner's [generation](crate::config::Registry::generation), which increases with each restart.
     pub generation: u64,
-    /// Counts the writes of that run.
+    /// A counter that increases with each write within a generation.
     pub version: u64,
 }
 
@@ -33,7 +33,7 @@ impl fmt::Display for Stamp {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Kind {
-    /// A node: its address and meta data.
+    /// A node: its address and metadata.
     Node = 0,
     /// An instance of a service.
     Service = 1,
@@ -42,7 +42,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind with this number.
+    /// Converts a wire value (0 to 2) to a kind. Returns `None` for any other value.
     #[must_use]
     pub const fn from_u8(byte: u8) -> Option<Self> {
         Some(match byte {
@@ -54,12 +54,12 @@ impl Kind {
     }
 }
 
-/// What identifies a record.
+/// The unique key of a registry record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
-    /// The agent that writes it.
+    /// The name of the agent that owns the record. Only that agent writes the record.
     pub owner: Arc<str>,
-    /// The node it is about: the owner itself, or one that is no agent.
+    /// The name of the node that the record belongs to: either the owner or an external node.
     pub node: Arc<str>,
     /// What the record describes.
     pub kind: Kind,
@@ -129,16 +129,16 @@ pub(crate) fn owner_position(seed: u64, owner: &str) -> u64 {
 /// otherwise take the room of the largest variant.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
-    /// A node.
+    /// A node's address and metadata.
     Node(Box<NodeInfo>),
     /// An instance of a service.
     Service(Service),
-    /// A check.
+    /// A health check and its current status.
     Check(Box<Check>),
 }
 
 impl Body {
-    /// The kind that the key of such a record has.
+    /// Returns whether this body describes a node, a service instance or a check.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         match self {
@@ -185,7 +185,7 @@ impl Body {
     }
 }
 
-/// A version of what an agent has registered: immutable, and shared by all tables of a process.
+/// One immutable version of a registered node, service instance or check. Clones share their memory.
 #[derive(Clone, Debug)]
 pub struct Record {
     /// [`Key::hash`] for the seed that this record was made for.
@@ -235,23 +235,23 @@ impl Record {
         &self.entry
     }
 
-    /// What identifies the record.
+    /// Returns the key that identifies the record.
     #[must_use]
     pub fn key(&self) -> &Key {
         &self.entry.key
     }
 
-    /// When its owner wrote this version.
+    /// Returns the record's version.
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         self.entry.stamp
     }
 
-    /// When an instance was first registered, in microseconds since the Unix epoch. Its owner decides it, so it
-    /// is the same on every node; it survives changes of the instance, and restarts of a durable registry.
+    /// Returns when a service instance was first registered, in microseconds since the Unix epoch. The time is the same
+    /// on every node, and survives updates to the instance and restarts of a durable registry.
     ///
-    /// For other records, and for instances written or forwarded by versions that did not record the time, it is
-    /// the start of the owner's run.
+    /// For other records, and for instances written or forwarded by older releases, returns the time at which the owner
+    /// started.
     #[must_use]
     pub fn registered_at(&self) -> u64 {
         self.entry.registered_at.map_or(self.stamp().generation.saturating_mul(1000), NonZeroU64::get)
@@ -262,31 +262,31 @@ impl Record {
         size_of::<Entry>() + self.key().id.len() + self.body().bytes()
     }
 
-    /// The content.
+    /// Returns the record's content: a node, service instance or check.
     #[must_use]
     pub fn body(&self) -> &Body {
         &self.entry.body
     }
 
-    /// Identifies this version of the record; the same on every node.
+    /// Returns a hash of the record's key, stamp and content. The hash is the same on every node.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.entry.digest
     }
 
-    /// The node, if the record describes one.
+    /// Returns the node, if the record describes one.
     #[must_use]
     pub fn node(&self) -> Option<&NodeInfo> {
         if let Body::Node(node) = self.body() { Some(node) } else { None }
     }
 
-    /// The instance, if the record describes one.
+    /// Returns the instance, if the record describes one.
     #[must_use]
     pub fn service(&self) -> Option<&Service> {
         if let Body::Service(service) = self.body() { Some(service) } else { None }
     }
 
-    /// The check, if the record describes one.
+    /// Returns the check, if the record describes one.
     #[must_use]
     pub fn check(&self) -> Option<&Check> {
         if let Body::Check(check) = self.body() { Some(check) } else { None }
@@ -296,14 +296,14 @@ impl Record {
 /// A change of one record, as it is gossiped.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Update {
-    /// The record is this from now on.
+    /// Creates the record, or replaces an older version of it.
     Put(Record),
-    /// The owner deleted the record at this stamp.
+    /// Deletes the record with this key. The stamp is the version of the deletion.
     Delete(Key, Stamp),
 }
 
 impl Update {
-    /// The record that changes.
+    /// Returns the key of the record being changed.
     #[must_use]
     pub fn key(&self) -> &Key {
         match self {
@@ -312,7 +312,7 @@ impl Update {
         }
     }
 
-    /// When its owner made the change.
+    /// Returns the version that the record's owner assigned to this change.
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         match self {

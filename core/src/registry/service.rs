@@ -1,34 +1,35 @@
-//! Instances of services.
+//! Service instances, each of which is one registration of a service on a node.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-/// A text that many records may share.
+/// An immutable, reference-counted string that records can share.
 pub type Text = Arc<str>;
 
-/// Texts by name, in the order of the names; each name once.
+/// Key-value pairs with unique keys, sorted by key.
 pub type Meta = Box<[(Text, Text)]>;
 
 /// An instance of a service. Its ID is in the record's key.
 ///
-/// Limits (`core/docs/registry.md#limits`) are checked where it is registered.
+/// Limits (`core/docs/registry.md#limits`) are checked when the instance is registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {
-    /// The service's name, as it is looked up.
+    /// The name that clients use to look up the service.
     pub name: Text,
-    /// Labels by which look-ups choose among instances.
+    /// Tags that clients can filter instances by.
     pub tags: Box<[Text]>,
-    /// Free texts by name.
+    /// User-defined metadata, as key-value pairs sorted by key.
     pub meta: Meta,
-    /// Where the instance is reached, as a host name or address; empty for its node's address.
+    /// The instance's hostname or IP address. If empty, the node's address is used.
     pub address: Text,
-    /// The port. Any number is valid, as in Consul.
+    /// The port number. As in Consul, its range is not validated.
     pub port: i64,
-    /// Further addresses by name, in the order of the names.
+    /// Additional addresses, as (name, address) pairs sorted by name.
     pub tagged_addresses: Box<[(Text, Address)]>,
     /// The share of the load that the instance should get.
     pub weights: Weights,
-    /// Changes of the tags through the catalog are to last. They do in any case, since the agent makes them.
+    /// Consul's `EnableTagOverride` flag, stored for compatibility. Tag changes made through the catalog are kept
+    /// regardless of this flag.
     pub enable_tag_override: bool,
 }
 
@@ -37,16 +38,16 @@ pub struct Service {
 pub struct Address {
     /// A host name or address.
     pub address: Text,
-    /// The port. Any number is valid, as in Consul.
+    /// The port number. As in Consul, its range is not validated.
     pub port: i64,
 }
 
-/// How much of the load an instance should get while it is passing, and while it is warning.
+/// The relative load-balancing weights of a service instance, depending on its health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weights {
-    /// While the instance is passing: 1 to 65,535.
+    /// The weight while the instance is passing, from 1 to 65,535, default 1.
     pub passing: u16,
-    /// While the instance is warning: 0 to 65,535.
+    /// The weight while the instance has warning status, from 0 to 65,535, default 1.
     pub warning: u16,
 }
 

@@ -4,7 +4,7 @@ use super::properties;
 use super::record::{Key, Record};
 use crate::trie::Trie;
 
-/// What a node's registry holds at one moment: cheap to clone; a clone never changes.
+/// An immutable snapshot of the records in a node's registry. Cloning takes constant time.
 #[derive(Clone, Debug, Default)]
 pub struct RegistryView {
     pub(crate) records: Trie<Record>,
@@ -15,13 +15,14 @@ pub struct RegistryView {
 }
 
 impl RegistryView {
-    /// The record with this key.
+    /// Returns the record with this key, or `None` if there is none.
     #[must_use]
     pub fn get(&self, key: &Key) -> Option<&Record> {
         self.records.get(key.hash(self.seed), key)
     }
 
-    /// The value of a member's [property](crate::Command::SetProperty). Those of a failed member stay until it is reaped.
+    /// Returns the value of a member's [property](crate::Command::SetProperty), or `None` if it is not set. A failed
+    /// member's properties remain until the member is reaped.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&str> {
         let key = properties::record_key(member, key);
@@ -29,14 +30,14 @@ impl RegistryView {
         properties::value(record).map(|value| &**value)
     }
 
-    /// Whether both hold the very same memory, and so the same records.
+    /// Returns whether both views share the same memory, which implies that they have the same records.
     #[must_use]
     pub fn same(&self, other: &RegistryView) -> bool {
         self.records.same(&other.records)
     }
 
-    /// All records. Those of an external node whose owner has just departed also appear under a placeholder owner, until
-    /// another member has adopted the node.
+    /// Returns all records. The records of an external node whose owner has just departed also appear under a
+    /// placeholder owner, until another member has adopted the node.
     #[must_use]
     pub const fn records(&self) -> &Trie<Record> {
         &self.records

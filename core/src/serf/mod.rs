@@ -1,6 +1,6 @@
 //! The Serf layer on top of SWIM: member status, user events, queries, coordinates and snapshots.
 //!
-//! The node passes it SWIM's notices and the received Serf messages. It sends through SWIM's gossip.
+//! This layer receives membership changes from the SWIM layer, and uses SWIM's gossip to send its own messages.
 //!
 //! | source | contents |
 //! |---|---|

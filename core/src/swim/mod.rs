@@ -1,7 +1,7 @@
 //! Membership and failure detection: SWIM with Lifeguard.
 //!
-//! The node passes this layer decoded messages (from `../datagram.rs` and `../exchange.rs`) and expired timers.
-//! It reports changes of members to the Serf layer as notices.
+//! The node passes this layer decoded messages (from `../datagram.rs` and `../exchange.rs`) and expired timers. This
+//! layer reports membership changes to the Serf layer.
 //!
 //! | source | contents |
 //! |---|---|

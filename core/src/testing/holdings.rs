@@ -5,7 +5,7 @@ use crate::node::Node;
 use crate::time::Time;
 
 impl Node {
-    /// The usage and the limit of each resource that can grow. The counts are already known, so this is cheap.
+    /// Returns the current usage and the limit of each of the node's tables, queues and buffers. This is cheap to call.
     pub fn holdings(&self) -> impl Iterator<Item = ResourceUsage> + '_ {
         let config = self.config();
         let layers = self.swim.holdings(config).into_iter().chain(self.serf.holdings(config));
@@ -14,15 +14,16 @@ impl Node {
         layers.chain(self.requests.iter().flat_map(|requests| requests.holdings(config)))
     }
 
-    /// Whether the node knows the update with this ID, or the update is obsolete.
+    /// Returns whether [ring gossip](crate::config::Gossip::rings) remembers the update with this ID as received or
+    /// obsolete. Intended for simulators.
     #[must_use]
     pub fn knows_update(&self, id: u64) -> bool {
         self.swim.rings.knows(id)
     }
 
-    /// When the oldest intent about a member that is unknown arrived; such intents are kept for
-    /// [`recent_intent_timeout`](crate::config::Members::recent_intent_timeout), and until the next
-    /// reaping.
+    /// Returns when the oldest buffered intent (join or leave announcement) about an unknown member arrived, or `None`
+    /// if there is none. Intents are dropped at the first reap after
+    /// [`recent_intent_timeout`](crate::config::Members::recent_intent_timeout).
     #[must_use]
     pub fn oldest_intent(&self) -> Option<Time> {
         self.serf.oldest_intent()

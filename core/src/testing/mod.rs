@@ -1,8 +1,8 @@
-//! Support for simulators, fuzzing and the proof of the simulator's invariants.
+//! Support for simulators and fuzzers.
 //!
-//! What simulators need is part of every build: nodes that share memory ([`ViewPool`]), that start in the middle of a
-//! cluster ([`Node::converged`](crate::Node::converged)), and that report their resource usage
-//! ([`Node::holdings`](crate::Node::holdings)). The rest exists with the feature `testing` alone.
+//! In every build, simulated nodes can share memory ([`ViewPool`]), start as members of an established cluster
+//! ([`Node::converged`](crate::Node::converged)), and report their resource usage
+//! ([`Node::holdings`](crate::Node::holdings)). Everything else requires the `testing` feature.
 
 mod holdings;
 mod pool;

@@ -41,13 +41,13 @@ struct Shared {
 }
 
 impl ViewPool {
-    /// An empty pool.
+    /// Creates an empty pool.
     #[must_use]
     pub const fn new() -> Self {
         ViewPool(None)
     }
 
-    /// Nodes of views and registries held, in use or not.
+    /// Returns the number of trie nodes pooled for member lists and registries, including those no longer in use.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |shared| {
@@ -56,7 +56,7 @@ impl ViewPool {
         })
     }
 
-    /// Whether it holds none.
+    /// Returns whether the pool holds no trie nodes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -83,12 +83,11 @@ impl Shared {
 }
 
 impl Node {
-    /// Like [`handle_input`](Self::handle_input), for a process that holds many nodes: views that
-    /// agree share the memory in `pool`, and a state is encoded once for all nodes that send the
-    /// same. It changes no behaviour.
+    /// Behaves like [`handle_input`](Self::handle_input), but saves memory and time when one process runs many nodes.
+    /// Nodes that use the same `pool` share identical member lists and encoded push/pull state.
     ///
     /// # Errors
-    /// As [`handle_input`](Self::handle_input).
+    /// Fails in the same cases as [`handle_input`](Self::handle_input).
     pub fn handle_input_with(
         &mut self,
         now: Time,
@@ -105,9 +104,8 @@ impl Node {
         result
     }
 
-    /// Like [`poll_output`](Self::poll_output), after
-    /// [`handle_input_with`](Self::handle_input_with): when nothing is left, the memory of the outputs
-    /// goes to `pool`, for the next node.
+    /// Like [`poll_output`](Self::poll_output), for use after [`handle_input_with`](Self::handle_input_with). Once the
+    /// output queue is empty, its memory returns to `pool` for other nodes to reuse.
     #[inline]
     pub fn poll_output_with(&mut self, pool: &mut ViewPool) -> Option<Output> {
         if !self.cx.outputs.is_empty() {
@@ -138,8 +136,8 @@ impl Node {
         }
     }
 
-    /// Shares the memory of the settings with nodes of `pool` that differ only in name, address and tags. It changes no
-    /// behaviour; [`config`](Self::config) stays what it was.
+    /// Saves memory by sharing one copy of the configuration among the nodes in `pool` that differ only in name,
+    /// address and tags. This affects neither the node's behavior nor what [`config`](Self::config) returns.
     pub fn share_settings(&mut self, pool: &mut ViewPool) {
         let settings = &mut pool.shared().settings;
         let known = settings.iter().find(|known| self.cx.config.works_like(known)).cloned();

@@ -11,8 +11,7 @@ use crate::registry::record::Record;
 use crate::trie::Trie;
 
 impl RegistryView {
-    /// The records of all these views, which were made with one hash seed; of several versions of a record the
-    /// newest.
+    /// Merges several views into one, keeping the newest version of each record. All views must use the same hash seed.
     #[must_use]
     pub fn union<'a>(views: impl IntoIterator<Item = &'a RegistryView>) -> RegistryView {
         let mut all = RegistryView::default();
@@ -33,7 +32,7 @@ impl RegistryView {
         all
     }
 
-    /// A view of these records, which were made for tables of this hash seed.
+    /// Creates a view from `records`, which must have been created with the same `hash_seed`.
     #[must_use]
     pub fn of(hash_seed: u64, records: impl IntoIterator<Item = Record>) -> RegistryView {
         let records: Trie<Record> = records.into_iter().collect();
@@ -42,11 +41,11 @@ impl RegistryView {
 }
 
 impl Node {
-    /// Executes commands as if that had been long ago, so that nothing needs to be gossiped: the other nodes are
-    /// given the records with [`knows`](Self::knows).
+    /// Executes registry commands without gossiping the changes, to set up a simulation quickly. Give the resulting
+    /// records to the other nodes with [`knows`](Self::knows).
     ///
     /// # Errors
-    /// As for [`Command::Registry`](crate::Command::Registry); commands before it are carried out.
+    /// Returns the error of the first command that fails. Earlier commands remain in effect.
     pub fn registered(
         &mut self,
         commands: impl IntoIterator<Item = RegistryCommand>,
@@ -62,8 +61,8 @@ impl Node {
         result
     }
 
-    /// Replaces the node's records by `all`, the [union](RegistryView::union) of its own and those of others. The
-    /// memory is shared.
+    /// Replaces the node's registry records with `all`, sharing its memory, to set up a simulation quickly. `all`
+    /// should be the [union](RegistryView::union) of every node's records. Does nothing if the registry is disabled.
     pub fn knows(&mut self, all: &RegistryView) {
         let Some(registry) = &mut self.registry else { return };
         debug_assert_eq!(registry.table.seed(), all.seed, "records made for different seeds");

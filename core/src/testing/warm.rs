@@ -21,7 +21,7 @@ use crate::view::View;
 const JOINED: LamportTime = LamportTime(1);
 
 impl Identity {
-    /// The identity that a node with this configuration advertises.
+    /// Returns the identity that a node with this configuration advertises.
     #[must_use]
     pub fn of(config: &Config) -> Self {
         let mut meta = Vec::new();
@@ -32,8 +32,8 @@ impl Identity {
 }
 
 impl View {
-    /// The view that nodes with these configurations come to when they have joined and gossip has settled. Made once, it
-    /// is shared by all of them; see [`Node::converged`].
+    /// Builds the view that nodes with these configurations would have after joining each other. Build it once, and
+    /// pass it to [`Node::converged`] for each node.
     #[must_use]
     pub fn converged<'a>(hash_seed: u64, configs: impl IntoIterator<Item = &'a Config>) -> View {
         let mut view = View::new(hash_seed, "".into());
@@ -53,15 +53,13 @@ impl View {
 }
 
 impl Node {
-    /// Makes a node that has been a member of a converged cluster for a while: it holds `view` (from [`View::converged`],
-    /// with this node in it), has nothing left to gossip, and begins to probe. Views made from one `view` share its
-    /// memory.
+    /// Creates a node that is already a member of an established cluster, so that a simulation can skip joining. `view`
+    /// must come from [`View::converged`] and include this node. Nodes created from the same `view` share its memory.
     ///
-    /// RNG seed and configuration are as for [`Node::new`]; `view` must be built with its [`Config::hash_seed`].
+    /// `config` and `seed` are the same as for [`Node::new`]. [`Config::hash_seed`] must be set to the seed of `view`.
     ///
     /// # Errors
-    /// What [`Config::validate`] finds; [`ConfigError::Field`] when the view does not hold this
-    /// node, or was made with another hash seed.
+    /// Fails if `config` does not pass [`Config::validate`], or if `view` lacks this node or has a different hash seed.
     pub fn converged(
         config: impl Into<Arc<Config>>,
         seed: [u8; 32],

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use super::Record;
 use super::node::{Node, Subtree, Summary};
 
-/// The records of a [`Trie`](super::Trie) in the order of (hash, key).
+/// An iterator over the records of a [`Trie`](super::Trie) in the order of (hash, key).
 pub struct Iter<'a, R> {
     /// The subtrees not yet visited at each level above the current leaf.
     path: SmallVec<[slice::Iter<'a, Subtree<R>>; 4]>,

@@ -1,4 +1,4 @@
-//! A persistent, canonical hash trie: the table of everything a node knows.
+//! A persistent (copy-on-write) hash trie, which stores a node's members and registry records.
 //!
 //! A record's position is a seeded 64-bit hash of its key, so records are ordered by (hash, key). Logically this is a
 //! binary bucket trie: a range of the hash space with at most 32 records is one leaf, and a fuller range is split in
@@ -50,21 +50,22 @@ pub trait Record: Clone + PartialEq {
     /// Identifies a record. A trie holds at most one record per key.
     type Key: ?Sized + Ord;
 
-    /// Seeded hash of the key, which determines the position in the trie. It must be well distributed over all 64 bits.
-    /// Tries can be compared only if they use the same seed.
+    /// Returns the seeded hash of the key, which determines the position in the trie. It must be well distributed over
+    /// all 64 bits. Tries can be compared only if they use the same seed.
     fn hash(&self) -> u64;
 
-    /// The key.
+    /// Returns the key that identifies this record.
     fn key(&self) -> &Self::Key;
 
-    /// A hash of the key and everything else that `==` compares, well distributed over all 64 bits. Equal records must
-    /// have equal digests, and different records have different digests except for collisions.
+    /// Returns a hash of the key and everything else that `==` compares, well distributed over all 64 bits. Equal
+    /// records must have equal digests, and different records have different digests except for collisions.
     fn digest(&self) -> u64;
 
-    /// Whether the record counts as live for [`Trie::nth_live`] and for walks.
+    /// Returns whether the record is *live*, a flag that [`Trie::nth_live`] and walks filter by. For example, a member
+    /// is live while it is alive or suspect.
     fn live(&self) -> bool;
 
-    /// Whether the record counts as marked for [`Trie::nth_marked`].
+    /// Returns whether the record is *marked*, a second flag that [`Trie::nth_marked`] filters by. Defaults to `false`.
     fn marked(&self) -> bool {
         false
     }
@@ -76,49 +77,49 @@ pub struct Trie<R> {
 }
 
 impl<R: Record> Trie<R> {
-    /// An empty trie.
+    /// Creates an empty trie.
     #[must_use]
     pub const fn new() -> Self {
         Trie { root: Subtree::EMPTY }
     }
 
-    /// Number of records.
+    /// Returns the number of records.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.root.sum.count as usize
     }
 
-    /// Number of live records.
+    /// Returns the number of [live](Record::live) records.
     #[must_use]
     pub const fn live(&self) -> usize {
         self.root.sum.live as usize
     }
 
-    /// Number of marked records.
+    /// Returns the number of [marked](Record::marked) records.
     #[must_use]
     pub const fn marked(&self) -> usize {
         self.root.sum.marked as usize
     }
 
-    /// Whether the trie has no records.
+    /// Returns whether the trie has no records.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The wrapping sum of all records' digests. Tries with equal records have equal digests.
+    /// Returns the wrapping sum of all records' digests. Tries with equal records have equal digests.
     #[must_use]
     pub const fn digest(&self) -> u64 {
         self.root.sum.digest
     }
 
-    /// Whether both tries share the same root node in memory, which implies that they hold the same records.
+    /// Returns whether both tries share the same root node in memory, which implies that they hold the same records.
     #[must_use]
     pub fn same(&self, other: &Self) -> bool {
         self.root.node.same(&other.root.node)
     }
 
-    /// The record under a key, given the key's hash.
+    /// Returns the record with this key, or `None` if there is none. `hash` must be the key's [hash](Record::hash).
     #[must_use]
     pub fn get(&self, hash: u64, key: &R::Key) -> Option<&R> {
         self.get_by(hash, |it| it.cmp(key))
@@ -159,19 +160,20 @@ impl<R: Record> Trie<R> {
         Some(old)
     }
 
-    /// Deduplicates against `pool` the nodes that were changed without it. After a batch of changes, this is much
-    /// cheaper than using the pool for each change.
+    /// Replaces trie nodes with identical ones from `pool`, to save memory after changes made without the pool. After a
+    /// batch of changes, this is much cheaper than using the pool for each change.
     pub fn share(&mut self, pool: &mut Pool<R>) {
         self.root.share(0, pool);
     }
 
-    /// All records in the order of (hash, key).
+    /// Returns all records in the order of (hash, key).
     #[must_use]
     pub fn iter(&self) -> Iter<'_, R> {
         Iter::new(core::slice::from_ref(&self.root))
     }
 
-    /// Bytes allocated by the trie itself, excluding allocator overhead and anything that the records point to.
+    /// Returns the number of bytes allocated by the trie itself, excluding allocator overhead and anything that the
+    /// records point to.
     ///
     /// `first_visit` is called with the address of each node, and returns whether the address is new. Use one set of
     /// addresses for many tries to count shared nodes only once.

@@ -16,7 +16,8 @@ const LEAVES: usize = TABLES - 1;
 /// Fewer nodes than this are not worth a sweep.
 const SWEEP_MIN: usize = 1 << 12;
 
-/// Nodes that many tries may share, for a simulator that holds the views of all members.
+/// A cache of trie nodes that lets many tries share memory, for example in a simulator that holds the views of all
+/// members.
 ///
 /// Pass the same pool to every change of all tries with the same hash seed. Tries that end up holding the same records
 /// then share their memory again. The pool never affects the result of an operation, unless 64-bit digests collide.
@@ -45,19 +46,19 @@ impl<R> Default for Pool<R> {
 }
 
 impl<R> Pool<R> {
-    /// An empty pool.
+    /// Creates an empty pool.
     #[must_use]
     pub const fn new() -> Self {
         Pool { tables: Vec::new(), len: 0, sweep_at: SWEEP_MIN }
     }
 
-    /// Number of nodes held, in use or not.
+    /// Returns the number of trie nodes in the pool, including those that no trie uses anymore.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether the pool holds no nodes.
+    /// Returns whether the pool holds no nodes.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0

@@ -8,25 +8,25 @@ use super::node::{Inner, LEAF_LIMIT, Node, SLOT_BITS, SLOTS, Subtree, Summary, s
 use super::{Record, Trie};
 
 impl<R: Record> Trie<R> {
-    /// The record with `rank` others before it in the order of (hash, key).
+    /// Returns the record at zero-based position `rank` in (hash, key) order, or `None` if `rank` is out of range.
     #[must_use]
     pub fn nth(&self, rank: usize) -> Option<&R> {
         self.root.nth(rank, |sum| sum.count, |_| true)
     }
 
-    /// The live record with `rank` other live ones before it in the order of (hash, key).
+    /// Like [`nth`](Self::nth), but counts only [live](Record::live) records.
     #[must_use]
     pub fn nth_live(&self, rank: usize) -> Option<&R> {
         self.root.nth(rank, |sum| sum.live, R::live)
     }
 
-    /// The marked record with `rank` other marked ones before it in the order of (hash, key).
+    /// Like [`nth`](Self::nth), but counts only [marked](Record::marked) records.
     #[must_use]
     pub fn nth_marked(&self, rank: usize) -> Option<&R> {
         self.root.nth(rank, |sum| sum.marked, R::marked)
     }
 
-    /// Number of records before a key in the order of (hash, key). The key need not be present.
+    /// Returns the number of records before a key in the order of (hash, key). The key need not be present.
     #[must_use]
     pub fn rank(&self, hash: u64, key: &R::Key) -> usize {
         let mut node = &self.root.node;
@@ -49,15 +49,17 @@ impl<R: Record> Trie<R> {
         }
     }
 
-    /// The live record at `rank` among the live records, in the order of `hash XOR mask`. With a uniformly random rank
-    /// below [`Trie::live`], every live record is equally likely to start the walk.
+    /// Starts a [walk](crate::trie#walks). Returns the live record at position `rank` in the order of `hash XOR mask`,
+    /// or `None` if `rank` is out of range. With a uniformly random rank below [`Trie::live`], every live record is
+    /// equally likely to start the walk.
     #[must_use]
     pub fn walk_first(&self, mask: u64, rank: usize) -> Option<&R> {
         self.root.walk_nth::<true>(0, mask, rank)
     }
 
-    /// The record after a key, in the order of `hash XOR mask` and then key. The key need not be present. `None` ends
-    /// the pass. Start the next pass with `walk_first(mask, 0)`, using any mask.
+    /// Continues a [walk](crate::trie#walks) by returning the record after a key, in the order of `hash XOR mask` and
+    /// then key. The key need not be present. `None` ends the pass. Start the next pass with `walk_first(mask, 0)`,
+    /// using any mask.
     #[must_use]
     pub fn walk_next(&self, mask: u64, after_hash: u64, after_key: &R::Key) -> Option<&R> {
         self.root.walk_after::<false>(0, mask, after_hash, after_key)

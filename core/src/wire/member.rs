@@ -2,43 +2,44 @@
 
 use core::fmt;
 
-/// The version of a member's state. Only the member raises it; the higher one wins.
+/// The version number of a member's state. Only the member itself increases it, for example to refute a suspicion.
+/// Messages with a higher incarnation override those with a lower one.
 pub type Incarnation = u32;
 
-/// A member's state in SWIM (`core/docs/gossip.md#precedence`).
+/// A member's state in the SWIM failure detector (`core/docs/gossip.md#precedence`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum State {
-    /// It answers, or no member has accused it.
+    /// The member is not suspected of having failed.
     Alive = 0,
-    /// A member could not reach it; it has time to refute.
+    /// The member missed a probe, and will be declared dead unless it refutes the suspicion in time.
     Suspect = 1,
-    /// The suspicion timed out without a refutation.
+    /// The member was suspected and did not refute the suspicion in time.
     Dead = 2,
-    /// It announced that it left.
+    /// The member left the cluster gracefully.
     Left = 3,
-    /// SWIM has forgotten it; the Serf layer still remembers.
+    /// The member died or left long enough ago that SWIM no longer tracks it, but it is still in the member list.
     Forgotten = 4,
 }
 
-/// A member's status for the application (`core/docs/serf.md#status`).
+/// A member's status as reported to the application (`core/docs/serf.md#status`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Status {
-    /// Not a member for the Serf layer (pruned, or not yet announced).
+    /// The member is not listed, because it was pruned or has not been announced yet.
     None = 0,
-    /// Normal.
+    /// The member is considered to be running.
     Alive = 1,
-    /// It announced its leave and has not completed it.
+    /// The member has announced that it is leaving, but has not finished.
     Leaving = 2,
-    /// It left gracefully.
+    /// The member left the cluster gracefully.
     Left = 3,
-    /// It failed.
+    /// The member stopped responding and was declared failed.
     Failed = 4,
 }
 
 impl Status {
-    /// The word used in listings.
+    /// Returns the status as a lowercase word, such as `alive`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -62,25 +63,25 @@ pub(crate) const STREAM_PING_SINCE: u8 = 3;
 pub(crate) const NACK_SINCE: u8 = 4;
 pub(crate) const CRC_SINCE: u8 = 5;
 
-/// The six version bytes of an alive message: ranges and current versions of both layers.
+/// The versions of the gossip (memberlist) and Serf protocols that a member supports and uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Versions {
-    /// Lowest gossip protocol understood.
+    /// Lowest gossip protocol version that the member supports.
     pub protocol_min: u8,
-    /// Highest gossip protocol understood.
+    /// Highest gossip protocol version that the member supports.
     pub protocol_max: u8,
-    /// Gossip protocol spoken.
+    /// Gossip protocol version that the member uses.
     pub protocol_cur: u8,
-    /// Lowest Serf protocol understood.
+    /// Lowest Serf protocol version that the member supports.
     pub delegate_min: u8,
-    /// Highest Serf protocol understood.
+    /// Highest Serf protocol version that the member supports.
     pub delegate_max: u8,
-    /// Serf protocol spoken.
+    /// Serf protocol version that the member uses.
     pub delegate_cur: u8,
 }
 
 impl Versions {
-    /// The versions that Tidings advertises with Serf protocol `delegate_cur`.
+    /// Returns the versions that Tidings advertises with Serf protocol `delegate_cur`.
     #[must_use]
     pub const fn ours(delegate_cur: u8) -> Self {
         Versions {
@@ -93,10 +94,10 @@ impl Versions {
         }
     }
 
-    /// Whether they can be true: each layer speaks a version within the range that it understands.
+    /// Returns whether each protocol's current version is within its supported range, and `protocol_min` is not zero.
     ///
-    /// Others are damaged or forged. If accepted, one flipped bit would leave the cluster no version that
-    /// all understand, and no push/pull would pass.
+    /// Inconsistent versions indicate a corrupt or forged message. Accepting them could leave the cluster without a
+    /// common version, which would make every push/pull fail.
     #[must_use]
     pub const fn are_consistent(self) -> bool {
         self.protocol_min > 0
@@ -106,7 +107,7 @@ impl Versions {
             && self.delegate_cur <= self.delegate_max
     }
 
-    /// In wire order.
+    /// Returns the six version bytes in wire order, which is the order of the fields.
     #[must_use]
     pub const fn to_bytes(self) -> [u8; 6] {
         [
@@ -119,7 +120,7 @@ impl Versions {
         ]
     }
 
-    /// From wire order.
+    /// Creates a `Versions` from six bytes in wire order, which is the order of the fields.
     #[must_use]
     pub const fn from_bytes(b: [u8; 6]) -> Self {
         Versions {

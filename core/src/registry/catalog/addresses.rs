@@ -94,7 +94,8 @@ fn address_of(service: &Service) -> Option<IpAddr> {
 }
 
 impl Node {
-    /// The address that the node gossips at, or else the one that is registered, unless that is a host name.
+    /// Returns the node's IP address: the gossip address of a member, or the registered address of an external node.
+    /// Returns `None` if the registered address is missing or is a hostname.
     #[must_use]
     pub fn address(&self) -> Option<IpAddr> {
         match self.gossip_addr() {
@@ -105,7 +106,8 @@ impl Node {
 }
 
 impl Catalog {
-    /// The node whose lower-case name is `lower`. Of several, an exact match, or else the first.
+    /// Looks up a node by name, ignoring ASCII case. `lower` must be lowercase. If several nodes match, returns the
+    /// exact match, or else the first by name.
     #[must_use]
     pub fn node_in_any_spelling(&self, lower: &str) -> Option<&Node> {
         let spelt = || {
@@ -117,7 +119,8 @@ impl Catalog {
         self.node(lower).or_else(spelt)
     }
 
-    /// Whether some node's name ends in a dot and this, whatever the letters' case.
+    /// Returns whether any node's name is a subdomain of `name`, ignoring ASCII case. For example, `web.eu` is below
+    /// `eu`.
     #[must_use]
     pub fn has_nodes_below(&self, name: &str) -> bool {
         let mut beginning = reversed(name);
@@ -127,14 +130,14 @@ impl Catalog {
         from.into_iter().next().is_some_and(|(reversed, _)| reversed.starts_with(&*beginning))
     }
 
-    /// The nodes at an address, by name.
+    /// Iterates over the nodes with this IP address, sorted by name.
     pub fn nodes_at(&self, addr: IpAddr) -> impl Iterator<Item = &Node> {
         let start = (addr, Text::from(""));
         let from = self.addresses.nodes.keys_from(start);
         from.take_while(move |(at, _)| *at == addr).filter_map(|(_, name)| self.node(name))
     }
 
-    /// The agents that serve DNS and have not failed, in name order, starting after `name` and wrapping around.
+    /// Returns the agents that serve DNS and have not failed, in name order, starting after `name` and wrapping around.
     pub fn name_servers_from(&self, name: &str) -> impl Iterator<Item = &Node> {
         let start = Text::from(name);
         let behind = self.addresses.name_servers.iter_after(|it| *it <= start).map(|(it, ())| it);
@@ -143,7 +146,8 @@ impl Catalog {
         nodes.filter(|node| node.membership() == Some(Health::Passing))
     }
 
-    /// The instances that have this address as their own, by node and ID.
+    /// Iterates over the service instances registered with this IP address, sorted by node and ID. Omits instances that
+    /// only inherit their node's address.
     pub fn instances_at(&self, addr: IpAddr) -> impl Iterator<Item = Instance<'_>> {
         let number = address_hash(addr);
         let here =

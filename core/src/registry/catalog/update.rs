@@ -17,23 +17,23 @@ use crate::swim::table::member::{Member, Status};
 use crate::trie::Trie;
 use crate::view::View;
 
-/// What an update has changed.
+/// The changes made by one call to [`Catalog::update`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Nodes that were added, removed or changed, or whose instances or checks were.
+    /// Names of the nodes that were added, removed or changed, including changes to their instances or checks.
     pub nodes: BTreeSet<Text>,
-    /// Lower-case names of the services whose look-up result changed.
+    /// Lower-case names of the services whose lookup result changed.
     pub services: BTreeSet<Text>,
-    /// A node was added, removed or changed.
+    /// Whether any node was added, removed or changed.
     pub any_node: bool,
-    /// An instance was added, removed or changed.
+    /// Whether any service instance was added, removed or changed.
     pub any_service: bool,
-    /// A check was added, removed or changed.
+    /// Whether any check was added, removed or changed.
     pub any_check: bool,
 }
 
 impl Changes {
-    /// Whether nothing changed.
+    /// Returns whether nothing changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty() && self.services.is_empty()
@@ -41,7 +41,8 @@ impl Changes {
 }
 
 impl Catalog {
-    /// Applies a node's current members and records, and returns the changes. The cost is proportional to them.
+    /// Updates the catalog to match the given members and records, and returns what changed. Runs in time proportional
+    /// to the number of changes.
     pub fn update(&mut self, view: &View, records: &Trie<Record>) -> Changes {
         let mut update = Update { at: self.index + 1, changes: Changes::default() };
         let before = core::mem::replace(&mut self.view, view.clone());

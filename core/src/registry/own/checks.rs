@@ -9,14 +9,14 @@ use crate::registry::check_state::CheckState;
 use crate::registry::service::Text;
 use crate::time::Time;
 
-/// A check as only its owner knows it.
+/// A health check registered on this node, with its full definition and latest result.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnCheck<'a> {
     /// The check as it was registered.
     pub spec: &'a Arc<CheckSpec>,
-    /// Its current status.
+    /// The check's current status.
     pub status: Health,
-    /// The output of its last probe or report.
+    /// The output of the check's last probe or report.
     pub output: &'a Text,
 }
 

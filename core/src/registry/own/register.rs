@@ -13,7 +13,7 @@ use crate::registry::record::{Body, Key, Kind};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
-/// The ID of the check that takes all traffic off this node.
+/// The ID of the critical check that is registered while a node is in maintenance mode.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
 /// The prefix of the ID of an instance's maintenance check; the instance's ID follows.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";

@@ -18,8 +18,8 @@ const SERVICE_ID_MAX: usize = ID_MAX - SERVICE_MAINTENANCE.len();
 pub(super) const REGISTERED_MAX: usize = RECORD_MAX / 2;
 
 impl RegistryCommand {
-    /// Checks sizes and names as a node with this configuration would, so that a batch can be refused before its first
-    /// change. The node may still refuse the command because of what is registered there.
+    /// Checks the command's sizes and names against `config` without executing it, so that you can validate a whole
+    /// batch first. The node may still reject the command because of existing registrations.
     ///
     /// # Errors
     /// [`RegistryError::TooLarge`], [`RegistryError::Unusable`] or [`RegistryError::Reserved`].

@@ -1,8 +1,8 @@
 //! Network coordinates: a position for every node such that distances predict round-trip times
 //! (`core/docs/serf.md#coordinates`).
 //!
-//! Vivaldi with heights, adjustment terms and gravity. Each step is Serf's, so that coordinates of both can be mixed.
-//! All units are seconds.
+//! The algorithm is Vivaldi with heights, adjustment terms and gravity. It matches Serf's, so Tidings and Serf
+//! coordinates can be compared. Distances are in seconds.
 
 use core::time::Duration;
 
@@ -12,7 +12,7 @@ use thiserror::Error;
 use crate::error::Malformed;
 use crate::wire::msgpack::Reader;
 
-/// Dimensions of the space; nodes with another number cannot be compared.
+/// Number of dimensions in a network coordinate. Coordinates with a different number are rejected.
 pub const DIMENSIONS: usize = 8;
 /// The initial error, which is also the maximum.
 pub(crate) const ERROR_MAX: f64 = 1.5;
@@ -37,16 +37,18 @@ const STRIDE: usize = 9;
 
 const _: () = assert!(NUMBERS[3] + (DIMENSIONS - 1) * STRIDE + 8 == TEMPLATE.len());
 
-/// Where a node is in the space of round-trip times, in seconds.
+/// A node's network coordinate. The [distance](Self::distance) between two coordinates estimates the round-trip time
+/// between their nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Coordinate {
-    /// The Euclidean position.
+    /// The Euclidean position, in seconds.
     pub vec: [f64; DIMENSIONS],
-    /// How far predictions are off, relative to what was measured; 0 to 1.5.
+    /// The estimated relative error of this coordinate's predictions, from 0 (accurate) to 1.5.
     pub error: f64,
-    /// Correction to every predicted time; half of the recent mean deviation.
+    /// An offset in seconds that is added to each predicted round-trip time. It is half the recent mean prediction
+    /// error.
     pub adjustment: f64,
-    /// Latency of the node's access link, added to every distance.
+    /// Latency of the node's access link in seconds, added to every distance.
     pub height: f64,
 }
 
@@ -60,13 +62,13 @@ pub enum BadCoordinate {
     /// The payload cannot be decoded.
     #[error("malformed coordinate: {0}")]
     Malformed(#[from] Malformed),
-    /// It has a different number of dimensions.
+    /// The coordinate has this number of dimensions instead of [`DIMENSIONS`].
     #[error("coordinate has {0} dimensions, expected 8")]
     Dimensions(usize),
     /// A component is NaN, infinite, or negative where it must not be.
     #[error("coordinate is not valid")]
     Invalid,
-    /// The measured time cannot be a round trip.
+    /// The measured round-trip time is longer than the limit of 10 s.
     #[error("round-trip time is longer than 10 s")]
     RoundTrip,
 }
@@ -78,19 +80,19 @@ impl Default for Coordinate {
 }
 
 impl Coordinate {
-    /// The origin: where every node starts.
+    /// Creates a coordinate at the origin, where every node starts.
     #[must_use]
     pub const fn new() -> Self {
         Coordinate { vec: [0.0; DIMENSIONS], error: ERROR_MAX, adjustment: 0.0, height: HEIGHT_MIN }
     }
 
-    /// Predicted round-trip time to a node.
+    /// Returns the estimated round-trip time between the nodes at `self` and `other`.
     #[must_use]
     pub fn distance(&self, other: &Coordinate) -> Duration {
         Duration::from_nanos(self.distance_nanos(other).max(0) as u64)
     }
 
-    /// Whether every part is a number that an honest node could send.
+    /// Returns whether all components are finite, and `error` and `height` are not negative.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.is_finite() && self.error >= 0.0 && self.height >= 0.0
@@ -133,7 +135,7 @@ impl Coordinate {
         }
     }
 
-    /// Writes the payload of an ack: 130 bytes.
+    /// Appends the coordinate to `out` in the 130-byte format used in probe acks.
     pub fn encode(&self, out: &mut impl BufMut) {
         out.put_slice(&self.payload());
     }
@@ -165,10 +167,11 @@ impl Coordinate {
         (rest == TEMPLATE).then_some(Coordinate { vec, error, adjustment, height })
     }
 
-    /// Reads the payload of an ack. Nodes without coordinates send none: `None`.
+    /// Decodes a coordinate from the payload of a probe ack. Returns `None` for an empty payload, which nodes without
+    /// coordinates send.
     ///
     /// # Errors
-    /// [`BadCoordinate`], also for coordinates that are not [valid](Self::is_valid).
+    /// Returns [`BadCoordinate`] if the payload cannot be decoded or the coordinate is not [valid](Self::is_valid).
     pub fn decode(payload: &[u8]) -> Result<Option<Self>, BadCoordinate> {
         if let Ok(coordinate) = <&[u8; TEMPLATE.len()]>::try_from(payload)
             && let Some(coordinate) = Self::as_written(coordinate)

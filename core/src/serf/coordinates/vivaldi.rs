@@ -20,8 +20,7 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(10);
 
 /// The local coordinate, and the cached coordinates of other nodes.
 ///
-/// Takes no memory before the first measurement, and then about 160 bytes for each node measured,
-/// of which there are `peers_max` at most.
+/// Allocates nothing before the first measurement, and then about 160 bytes per cached peer.
 #[derive(Clone, Debug)]
 pub struct Client {
     own: Option<Box<Own>>,
@@ -38,13 +37,14 @@ struct Own {
 }
 
 impl Client {
-    /// Starts at the origin, without peers. A secret `hash_seed` prevents hash flooding through node names.
+    /// Creates a client at the origin that caches at most `peers_max` peer coordinates. A secret `hash_seed` prevents
+    /// hash flooding through node names.
     #[must_use]
     pub const fn new(peers_max: usize, hash_seed: u64) -> Self {
         Client { own: None, peers: Peers::new(peers_max, hash_seed), resets: 0 }
     }
 
-    /// The local coordinate.
+    /// Returns the local coordinate.
     #[must_use]
     pub fn coordinate(&self) -> Coordinate {
         self.own.as_ref().map_or_else(Coordinate::new, |own| own.coordinate)
@@ -67,28 +67,28 @@ impl Client {
         self.peers.round_trip(node)
     }
 
-    /// The coordinate another node last sent along with a measurement.
+    /// Returns the most recent coordinate received from `node`, or `None` if none is cached.
     #[must_use]
     pub fn peer(&self, node: &str) -> Option<&Coordinate> {
         self.peers.get(node).map(|peer| &peer.coordinate)
     }
 
-    /// How often the local coordinate became invalid and was reset.
+    /// Returns how many times the local coordinate became invalid and was reset.
     #[must_use]
     pub fn resets(&self) -> u64 {
         self.resets
     }
 
-    /// Forgets a node that was erased.
+    /// Removes `node` from the coordinate cache.
     pub fn forget(&mut self, node: &str) {
         self.peers.remove(node);
     }
 
-    /// Moves the local coordinate after a round trip of `rtt` to a node at `other`. `random` draws uniformly from `[0,
-    /// 1)`; it is called only if both positions coincide.
+    /// Updates the local coordinate from a measured round-trip time `rtt` to `node`, whose coordinate is `other`.
+    /// `random` must return uniform values in `[0, 1)`, and is called only to separate identical positions.
     ///
     /// # Errors
-    /// [`BadCoordinate::Invalid`] and [`BadCoordinate::RoundTrip`]; nothing changed.
+    /// Fails without changing anything if `other` is invalid or `rtt` is longer than 10 s.
     pub fn update(
         &mut self,
         node: &Arc<str>,

@@ -1,8 +1,8 @@
 //! Coalescing of events that arrive close together (`core/docs/serf.md#coalescing`).
 //!
-//! The first event opens a window, which closes after the period or after the quiescent time. The caller calls
-//! [`handle_timeout`](MemberCoalescer::handle_timeout) at the time that [`poll_timeout`](MemberCoalescer::poll_timeout)
-//! returns; late and extra calls are harmless.
+//! The first event starts a batch. The batch is delivered after [`Coalesce::period`], or sooner if no event arrives for
+//! [`Coalesce::quiescent`]. Call [`handle_timeout`](MemberCoalescer::handle_timeout) at the time that
+//! [`poll_timeout`](MemberCoalescer::poll_timeout) returns; late and extra calls are harmless.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -53,9 +53,10 @@ impl Window {
     }
 }
 
-/// Coalesces member events: delivers only the newest one of each member, and only if it is a change.
+/// Batches member events, keeping only each member's latest event. An event is dropped if it repeats the member's last
+/// reported status.
 ///
-/// Kinds are delivered in the order of [`MemberEventKind`], the members of an event by name. Each update is delivered
+/// Events are delivered in [`MemberEventKind`] order, each with its members sorted by name. Each update is delivered
 /// once, whereas Serf repeats it with every later flush.
 #[derive(Clone, Debug)]
 pub struct MemberCoalescer {
@@ -67,8 +68,8 @@ pub struct MemberCoalescer {
 }
 
 impl MemberCoalescer {
-    /// An empty coalescer. The window closes early at `members_max` pending members; that also bounds the members whose
-    /// last kind is remembered.
+    /// Creates an empty coalescer that tracks at most `members_max` members. A batch that reaches this size is due
+    /// immediately.
     #[must_use]
     pub const fn new(rule: Coalesce, members_max: usize) -> Self {
         MemberCoalescer {
@@ -79,7 +80,7 @@ impl MemberCoalescer {
         }
     }
 
-    /// Adds an event.
+    /// Adds an event to the current batch, starting a new batch if necessary.
     pub fn handle(&mut self, now: Time, event: MemberEvent) {
         self.window.touch(now);
         for member in event.members {
@@ -90,19 +91,19 @@ impl MemberCoalescer {
         }
     }
 
-    /// When the window closes; `None`: it is not open.
+    /// Returns when the current batch is due, or `None` if no events are pending.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
         self.window.due()
     }
 
-    /// The events to deliver now: none before the window closes.
+    /// Removes and returns the batched events if they are due. Otherwise, returns an empty list.
     #[must_use]
     pub fn handle_timeout(&mut self, now: Time) -> Vec<MemberEvent> {
         if self.window.is_due(now) { self.flush() } else { Vec::new() }
     }
 
-    /// Closes the window at once, for shutting down.
+    /// Removes and returns the batched events even if they are not due yet, for example at shutdown.
     #[must_use]
     pub fn flush(&mut self) -> Vec<MemberEvent> {
         self.window.open = None;
@@ -131,8 +132,8 @@ impl MemberCoalescer {
     }
 }
 
-/// Coalesces the user events that allow it: of each name, only those with the newest Lamport time are delivered,
-/// ordered by time, name and arrival.
+/// Batches user events that have the `coalesce` flag, keeping only those with the latest Lamport time for each event
+/// name. Events are delivered in order of Lamport time, then name, then arrival.
 #[derive(Clone, Debug)]
 pub struct UserCoalescer {
     window: Window,
@@ -148,7 +149,7 @@ struct Newest {
 }
 
 impl UserCoalescer {
-    /// An empty coalescer.
+    /// Creates an empty coalescer.
     #[must_use]
     pub const fn new(rule: Coalesce) -> Self {
         UserCoalescer { window: Window::new(rule), pending: BTreeMap::new(), bytes: 0 }
@@ -179,19 +180,19 @@ impl UserCoalescer {
         None
     }
 
-    /// When the window closes; `None`: it is not open.
+    /// Returns when the current batch is due, or `None` if no events are pending.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
         self.window.due()
     }
 
-    /// The events to deliver now: none before the window closes.
+    /// Removes and returns the batched events if they are due. Otherwise, returns an empty list.
     #[must_use]
     pub fn handle_timeout(&mut self, now: Time) -> Vec<UserEvent> {
         if self.window.is_due(now) { self.flush() } else { Vec::new() }
     }
 
-    /// Closes the window at once, for shutting down.
+    /// Removes and returns the batched events even if they are not due yet, for example at shutdown.
     #[must_use]
     pub fn flush(&mut self) -> Vec<UserEvent> {
         self.window.open = None;

@@ -1,4 +1,5 @@
-//! The snapshot's record of delivered user events, so that a restart repeats none (`core/docs/serf.md#snapshot`).
+//! The snapshot's record of delivered user events, which prevents duplicates after a restart
+//! (`core/docs/serf.md#snapshot`).
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -21,9 +22,9 @@ pub(crate) fn fingerprint(name: &str, payload: &[u8]) -> u64 {
     hash::mix(hash::bytes(0, name.as_bytes()), hash::bytes(0, payload))
 }
 
-/// The user events that earlier runs delivered to their application, according to a snapshot.
+/// The user events that the node delivered before it restarted, as recorded in its snapshot.
 ///
-/// Adapters read it beside [`Restored`](crate::Restored) and hand it in as
+/// Drivers read this from the same file as [`Restored`](crate::Restored), and pass it to the node as
 /// [`config.events.told`](crate::config::Events::told).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeliveredEvents {
@@ -40,10 +41,10 @@ pub struct DeliveredEvents {
 pub type Told = DeliveredEvents;
 
 impl DeliveredEvents {
-    /// Reads a complete snapshot. Without `rejoin`, a `leave` voids all earlier lines. Unrelated lines and an
-    /// incomplete last line are skipped.
+    /// Reads the delivered events from a snapshot file. Unless `rejoin` is set, a `leave` line discards all earlier
+    /// lines. Unrelated lines and an incomplete last line are skipped.
     ///
-    /// A time that another program has written stands for all events up to it.
+    /// If the file has only an event clock, as Serf's snapshots do, all events up to that time count as delivered.
     #[must_use]
     pub fn read(file: &[u8], rejoin: bool) -> DeliveredEvents {
         let mut delivered = DeliveredEvents::default();
@@ -80,19 +81,20 @@ impl DeliveredEvents {
         Some(())
     }
 
-    /// Whether this event was delivered, or predates this node's participation.
+    /// Returns whether this event was already delivered, or was sent before this node first joined.
     #[must_use]
     pub fn contains(&self, ltime: LamportTime, name: &str, payload: &[u8]) -> bool {
         ltime < self.from || self.is_noted((ltime, fingerprint(name, payload)))
     }
 
-    /// Number of individually recorded events.
+    /// Returns the number of events recorded individually. Older events are covered by a cutoff time and are not
+    /// counted.
     #[must_use]
     pub fn len(&self) -> usize {
         self.notes.len()
     }
 
-    /// Whether no event is recorded individually.
+    /// Returns whether [`len`](Self::len) is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.notes.is_empty()

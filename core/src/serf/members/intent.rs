@@ -1,4 +1,4 @@
-//! Join and leave intents that arrive before the member they are about
+//! A buffer for intents (join and leave announcements) about members that this node does not know yet
 //! (`core/docs/serf.md#intents`).
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use core::time::Duration;
 use crate::lamport::LamportTime;
 use crate::time::Time;
 
-/// The kind of an intent.
+/// Whether an [`Intent`] announces a join or a leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IntentKind {
     /// The member joins.
@@ -17,22 +17,20 @@ pub enum IntentKind {
     Leave,
 }
 
-/// An intent about a member that is not known yet.
+/// A join or leave announcement about a member that is not known yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Intent {
-    /// Join or leave.
+    /// Whether the member is joining or leaving.
     pub kind: IntentKind,
-    /// When it was announced, on the member clock.
+    /// The Lamport time of the announcement.
     pub ltime: LamportTime,
-    /// When it arrived here.
+    /// When this node received the intent.
     pub received: Time,
 }
 
-/// The newest intent about each unknown name, as many names as configured. Takes no memory while
-/// it is empty.
+/// A bounded buffer that holds the newest [`Intent`] for each member that this node does not know yet.
 ///
-/// `by_age` holds exactly one entry for each intent in `by_name`, so the oldest is found without
-/// a search.
+/// Intents are indexed by both name and age. An empty buffer allocates no memory.
 #[derive(Clone, Debug, Default)]
 pub struct RecentIntents {
     by_name: BTreeMap<Arc<str>, Intent>,
@@ -40,16 +38,16 @@ pub struct RecentIntents {
 }
 
 impl RecentIntents {
-    /// No intents.
+    /// Creates an empty buffer.
     #[must_use]
     pub const fn new() -> Self {
         RecentIntents { by_name: BTreeMap::new(), by_age: BTreeSet::new() }
     }
 
-    /// Records an intent unless one with the same or a greater time is known. At `max` names the one received longest
-    /// ago is evicted.
+    /// Records an intent for `name`, unless the buffer has one with the same or a later Lamport time. If the buffer
+    /// already holds `max` names, the oldest intent is evicted.
     ///
-    /// Returns whether it was recorded, and so must be forwarded.
+    /// Returns `true` if the intent was recorded, in which case the caller must gossip it.
     pub fn record(&mut self, max: usize, name: &str, intent: Intent) -> bool {
         if !intent.ltime.is_credible() || max == 0 {
             return false;
@@ -72,8 +70,8 @@ impl RecentIntents {
         true
     }
 
-    /// The intent about a name. As in Serf it stays until it expires, so it also applies to a member that is reaped and
-    /// appears again.
+    /// Returns the buffered intent for `name`, if any. As in Serf, an intent stays until it expires, so it also applies
+    /// to a member that is reaped and appears again.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<Intent> {
         self.by_name.get(name).copied()
@@ -98,19 +96,19 @@ impl RecentIntents {
         }
     }
 
-    /// When the oldest of them arrived.
+    /// Returns when the oldest buffered intent arrived, or `None` if the buffer is empty.
     #[must_use]
     pub fn oldest(&self) -> Option<Time> {
         self.by_age.first().map(|(received, _)| *received)
     }
 
-    /// Number of names with an intent.
+    /// Returns the number of names with an intent.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_name.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether the buffer holds no intents.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()

@@ -1,4 +1,4 @@
-//! The members that a query is for: filters by name and by tag (`core/docs/serf.md#filters`).
+//! Filters that select a query's recipients by name or tag (`core/docs/serf.md#filters`).
 
 use alloc::string::String;
 
@@ -17,8 +17,8 @@ const EXPRESSION_BYTES_MAX: usize = 1024;
 /// Groups an expression may nest.
 const NESTING_MAX: u32 = 64;
 
-/// Whether a node passes a filter. No node passes an empty, unknown or malformed one, whose addressees cannot be
-/// determined.
+/// Returns whether a node with this name and these tags matches a query filter. An empty, unknown or malformed filter
+/// matches no node.
 #[must_use]
 pub fn passes(filter: Result<Filter<'_>, Malformed>, name: &str, tags: &Tags) -> bool {
     match filter {
@@ -32,18 +32,18 @@ pub fn passes(filter: Result<Filter<'_>, Malformed>, name: &str, tags: &Tags) ->
     }
 }
 
-/// Checks an expression before it is sent.
+/// Checks that a regular expression is valid for use in a tag filter.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// Returns an error message if the expression is invalid, longer than 1024 bytes, or too complex.
 pub fn check_expression(expression: &str) -> Result<(), String> {
     compile(expression).map(|_| ())
 }
 
-/// Compiles an expression in Go's syntax, within bounds that no peer or client can exceed.
+/// Compiles a regular expression in Go's RE2 syntax, with size limits that make it safe for untrusted input.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// Returns an error message if the expression is invalid, longer than 1024 bytes, or too complex.
 pub fn compile(expression: &str) -> Result<Regex, String> {
     if expression.len() > EXPRESSION_BYTES_MAX {
         return Err(alloc::format!("the expression is longer than {EXPRESSION_BYTES_MAX} bytes"));

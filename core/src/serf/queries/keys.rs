@@ -22,13 +22,13 @@ const MESSAGE_MAX: usize = 1024;
 /// Limit of distinct keys counted. Members have a handful; more are forged.
 const KEYS_MAX: usize = 1024;
 
-/// Why a node without a keyring refuses an operation, in Serf's wording. The keyring reports invalid keys.
+/// The error for a gossip key operation on a node without encryption. The messages match Serf's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NoKeyring {
-    /// To install, use or remove a key.
+    /// The node was asked to install, use or remove a key.
     #[error("No keyring to modify (encryption not enabled)")]
     Modify,
-    /// To list its keys.
+    /// The node was asked to list its keys.
     #[error("Keyring is empty (encryption not enabled)")]
     List,
 }
@@ -36,7 +36,7 @@ pub enum NoKeyring {
 /// A node's response to a request to list its keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyListing {
-    /// The keys in base64, the primary one first; perhaps not all.
+    /// The gossip keys in base64, primary key first. The list may be truncated to fit the response.
     pub keys: Vec<String>,
     /// The primary key in base64.
     pub primary: String,
@@ -45,10 +45,10 @@ pub struct KeyListing {
 }
 
 impl KeyListing {
-    /// Lists as many keys (primary first) as fit. `fits` checks the complete response that would carry the listing,
-    /// which may take `limit` bytes.
+    /// Builds a listing with as many of `keys` (primary first) as fit in a response of `limit` bytes. `fits` must
+    /// return whether the encoded response for a candidate listing is small enough.
     ///
-    /// `None`: not even a listing without keys fits.
+    /// Returns `None` if even a listing without keys does not fit.
     pub fn fitting<K: AsRef<[u8]>>(
         keys: impl ExactSizeIterator<Item = K>,
         limit: usize,
@@ -73,20 +73,20 @@ impl KeyListing {
     }
 }
 
-/// What a member answered to a key operation.
+/// One member's response to a gossip key operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyAnswer<'a, K> {
-    /// Whether it was done.
+    /// Whether the operation succeeded on the member.
     pub result: bool,
-    /// An error, or a note; may be empty.
+    /// An error message or informational note from the member. May be empty.
     pub message: &'a str,
-    /// Its keys in base64; empty except in a listing.
+    /// The member's gossip keys in base64. Empty unless the operation lists keys.
     pub keys: K,
-    /// Its primary key in base64; empty except in a listing.
+    /// The member's primary key in base64. Empty unless the operation lists keys.
     pub primary: &'a str,
 }
 
-/// Sums up the answers to a key operation.
+/// Aggregates the members' responses to a gossip key operation into a [`KeyReport`].
 ///
 /// The caller records one answer per member. The report lists members in order of response, and keys sorted.
 #[derive(Clone, Debug, Default)]
@@ -100,13 +100,13 @@ pub struct KeyTally {
 }
 
 impl KeyTally {
-    /// Waits for the answers of `nodes` members.
+    /// Creates a tally that expects responses from `nodes` members.
     #[must_use]
     pub fn new(nodes: usize) -> Self {
         KeyTally { nodes, ..KeyTally::default() }
     }
 
-    /// Counts a member's answer.
+    /// Adds the response from the member named `from` to the tally.
     pub fn record<'a>(&mut self, from: &str, answer: KeyAnswer<'a, impl IntoIterator<Item = &'a str>>) {
         if answer.result {
             self.responses += 1;
@@ -124,20 +124,20 @@ impl KeyTally {
         }
     }
 
-    /// Counts a member that failed, or whose answer cannot be understood.
+    /// Records that the operation failed on the member named `from`, or that its response could not be decoded.
     pub fn record_failure(&mut self, from: &str, message: &str) {
         self.responses += 1;
         self.errors += 1;
         self.note(from, message);
     }
 
-    /// Whether every member has answered, so that there is nothing left to wait for.
+    /// Returns whether every member has answered, so that there is nothing left to wait for.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.responses >= self.nodes
     }
 
-    /// The summary of all answers.
+    /// Returns the summary of all answers.
     #[must_use]
     pub fn into_report(self) -> KeyReport {
         let list = |keys: BTreeMap<Box<str>, usize>| {
@@ -162,7 +162,7 @@ impl KeyTally {
     }
 }
 
-/// A key in base64, as listings and keyring files hold it.
+/// Encodes a gossip key in base64, the format used in key listings and keyring files.
 #[must_use]
 pub fn encode_key(key: &[u8]) -> String {
     STANDARD.encode(key)

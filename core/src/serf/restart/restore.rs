@@ -13,34 +13,36 @@ use crate::lamport::LamportTime;
 /// Longer lines are ignored: a name and an address are far shorter.
 const LINE_MAX: usize = 1024;
 
-/// The contents of a snapshot.
+/// The state read from a snapshot file. Pass it to [`Node::restore`](crate::Node::restore) when restarting a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
     /// Members to try to rejoin through, ordered by name; the node itself may be among them.
     pub alive: Vec<(String, SocketAddr)>,
-    /// The member clock is to witness this.
+    /// The last saved Lamport time for joins and leaves. The restored clock starts after this time.
     pub clock: LamportTime,
-    /// The event clock is to witness this; events up to it are old.
+    /// The last saved Lamport time for user events. Events up to this time count as already seen.
     pub event_clock: LamportTime,
-    /// The query clock is to witness this; queries up to it are old.
+    /// The last saved Lamport time for queries. Queries up to this time count as already seen.
     pub query_clock: LamportTime,
-    /// The node left, and no member was recorded since.
+    /// Whether the node left the cluster gracefully and has not recorded a live member since.
     pub left: bool,
-    /// Number of unrecognised lines, for a warning.
+    /// Number of lines that were skipped because they were invalid or exceeded the member limit.
     pub ignored: usize,
-    /// Bytes read.
+    /// Size of the snapshot file in bytes.
     pub size: u64,
-    /// The log of registrations, as far as it can be read; empty if there is none.
+    /// The saved log of service and check registrations, or empty if there is none. The driver sets this field;
+    /// [`read`](Self::read) leaves it empty.
     pub registrations: Bytes,
-    /// The last line was incomplete and dropped. The file must be rewritten before anything is appended.
+    /// Whether the last line was incomplete and was dropped. If so, the file must be rewritten before anything is
+    /// appended.
     pub torn: bool,
 }
 
 impl Restored {
-    /// Reads a complete file, with up to `members_max` members. A `leave` voids all earlier lines, unless `rejoin` is
-    /// set.
+    /// Parses a snapshot file, keeping at most `members_max` members. Unless `rejoin` is set, a `leave` line discards
+    /// all earlier lines.
     ///
-    /// Never fails: unrecognised lines are counted and skipped.
+    /// Never fails: unrecognized lines are counted and skipped.
     #[must_use]
     pub fn read(file: &[u8], rejoin: bool, members_max: usize) -> Restored {
         let mut restored = Restored { size: file.len() as u64, ..Restored::default() };

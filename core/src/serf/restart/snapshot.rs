@@ -1,4 +1,5 @@
-//! The snapshot: alive members and clocks, for the next start (`core/docs/serf.md#snapshot`).
+//! The snapshot, which saves the live members and Lamport clocks so that a node can rejoin after a restart
+//! (`core/docs/serf.md#snapshot`).
 //!
 //! It is an append-only text file that is compacted when it grows too long. This module produces the lines, the driver
 //! writes them, and [`restore`](crate::serf::restart::restore) reads them.
@@ -27,8 +28,8 @@ const SIZE_PER_MEMBER: u64 = 256;
 
 /// Writes the snapshot of a running node.
 ///
-/// After each call that may have added lines, [`poll`](Self::poll) hands them out. Memory grows
-/// with the members alive, of which `members_max` at most are recorded.
+/// After recording a change, call [`poll`](Self::poll) to get the data to write. Memory use grows with the number of
+/// live members, up to `members_max`.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     alive: BTreeMap<Arc<str>, SocketAddr>,
@@ -56,7 +57,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Continues the restored file. With `rejoin`, members are remembered across a leave.
+    /// Creates a writer that appends to the file that `restored` was read from, and records at most `members_max`
+    /// members. With `rejoin`, the members are kept after this node leaves.
     #[must_use]
     pub fn new(restored: &Restored, rejoin: bool, members_max: usize, now: Time) -> Self {
         Snapshot {
@@ -77,7 +79,7 @@ impl Snapshot {
         }
     }
 
-    /// A member joined or came back. `clock` is the member clock now.
+    /// Records that a member joined or came back. `clock` is the current Lamport time for joins and leaves.
     pub fn joined(&mut self, now: Time, clock: LamportTime, name: &Arc<str>, addr: SocketAddr) {
         // A name with a line break would be read as something else.
         let recordable =
@@ -89,7 +91,7 @@ impl Snapshot {
         self.write_clock(now, clock);
     }
 
-    /// A member left or failed. `clock` is the member clock now.
+    /// Records that a member left or failed. `clock` is the current Lamport time for joins and leaves.
     pub fn gone(&mut self, now: Time, clock: LamportTime, name: &str) {
         if !self.left && !name.contains('\n') {
             self.alive.remove(name);
@@ -103,12 +105,12 @@ impl Snapshot {
         &self.alive
     }
 
-    /// Starts to record delivered events, in addition to those of earlier runs.
+    /// Starts recording each delivered user event. `earlier` holds the events delivered before the last restart.
     pub fn note_events(&mut self, earlier: DeliveredEvents) {
         self.delivered = Some(earlier);
     }
 
-    /// A user event was received.
+    /// Records the Lamport time of a received user event.
     pub fn event(&mut self, now: Time, ltime: LamportTime) {
         match &mut self.delivered {
             _ if self.left => {}
@@ -173,7 +175,7 @@ impl Snapshot {
         Some(lines.into())
     }
 
-    /// A query was received, internal ones included.
+    /// Records the Lamport time of a received query. Call this for internal queries too.
     pub fn query(&mut self, now: Time, ltime: LamportTime) {
         if !self.left && ltime > self.query_clock {
             self.query_clock = ltime;
@@ -181,7 +183,7 @@ impl Snapshot {
         }
     }
 
-    /// The node leaves gracefully: without `rejoin` it will start alone.
+    /// Records that this node left gracefully. Unless `rejoin` was set, the node will not rejoin when it restarts.
     pub fn leave(&mut self, now: Time) {
         if self.left {
             return;
@@ -194,33 +196,35 @@ impl Snapshot {
         self.flush = true;
     }
 
-    /// The node stops: flushes the pending lines.
+    /// Records the final Lamport time for joins and leaves, and makes the next [`poll`](Self::poll) request a flush.
     pub fn shutdown(&mut self, now: Time, clock: LamportTime) {
         self.write_clock(now, clock);
         self.flush = true;
     }
 
-    /// Schedules a write of the member clock for [`poll_timeout`](Self::poll_timeout), if the clock has advanced.
+    /// Schedules a write of `clock`, the Lamport time for joins and leaves, if it has advanced.
+    /// [`poll_timeout`](Self::poll_timeout) returns when the write is due.
     pub fn observe_clock(&mut self, now: Time, clock: LamportTime) {
         if self.clock_due.is_none() && last_seen(clock) > self.clock {
             self.clock_due = Some(now + INTERVAL);
         }
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) has something to write.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout), or `None` if no write is scheduled.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
         self.clock_due
     }
 
-    /// Writes the member clock if it is due; late and extra calls are harmless.
+    /// Records `clock` if the write scheduled by [`observe_clock`](Self::observe_clock) is due. Late and extra calls
+    /// are harmless.
     pub fn handle_timeout(&mut self, now: Time, clock: LamportTime) {
         if self.clock_due.is_some_and(|due| due <= now) {
             self.write_clock(now, clock);
         }
     }
 
-    /// The next write, if any: the lines since the last call, or the compacted file when it has grown too long.
+    /// Returns the next write, if any: the lines since the last call, or the compacted file when it has grown too long.
     #[must_use]
     pub fn poll(&mut self) -> Option<Persist> {
         if self.pending.is_empty() && !self.flush && !self.rewrite {
@@ -239,8 +243,8 @@ impl Snapshot {
         Some(Persist::Append { lines: lines.into(), flush })
     }
 
-    /// The complete content in the fewest lines. It has no `leave` line: after a leave it lists no members, unless the
-    /// node is to rejoin.
+    /// Returns the whole snapshot in compacted form. The result never has a `leave` line. Instead, it lists no members
+    /// after a leave, unless `rejoin` was set.
     #[must_use]
     pub fn compact(&self) -> Bytes {
         let mut lines = String::new();

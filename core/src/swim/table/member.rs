@@ -1,4 +1,4 @@
-//! A member as every view holds it.
+//! A cluster member and its attributes: identity, state, status and protocol versions.
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -14,18 +14,19 @@ use crate::trie::Record;
 
 pub use crate::wire::member::{Incarnation, State, Status, Versions};
 
-/// A member's description of itself. Made by [`Identity::new`], immutable, and shared by all views that agree on it.
+/// The name, address, tags and protocol versions that a member advertises. An identity is immutable, so views can share
+/// it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
     /// Cached hash of the other fields, so that a change of state need not rehash them.
     digest: u64,
-    /// Unique name.
+    /// The member's name, which is unique in the cluster.
     pub name: Arc<str>,
-    /// Its gossip address.
+    /// The member's gossip address.
     pub addr: SocketAddr,
-    /// The encoded tags and any trailing markers, at most 512 bytes, forwarded unchanged.
+    /// The member's raw metadata, at most 512 bytes: its encoded tags, followed by any Tidings feature flags.
     pub meta: Bytes,
-    /// Protocol versions.
+    /// The protocol versions that the member supports and uses.
     pub versions: Versions,
     /// Whether the meta has the registry marker.
     registry: bool,
@@ -38,7 +39,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Creates an identity, and reads the markers in its meta.
+    /// Creates an identity, reading the member's supported features from `meta`.
     #[must_use]
     pub fn new(name: Arc<str>, addr: SocketAddr, meta: Bytes, versions: Versions) -> Self {
         let mut digest = hash::bytes(0, name.as_bytes());
@@ -62,38 +63,39 @@ impl Identity {
         Identity { digest, name, addr, meta, versions, registry, rings, fast_detection, ring_hash }
     }
 
-    /// The tags, decoded.
+    /// Decodes and returns the member's tags.
     #[must_use]
     pub fn tags(&self) -> Tags {
         Tags::decode(&self.meta)
     }
 
-    /// Whether it has a compatible registry.
+    /// Returns whether the member advertises a compatible service registry.
     #[must_use]
     pub const fn keeps_registry(&self) -> bool {
         self.registry
     }
 
-    /// Whether it takes part in [ring gossip](crate::config::Gossip::rings).
+    /// Returns whether the member takes part in [ring gossip](crate::config::Gossip::rings).
     #[must_use]
     pub const fn on_rings(&self) -> bool {
         self.rings
     }
 
-    /// Whether it takes [requests](crate::config::Requests) of other members.
+    /// Returns whether the member accepts [requests](crate::config::Requests) from other members.
     #[must_use]
     pub fn takes_requests(&self) -> bool {
         self.registry && takes_requests(&self.meta)
     }
 
-    /// Whether it certainly has no registry. (Long tags may leave no room for the marker.)
+    /// Returns whether the member is known not to run a registry. If its tags leave no room to advertise a registry,
+    /// both this method and [`keeps_registry`](Self::keeps_registry) return `false`.
     #[must_use]
     pub fn lacks_registry(&self) -> bool {
         !self.registry && is_without(&self.meta)
     }
 }
 
-/// Shows what was given; the rest follows from it.
+/// Formats the values passed to [`Identity::new`], omitting derived fields.
 impl fmt::Debug for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Identity")
@@ -106,9 +108,9 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// A member's identity, with its state and status at this node.
+/// A cluster member as this node sees it: its identity, state and status.
 ///
-/// Two members are equal when everything a view records of them is.
+/// Equality compares all fields, not just the name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub(crate) identity: Arc<Identity>,
@@ -136,43 +138,44 @@ impl Member {
         self.is_in_catalog() && !self.identity.lacks_registry()
     }
 
-    /// Unique name.
+    /// Returns the member's name, which is unique in the cluster.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.identity.name
     }
 
-    /// Its gossip address.
+    /// Returns the member's gossip address.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
         self.identity.addr
     }
 
-    /// Its description of itself.
+    /// Returns the name, address, tags and protocol versions that the member advertises.
     #[must_use]
     pub fn identity(&self) -> &Arc<Identity> {
         &self.identity
     }
 
-    /// Its state in SWIM.
+    /// Returns the member's state in the SWIM failure detector. Most applications should use [`status`](Self::status)
+    /// instead.
     #[must_use]
     pub const fn state(&self) -> State {
         self.state
     }
 
-    /// Its status for the application.
+    /// Returns the member's status, such as alive, left or failed.
     #[must_use]
     pub const fn status(&self) -> Status {
         self.status
     }
 
-    /// The incarnation known.
+    /// Returns the member's latest [`Incarnation`] number known to this node.
     #[must_use]
     pub const fn incarnation(&self) -> Incarnation {
         self.incarnation
     }
 
-    /// When its status last changed, on the member clock.
+    /// Returns the Lamport time of the member's latest known join or leave announcement.
     #[must_use]
     pub const fn status_ltime(&self) -> LamportTime {
         self.status_ltime
@@ -184,7 +187,7 @@ impl Member {
         LamportTime(self.status_ltime.0.saturating_sub(u64::from(self.status == Status::Leaving)))
     }
 
-    /// The tags, decoded.
+    /// Decodes and returns the member's tags.
     #[must_use]
     pub fn tags(&self) -> Tags {
         self.identity.tags()
@@ -213,12 +216,12 @@ impl Record for Member {
         hash::mix(hash::mix(digest, opinion), self.status_ltime.0)
     }
 
-    /// Whether it is probed and gossiped to.
+    /// Returns whether the member is alive or suspect.
     fn live(&self) -> bool {
         matches!(self.state, State::Alive | State::Suspect)
     }
 
-    /// Whether it gets registry changes.
+    /// Returns whether the member is alive or suspect, and runs a registry.
     fn marked(&self) -> bool {
         self.live() && self.identity.keeps_registry()
     }

@@ -1,4 +1,4 @@
-//! A node's tags and their form on the wire (`core/docs/serf.md#tags`).
+//! A node's tags and their wire encoding (`core/docs/serf.md#tags`).
 
 use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, btree_map};
@@ -16,23 +16,23 @@ const ROLE: &str = "role";
 /// First Serf protocol with tags.
 const TAGS_PROTOCOL: u8 = 3;
 
-/// Keys and values a node describes itself with, in the order of the keys.
+/// Key-value pairs that describe a node, such as `role=web`, sorted by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tags(BTreeMap<String, String>);
 
 impl Tags {
-    /// No tags.
+    /// Creates an empty set of tags.
     #[must_use]
     pub const fn new() -> Self {
         Tags(BTreeMap::new())
     }
 
-    /// Sets a tag.
+    /// Sets a tag, replacing any previous value.
     pub fn insert(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.0.insert(key.into(), value.into());
     }
 
-    /// A tag's value.
+    /// Returns the value of the tag `key`, or `None` if it is not set.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
@@ -43,25 +43,26 @@ impl Tags {
         self.0.remove(key)
     }
 
-    /// All tags, ordered by key.
+    /// Returns all tags, ordered by key.
     #[must_use]
     pub fn iter(&self) -> Iter<'_> {
         Iter(self.0.iter())
     }
 
-    /// Number of tags.
+    /// Returns the number of tags.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no tags.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Writes the meta for a Serf protocol version: all tags, or below version 3 the bare `role`.
+    /// Encodes the tags for the given Serf protocol version and appends them to `out`. Versions below 3 carry only the
+    /// value of the `role` tag.
     pub fn encode(&self, protocol: u8, out: &mut impl BufMut) {
         if protocol < TAGS_PROTOCOL {
             out.put_slice(self.get(ROLE).unwrap_or_default().as_bytes());
@@ -75,7 +76,7 @@ impl Tags {
         }
     }
 
-    /// Bytes of the encoded form under a Serf protocol version.
+    /// Returns the number of bytes that [`encode`](Self::encode) writes for the given Serf protocol version.
     #[must_use]
     pub fn encoded_len(&self, protocol: u8) -> usize {
         if protocol < TAGS_PROTOCOL {
@@ -85,14 +86,16 @@ impl Tags {
         1 + head_len(self.len(), 15) + texts
     }
 
-    /// Decodes a member's meta, and never fails. A meta without a map is the `role` alone, a broken map gives the tags
-    /// before the fault, and invalid UTF-8 becomes replacement characters. Bytes after the map are ignored.
+    /// Decodes tags from a member's raw metadata. This never fails: metadata that is not a tag map becomes the `role`
+    /// tag, a corrupt map yields the tags before the error, and invalid UTF-8 becomes replacement characters. Bytes
+    /// after the map are ignored.
     #[must_use]
     pub fn decode(meta: &[u8]) -> Self {
         Self::decode_prefix(meta).0
     }
 
-    /// As [`decode`](Self::decode), and returns the bytes after the map: empty without a complete map.
+    /// Like [`decode`](Self::decode), but also returns the bytes after the tag map. The slice is empty if there is no
+    /// complete map.
     #[must_use]
     pub fn decode_prefix(meta: &[u8]) -> (Self, &[u8]) {
         let mut tags = Tags::new();
