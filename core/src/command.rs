@@ -149,6 +149,16 @@ pub enum Command {
         /// The new value, at most 128 KiB, or `None` to delete the property.
         value: Option<String>,
     },
+    /// Sets a property like [`SetProperty`](Self::SetProperty), and deletes it after `ttl` unless it is set again. The
+    /// property expires on the other members even if this member fails.
+    SetPropertyWithTtl {
+        /// The property's key, 1 to 1,024 bytes long.
+        key: String,
+        /// The property's value, at most 128 KiB long.
+        value: String,
+        /// The time until the property expires, between 1 second and 365 days.
+        ttl: Duration,
+    },
 }
 
 /// Addresses through which a node keeps trying to join its cluster, so that members can start in any order.

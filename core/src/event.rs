@@ -127,6 +127,27 @@ pub enum Event {
         /// The output of the probe or report that changed the status.
         output: Arc<str>,
     },
+    /// Another member has restarted, even if it was back too quickly to be declared failed. Both members need a
+    /// [registry](crate::config::Registry::enabled). Several restarts in quick succession may cause only one event.
+    #[non_exhaustive]
+    Restarted {
+        /// The member's name.
+        member: Arc<str>,
+        /// The member's new [generation](crate::Node::generation).
+        generation: u64,
+    },
+    /// The other members' properties and services have arrived for the first time since this node started. See
+    /// [`Node::is_synced`](crate::Node::is_synced).
+    #[non_exhaustive]
+    Synced {},
+    /// Other members cannot reach this node, because it advertises an unspecified IP address such as `0.0.0.0`, or port 0.
+    /// Correct [`Config::advertise`](crate::Config::advertise), or pass the real address in
+    /// [`Command::Advertise`](crate::Command::Advertise).
+    #[non_exhaustive]
+    UnreachableAddress {
+        /// The advertised address.
+        addr: SocketAddr,
+    },
 }
 
 /// The outcome of a round of join attempts through the seed addresses.

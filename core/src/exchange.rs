@@ -76,13 +76,13 @@ impl Node {
                 frame::encode_push_pull(false, core::iter::empty(), &[], &mut message);
                 self.send_message(id, &message, Side::Dialled);
             }
-            Purpose::Sync => self.send_state(id, false, Side::Dialled),
+            Purpose::Sync => self.send_state(id, false, Side::Dialled, None),
             Purpose::Return => {
                 let departed = self.swim.come_back();
-                let message = self.own_state(false, departed.as_ref());
+                let message = self.own_state(false, departed.as_ref(), &[]);
                 self.send_message(id, &message, Side::Dialled);
             }
-            Purpose::Join { .. } | Purpose::Reconnect => self.send_state(id, true, Side::Dialled),
+            Purpose::Join { .. } | Purpose::Reconnect => self.send_state(id, true, Side::Dialled, None),
         }
     }
 

@@ -255,7 +255,7 @@ pub use crate::error::{ConfigError, Malformed, Misuse, Refusal, Refused};
 pub use crate::event::{
     Answer, AnswerKind, Event, MemberEvent, MemberEventKind, Query, QueryId, SeedsTried, UserEvent,
 };
-pub use crate::evidence::HostNetwork;
+pub use crate::evidence::{Evidence, HostNetwork};
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::holdings::Holding;
@@ -266,7 +266,7 @@ pub use crate::metrics::{Metrics, Stats};
 pub use crate::node::Node;
 pub use crate::output::{Output, Persist, StreamAction};
 #[doc(inline)]
-pub use crate::requests::RequestError;
+pub use crate::requests::{RequestCommand, RequestError, RequestEvent};
 pub use crate::serf::coordinates::coordinate::Coordinate;
 pub use crate::serf::restart::restore::Restored;
 pub use crate::swim::table::member::{Identity, Incarnation, Member, State, Status, Versions};
@@ -274,6 +274,8 @@ pub use crate::swim::table::tags::Tags;
 pub use crate::testing::ViewPool;
 pub use crate::time::Time;
 pub use crate::trace::{Cause, Decision, ProbeResult, Trace};
+#[doc(inline)]
+pub use crate::trie::Trie;
 pub use crate::view::View;
 
 /// Runs the README's code as a doc test.

@@ -75,7 +75,7 @@ pub(crate) struct CacheKey<'a> {
     pub(crate) join: bool,
     pub(crate) side: Side,
     pub(crate) config: &'a Config,
-    /// The state of the Serf layer without the members: clocks, events and registry, encoded.
+    /// The state of the Serf layer without the members: clocks, events, registry and former members, encoded.
     pub(crate) serf_state: Vec<u8>,
 }
 
@@ -204,7 +204,8 @@ impl SentState {
 
     /// The state reduced to these members, with the rest of the sender's Serf state.
     pub(crate) fn with_members(&self, members: &[Member]) -> Option<crate::wire::frame::Frame> {
-        let serf_state = serf_message::PushPull::decode(self.serf_state.get(1..)?).ok()?;
+        let (serf_state, extension) =
+            serf_message::PushPull::decode_with_extension(self.serf_state.get(1..)?).ok()?;
         let listed = || members.iter().filter(|member| member.status != Status::None);
         let mut user_state = Vec::new();
         encode_push_pull(
@@ -215,6 +216,7 @@ impl SentState {
             serf_state.registry,
             &mut user_state,
         );
+        user_state.extend_from_slice(extension);
         let nodes = members.iter().filter_map(PushNode::of);
         Some(PushPull::frame(self.join, nodes, &user_state))
     }

@@ -87,6 +87,8 @@ pub(crate) enum Key {
     AddressConflict(Arc<str>),
     /// An indirect probe for another member times out; keyed by our sequence number.
     Forward(u32),
+    /// The TTL of a property is over; keyed by its member and key.
+    Property(Arc<(Arc<str>, Arc<str>)>),
     /// A stream times out.
     Stream(StreamId),
     /// A keep-alive is due on a request stream.

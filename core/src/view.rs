@@ -81,8 +81,8 @@ impl View {
     }
 
     /// Iterates over all members, including those that have failed or left, in rendezvous hashing order for `key`. The
-    /// order depends only on `key` and the member names, so you can treat the first member as the key's owner. When a
-    /// member is added or removed, only that member's keys change owner.
+    /// order depends only on `key` and the member names. When a member is added or removed, the others keep their
+    /// order. To find the member that owns a key, use [`owner`](Self::owner), which skips members that have left.
     ///
     /// Views on different members can disagree for more than a minute, so two members may both consider themselves the
     /// owner. Each call computes one hash per member.
@@ -91,16 +91,46 @@ impl View {
     /// # use tidings_core::{Config, Node, Time};
     /// # let config = Config::lan("a", "10.0.0.1:7946".parse()?);
     /// # let node = Node::new(config, [1; 32], Time::ZERO)?;
-    /// let owner = node.view().ranked(b"orders/17").next().map(|member| member.name().to_string());
-    /// assert_eq!(owner.as_deref(), Some("a"));
+    /// let first = node.view().ranked(b"orders/17").next().map(|member| member.name().to_string());
+    /// assert_eq!(first.as_deref(), Some("a"));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn ranked(&self, key: &[u8]) -> impl Iterator<Item = &Member> {
+        let mut members: BinaryHeap<Ranked<'_>> = self.ranks(key).collect();
+        core::iter::from_fn(move || members.pop().map(|ranked| ranked.member))
+    }
+
+    /// Returns the member that owns a key: the first one in [`ranked`](Self::ranked) that has not left and that `filter`
+    /// accepts. Members that can reach each other come to agree on the owner, whenever they joined.
+    ///
+    /// A failed member keeps its keys, because it may only be cut off. To hand its keys to the other members,
+    /// [remove](crate::Command::Remove) it. Tidings does not move any data when a key gets a new owner.
+    ///
+    /// ```
+    /// # use tidings_core::{Config, Node, Time};
+    /// let mut config = Config::lan("a", "10.0.0.1:7946".parse()?);
+    /// config.tags.insert("role", "cache");
+    /// let view = Node::new(config, [1; 32], Time::ZERO)?.view();
+    ///
+    /// let owner = view.owner(b"orders/17", |member| member.tags().get("role") == Some("cache"));
+    /// assert_eq!(owner.map(|member| member.name()), Some("a"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn owner(&self, key: &[u8], mut filter: impl FnMut(&Member) -> bool) -> Option<&Member> {
+        let mut best = None;
+        for ranked in self.ranks(key).filter(|ranked| ranked.member.status != Status::Left) {
+            // The filter comes last, because it usually decodes tags.
+            if best.as_ref() < Some(&ranked) && filter(ranked.member) {
+                best = Some(ranked);
+            }
+        }
+        best.map(|ranked| ranked.member)
+    }
+
+    fn ranks(&self, key: &[u8]) -> impl Iterator<Item = Ranked<'_>> + use<'_> {
         // Not the seed of this view, which differs between members.
         let seed = hash::bytes(0, key);
-        let rank = |member| Ranked { rank: hash::bytes(seed, Member::name(member).as_bytes()), member };
-        let mut members: BinaryHeap<Ranked<'_>> = self.iter().map(rank).collect();
-        core::iter::from_fn(move || members.pop().map(|ranked| ranked.member))
+        self.iter().map(move |member| Ranked { rank: hash::bytes(seed, member.name().as_bytes()), member })
     }
 
     /// Returns the underlying trie, which also contains members with [`Status::None`]. Use it to look up members by

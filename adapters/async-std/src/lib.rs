@@ -50,8 +50,9 @@ use std::future::Future;
 
 pub use tidings_core as core;
 pub use tidings_tokio::{
-    ActorHandle, CheckReply, CheckRequest, Error, Events, Handle, Joined, Notice, Options, PersistReply,
-    PersistRequest, QueryItem, QueryStream, SocketMetrics, SpawnError, mpsc,
+    ActorHandle, CheckReply, CheckRequest, Error, Events, Handle, Joined, MemberAnswer, MemberReply,
+    MemberRequest, Notice, Options, PersistReply, PersistRequest, PropertyChange, PropertyWatch, QueryItem,
+    QueryStream, SocketMetrics, SpawnError, mpsc,
 };
 
 use tidings_core::{Actor, Config};

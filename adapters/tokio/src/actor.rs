@@ -111,7 +111,7 @@ impl<A: Actor> HostedActor<A> {
     pub(crate) fn new(actor: A) -> Self {
         let mut runner = ActorRunner::new(actor);
         if cfg!(feature = "tracing") {
-            runner.enable_trace();
+            runner.enable_logs();
         }
         HostedActor { runner, storage: None, callers: BTreeMap::new(), next_call: 0, prune_at: PRUNE_MIN }
     }
@@ -158,11 +158,8 @@ impl<A: Actor> AnyActor for HostedActor<A> {
 
     fn poll_work(&mut self) -> Option<ActorWork> {
         #[cfg(feature = "tracing")]
-        while let Some(step) = self.runner.poll_trace() {
-            // The other steps contain the actor's data, which does not belong in a log.
-            if let tidings_core::actor::ActorTrace::Log(message) = step {
-                tracing::info!("{message}");
-            }
+        while let Some(tidings_core::actor::ActorTrace::Log(message)) = self.runner.poll_trace() {
+            tracing::info!("{message}");
         }
         loop {
             match self.runner.poll_output()? {

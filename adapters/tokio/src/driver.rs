@@ -373,7 +373,8 @@ impl<R: Runtime> Driver<R> {
     /// Runs before events are delivered, so that a subscriber finds each change in the view.
     fn publish(&self) {
         let (view, registry, old) = (self.node.view(), self.node.registry(), self.shared.views.load());
-        let (view_changed, registered) = (!old.0.same(&view), !old.1.same(&registry));
+        let view_changed = !old.0.same(&view);
+        let registered = !old.1.same(&registry) || old.1.is_synced() != registry.is_synced();
         if view_changed || registered {
             let view = if view_changed { Arc::new(view) } else { Arc::clone(&old.0) };
             let registry = if registered { Arc::new(registry) } else { Arc::clone(&old.1) };

@@ -19,7 +19,8 @@ pub enum Notice {
     /// set.
     Decision(Arc<Trace>),
     /// The subscriber fell behind, and this many of its oldest unread notices were dropped. Call
-    /// [`Handle::view`](crate::Handle::view) to get the current member list.
+    /// [`Handle::view`](crate::Handle::view) to get the current member list. To follow properties without gaps,
+    /// use [`Handle::watch_properties`](crate::Handle::watch_properties).
     Missed(u64),
     /// The host has lost the IP address that the node listens on or advertises, and the node cannot switch to another
     /// address. Other members cannot reach the node.

@@ -1,6 +1,7 @@
 //! The application's handle to a running node.
 
 mod registry;
+mod requests;
 
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -9,7 +10,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::registry::RegistryView;
-use tidings_core::requests::RequestCommand;
 use tidings_core::{
     Command, CommandError, Config, JoinFailure, KeyCommand, KeyReport, Metrics, Node, QueryId, QueryParams,
     RemovalReport, Reply, Seeds, Stats, Time, View,
@@ -148,6 +148,9 @@ impl Handle {
     /// can exit. If the event is larger than one packet, keep the node running a little longer so that members can
     /// fetch the event from it.
     ///
+    /// Gossip rounds are at least 10 ms apart by default, so each call in a loop waits that long. To send many events
+    /// quickly, make the calls concurrently.
+    ///
     /// # Errors
     /// Fails if the event is too large or the node has left the cluster.
     pub async fn user_event(
@@ -196,7 +199,7 @@ impl Handle {
     pub async fn query(&self, params: QueryParams) -> Result<QueryStream, Error> {
         // As in Serf, there is room for an ack and a response from every member.
         let (sender, receiver) = answers(self.shared.events_max.max(2 * self.view().len()));
-        match self.request(Command::Query(Box::new(params)), Some(sender), None).await? {
+        match self.submit(Command::Query(Box::new(params)), Some(sender), None).await? {
             Reply::QueryStarted { id, timeout } => Ok(QueryStream::new(id, timeout, receiver)),
             other => unexpected(&other),
         }
@@ -216,75 +219,6 @@ impl Handle {
     /// Fails if the query has expired or this node has already responded.
     pub async fn decline(&self, id: QueryId) -> Result<(), Error> {
         self.done(Command::Decline { id }).await
-    }
-
-    /// Sends a request to the application on another member, and returns a stream for reading the response.
-    ///
-    /// The other application receives `body`, unchanged, through [`Options::requests`](crate::Options::requests). Both
-    /// members must set [`requests.enabled`](tidings_core::config::Requests::enabled). `within` is the timeout for the
-    /// member to accept the request. The response itself may take longer.
-    ///
-    /// ```
-    /// use std::time::Duration;
-    /// use tidings_core::Config;
-    /// use tidings_tokio::{Options, mpsc, spawn};
-    ///
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let config = |name| -> Result<Config, std::net::AddrParseError> {
-    ///     let mut config = Config::local(name, "127.0.0.1:0".parse()?);
-    ///     config.registry.enabled = true;
-    ///     config.requests.enabled = true;
-    ///     Ok(config)
-    /// };
-    /// let (sender, mut requests) = mpsc::channel(8);
-    /// let mut options = Options::default();
-    /// options.requests = Some(sender);
-    /// let a = spawn(config("a")?, options)?;
-    /// let b = spawn(config("b")?, Options::default())?;
-    /// b.join(vec![a.local_addr().to_string()], false).await?;
-    ///
-    /// let answer = b.ask_member("a", "uptime", Duration::from_secs(5)).await?;
-    /// let request = requests.recv().await.expect("the node runs");
-    /// assert_eq!((&*request.from, &request.body[..]), ("b", &b"uptime"[..]));
-    /// request.reply.answer("3 days");
-    /// assert_eq!(answer.whole().await?, "3 days");
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// [`CommandError::Request`] if the request could not be sent.
-    pub async fn ask_member(
-        &self,
-        member: impl Into<String>,
-        body: impl Into<Bytes>,
-        within: Duration,
-    ) -> Result<MemberAnswer, Error> {
-        self.send_request(RequestCommand::Ask { member: member.into(), body: body.into(), within }).await
-    }
-
-    /// As [`ask_member`](Self::ask_member), but the member may be this node, which must then respond `within` that
-    /// time.
-    #[doc(hidden)]
-    pub async fn ask_any_member(
-        &self,
-        member: &str,
-        body: Bytes,
-        within: Duration,
-    ) -> Result<MemberAnswer, Error> {
-        if member != self.config().name {
-            return self.ask_member(member, body, within).await;
-        }
-        self.send_request(RequestCommand::Send { member: member.into(), body, timeout: within }).await
-    }
-
-    async fn send_request(&self, command: RequestCommand) -> Result<MemberAnswer, Error> {
-        let (sender, receiver) = oneshot::channel();
-        match self.request(Command::Request(command), None, Some(sender)).await? {
-            Reply::Asked { .. } => receiver.await.map_err(|_| Error::Stopped),
-            other => unexpected(&other),
-        }
     }
 
     /// Returns the time remaining until `moment` on the node's clock, or zero if `moment` has passed. Use it for times
@@ -332,7 +266,7 @@ impl Handle {
                 "Handle::command cannot return the response of another member: use Handle::ask_member";
             return Err(CommandError::Invalid(words.to_owned()).into());
         }
-        self.request(command, None, None).await
+        self.submit(command, None, None).await
     }
 
     /// Returns an immutable snapshot of the current member list, without blocking or locking.
@@ -481,7 +415,7 @@ impl Handle {
         self.command(command).await.map(|_| ())
     }
 
-    pub(crate) async fn request(
+    pub(crate) async fn submit(
         &self,
         command: Command,
         answers: Option<AnswerSender>,

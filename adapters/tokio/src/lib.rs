@@ -99,6 +99,7 @@ mod options;
 #[doc(hidden)]
 pub mod os;
 mod persist;
+mod properties;
 mod requests;
 mod resolve;
 pub mod runtime;
@@ -118,6 +119,7 @@ pub use crate::handle::{Handle, Joined};
 pub use crate::metrics::SocketMetrics;
 pub use crate::options::Options;
 pub use crate::persist::{PersistReply, PersistRequest};
+pub use crate::properties::{PropertyChange, PropertyWatch};
 #[doc(hidden)]
 pub use crate::requests::MemberChannel;
 pub use crate::requests::{MemberAnswer, MemberReply, MemberRequest};

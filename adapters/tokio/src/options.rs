@@ -52,7 +52,7 @@ pub struct Options {
     /// The channel on which the node asks your application to run health probes. If it is `None` (the default) or full,
     /// the probes fail.
     pub checks: Option<mpsc::Sender<CheckRequest>>,
-    /// The channel on which your application receives requests from other members. Requires
+    /// The channel on which your application receives requests from other members. Setting it turns on
     /// [`requests.enabled`](tidings_core::config::Requests::enabled). If the channel is `None` (the default) or full,
     /// the node rejects incoming requests.
     pub requests: Option<mpsc::Sender<MemberRequest>>,

@@ -190,6 +190,8 @@ impl Requests {
                 }
             }
             last => {
+                // A request to this node has both of its ends here.
+                self.others.remove(&id);
                 if let Some(reader) = self.own.remove(&id) {
                     let _ = reader.send(last);
                 }
@@ -220,8 +222,11 @@ impl Requests {
                 self.others.remove(id);
             }
             RequestCommand::Drop(id) => {
-                self.others.remove(id);
-                self.own.remove(id);
+                // The reader of a request to this node must still receive the failure.
+                let is_incoming = self.others.remove(id).is_some();
+                if !is_incoming {
+                    self.own.remove(id);
+                }
             }
             _ => {}
         }

@@ -94,7 +94,7 @@ pub fn spawn_actor<A: Actor>(
 /// # Errors
 /// The same errors as [`node`], plus [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
 pub fn actor<R: Runtime, A: Actor>(
-    mut config: Config,
+    config: Config,
     options: Options,
     runtime: R,
     actor: A,
@@ -102,8 +102,6 @@ pub fn actor<R: Runtime, A: Actor>(
     if options.requests.is_some() {
         return Err(SpawnError::TwoResponders);
     }
-    config.registry.enabled = true;
-    config.requests.enabled = true;
     let (handle, events, task) = create(config, options, runtime, Some(Box::new(HostedActor::new(actor))))?;
     Ok((ActorHandle::new(handle), events, task))
 }
@@ -129,6 +127,8 @@ fn create<R: Runtime>(
     runtime: R,
     mut actor: Option<Box<dyn AnyActor>>,
 ) -> Result<(Handle, Events, impl Future<Output = ()> + Send + 'static), SpawnError> {
+    config.requests.enabled |= options.requests.is_some() || actor.is_some();
+    config.registry.enabled |= config.requests.enabled;
     config.validate()?;
     check(&config, &options)?;
     let (unlocker, unlocked) = oneshot::channel();

@@ -1,7 +1,6 @@
 //! What an actor can see and do.
 
 use alloc::collections::BTreeMap;
-use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
@@ -56,17 +55,34 @@ impl<'a, A: Actor> Context<'a, A> {
     /// a property of this member, pass [`Command::SetProperty`] to [`command`](Self::command).
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&'a str> {
-        self.node.registry.as_ref()?.property(member, key)
+        self.node.property(member, key)
     }
 
     /// Returns the keys and values of all properties of a member, sorted by key.
     pub fn properties(&self, member: &str) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, A> {
-        self.node
-            .registry
-            .as_ref()
-            .map(|registry| registry.properties(member))
-            .unwrap_or_default()
-            .into_iter()
+        self.list_properties(member, "")
+    }
+
+    /// Returns the keys and values of a member's properties whose keys start with `prefix`, sorted by key. The cost is
+    /// proportional to the number of results.
+    pub fn list_properties<'p>(
+        &self,
+        member: &str,
+        prefix: &'p str,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, 'p, A> {
+        self.node.list_properties(member, prefix)
+    }
+
+    /// Returns a number that increases each time the member restarts. See [`Node::generation`].
+    #[must_use]
+    pub fn generation(&self, member: &str) -> Option<u64> {
+        self.node.generation(member)
+    }
+
+    /// Returns whether the other members' properties have arrived since this member started. See [`Node::is_synced`].
+    #[must_use]
+    pub fn is_synced(&self) -> bool {
+        self.node.is_synced()
     }
 
     /// Writes a log line, such as `cx.log(format_args!("took over {key}"))`.
@@ -74,7 +90,7 @@ impl<'a, A: Actor> Context<'a, A> {
     /// The simulator shows the line in its timeline. In production, the `tracing` feature of the driver reports it as
     /// an event at the `INFO` level. Without that feature, the message is dropped before it is formatted.
     pub fn log(&mut self, message: impl fmt::Display) {
-        self.effects.tracer.record(|| ActorTrace::Log(message.to_string()));
+        self.effects.tracer.log(message);
     }
 
     /// Returns a random number derived from the node's RNG seed. Calling this does not affect the node's own random

@@ -29,7 +29,7 @@ const BURST_PAUSE: Duration = Duration::from_millis(1);
 
 /// Runs an actor and manages its timers, requests and storage, without doing any I/O. Only drivers need it.
 ///
-/// The node must have `registry.enabled` and `requests.enabled` set. Drive the runner as follows:
+/// The node must have `requests.enabled` set. Drive the runner as follows:
 ///
 /// 1. Call [`open_storage`](Self::open_storage) if there is a file, then [`start`](Self::start).
 /// 2. Pass each output of the node to [`handle_output`](Self::handle_output). When the node has no more, execute those of
@@ -81,7 +81,14 @@ impl<A: Actor> ActorRunner<A> {
     /// Starts recording the actor's log lines, timers, writes and responses. From now on, the driver must call
     /// [`poll_trace`](Self::poll_trace) after each input until it returns `None`.
     pub fn enable_trace(&mut self) {
-        self.effects.tracer.enable();
+        self.enable_logs();
+        self.effects.tracer.records_other_steps = true;
+    }
+
+    /// Like [`enable_trace`](Self::enable_trace), but records only log lines.
+    #[doc(hidden)]
+    pub fn enable_logs(&mut self) {
+        self.effects.tracer.records_logs = true;
     }
 
     /// Removes and returns the oldest trace record, if any. Unlike outputs, trace records do not wait for disk writes.

@@ -1,7 +1,8 @@
 //! What happens inside an actor, for logs and for the simulator's timeline.
 
 use alloc::collections::VecDeque;
-use alloc::string::String;
+use alloc::string::{String, ToString};
+use core::fmt;
 
 use bytes::Bytes;
 
@@ -34,23 +35,29 @@ pub enum ActorTrace {
     },
 }
 
-/// The steps that the driver has not taken yet. `None` while tracing is off.
 #[derive(Debug, Default)]
-pub(super) struct Tracer(Option<VecDeque<ActorTrace>>);
+pub(super) struct Tracer {
+    /// The steps that the driver has not taken yet.
+    steps: VecDeque<ActorTrace>,
+    pub(super) records_logs: bool,
+    pub(super) records_other_steps: bool,
+}
 
 impl Tracer {
-    pub(super) fn enable(&mut self) {
-        self.0.get_or_insert_default();
+    pub(super) fn log(&mut self, message: impl fmt::Display) {
+        if self.records_logs {
+            self.steps.push_back(ActorTrace::Log(message.to_string()));
+        }
     }
 
-    /// Calls `step` only if tracing is on, so that an actor pays nothing for log lines that nobody reads.
+    /// Calls `step` only if its result is needed, so that an actor pays nothing for steps that nobody reads.
     pub(super) fn record(&mut self, step: impl FnOnce() -> ActorTrace) {
-        if let Some(steps) = &mut self.0 {
-            steps.push_back(step());
+        if self.records_other_steps {
+            self.steps.push_back(step());
         }
     }
 
     pub(super) fn poll(&mut self) -> Option<ActorTrace> {
-        self.0.as_mut()?.pop_front()
+        self.steps.pop_front()
     }
 }

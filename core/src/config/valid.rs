@@ -120,9 +120,6 @@ impl Config {
         if !(self.suspicion.max_mult >= 1.0 && self.suspicion.max_mult <= 1e6) {
             return field("suspicion.max_mult", "must be between 1 and 1,000,000");
         }
-        if self.requests.enabled && !self.registry.enabled {
-            return field("requests.enabled", "requires `registry.enabled`");
-        }
         if self.gossip.retransmit_mult == 0 {
             return field("gossip.retransmit_mult", "must be at least 1");
         }

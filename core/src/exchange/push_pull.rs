@@ -9,6 +9,8 @@ use crate::error::{Malformed, Refusal};
 use crate::input::StreamId;
 use crate::node::Node;
 use crate::output::StreamAction;
+use crate::registry::anti_entropy::sync::PeerDigests;
+use crate::serf::departures::{departed_digest, shares_departures};
 use crate::state_cache::{CacheKey, Counts, SentState};
 use crate::swim::claims::admission::datacenter_refusal;
 use crate::swim::joining::join_table::JoinId;
@@ -16,19 +18,20 @@ use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::{Member, State};
 use crate::wire::frame::{self, PushPull, Side, StreamRefusal};
 use crate::wire::message::PushNode;
-use crate::wire::serf_message::{self, SerfType};
+use crate::wire::serf_message::{self, Departures, Digests, SerfType};
 
 const ADDRESS_REUSED: Refusal =
     Refusal::Other("the address of a former member now belongs to a node that is not in the same cluster");
 
 impl Node {
-    /// Sends this node's full state as a push/pull.
-    pub(super) fn send_state(&mut self, id: StreamId, join: bool, side: Side) {
+    /// Sends this node's full state as a push/pull. `theirs` comes from the push/pull that this one replies to.
+    pub(super) fn send_state(&mut self, id: StreamId, join: bool, side: Side, theirs: Option<Digests>) {
+        let extension = self.extension(theirs);
         // Each encrypted state is unique, so it cannot be cached.
         let bytes = if self.state_cache.is_some() && self.swim.packets.keyring().is_empty() {
-            self.shared_state(join, side)
+            self.shared_state(join, side, &extension)
         } else {
-            let (message, sealed) = (self.own_state(join, None), self.is_encrypted(id));
+            let (message, sealed) = (self.own_state(join, None, &extension), self.is_encrypted(id));
             self.swim.packets.close_frame(&mut self.cx, &message, side, sealed)
         };
         self.cx.stream(id, StreamAction::Send(bytes));
@@ -39,10 +42,20 @@ impl Node {
         self.registry.as_ref().map_or_else(Vec::new, |registry| registry.digest().to_vec())
     }
 
+    /// What follows Serf's state: the former members.
+    fn extension(&mut self, theirs: Option<Digests>) -> Vec<u8> {
+        if !shares_departures(&self.cx.config) {
+            return Vec::new();
+        }
+        let records = self.registry.as_ref().and_then(|registry| registry.table.absent_digest());
+        self.serf.encode_departures(&mut self.cx, &self.swim, records, theirs)
+    }
+
     /// The encoded state; `first` precedes all members.
-    pub(super) fn own_state(&self, join: bool, first: Option<&Member>) -> Vec<u8> {
+    pub(super) fn own_state(&self, join: bool, first: Option<&Member>, extension: &[u8]) -> Vec<u8> {
         let mut user_state = Vec::new();
         self.serf.encode_state(self.swim.members.trie().iter(), &self.registry_digest(), &mut user_state);
+        user_state.extend_from_slice(extension);
         let mut message = Vec::new();
         let nodes = first.and_then(PushNode::of).into_iter().chain(self.swim.state_nodes());
         frame::encode_push_pull(join, nodes, &user_state, &mut message);
@@ -50,16 +63,17 @@ impl Node {
     }
 
     /// As [`own_state`](Self::own_state), but framed, and taken from the state cache if possible.
-    fn shared_state(&mut self, join: bool, side: Side) -> Bytes {
+    fn shared_state(&mut self, join: bool, side: Side, extension: &[u8]) -> Bytes {
         let config = self.cx.config.clone();
         let mut serf_state = Vec::new();
         self.serf.encode_clocks(&self.registry_digest(), &mut serf_state);
+        serf_state.extend_from_slice(extension);
         let key = CacheKey { join, side, config: &config, serf_state };
         let view = self.swim.members.view();
         if let Some(bytes) = self.state_cache.as_mut().and_then(|states| states.sent(view, &key)) {
             return bytes;
         }
-        let message = self.own_state(join, None);
+        let message = self.own_state(join, None, extension);
         let bytes = self.swim.packets.close_frame(&mut self.cx, &message, side, false);
         if let Some(states) = &mut self.state_cache {
             states.insert(SentState::new(bytes.clone(), message.len(), self.swim.members.view(), key));
@@ -108,7 +122,10 @@ impl Node {
         if let Some(refusal) = self.other_cluster(state).or(is_misdirected.then_some(ADDRESS_REUSED)) {
             return self.refuse_stream(id, StreamRefusal { refusal, reply: true });
         }
-        self.send_state(id, state.join, Side::Accepted);
+        // Most clusters have no former members, and need not decode the state twice.
+        let theirs =
+            self.serf.has_departures(&self.swim).then(|| decode_state(state.user_state).ok()?.1).flatten();
+        self.send_state(id, state.join, Side::Accepted, theirs.map(|it| it.digests));
         match self.merge(id, state, None) {
             Ok(_) => self.swim.drop_stream(&mut self.cx, id),
             Err(refusal) => self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
@@ -175,18 +192,18 @@ impl Node {
         alive.find_map(|node| datacenter_refusal(&self.cx, node.name, node.meta))
     }
 
-    /// Merges a peer's members, then its Serf state. Returns its registry digest, empty if it has no registry.
+    /// Merges a peer's members, then its Serf state. Returns the digests of its registry.
     pub(super) fn merge<'a>(
         &mut self,
         id: StreamId,
         state: &PushPull<'a>,
         join: Option<JoinId>,
-    ) -> Result<&'a [u8], Refusal> {
-        let Some(stream) = self.swim.streams.current(id) else { return Ok(&[]) };
+    ) -> Result<PeerDigests<'a>, Refusal> {
+        let Some(stream) = self.swim.streams.current(id) else { return Ok(PeerDigests::default()) };
         let peer = stream.peer;
         if state.nodes.clone().next().is_none() && state.user_state.is_empty() {
             // The peer only wants to know who is at this address.
-            return Ok(&[]);
+            return Ok(PeerDigests::default());
         }
         let ignore_old = self.swim.skips_old_events(&self.cx, join);
         let mut odd = 0usize;
@@ -205,28 +222,46 @@ impl Node {
         }
         self.deliver_notices();
         if state.user_state.is_empty() {
-            return Ok(&[]);
+            return Ok(PeerDigests::default());
         }
         let registry = match decode_state(state.user_state) {
-            Ok(state) => {
+            Ok((state, departures)) => {
+                let departures = departures.filter(|_| shares_departures(&self.cx.config));
+                let absent = departures.and_then(|it| self.merge_departures(&it, id));
                 self.serf.merge_state(&mut self.cx, &mut self.swim, &state, ignore_old);
                 self.serf.resend_prunes(&mut self.cx, &mut self.swim, (peer, id.is_accepted()), &state);
-                state.registry
+                PeerDigests { present: state.registry, absent }
             }
             Err(refusal) => {
                 self.cx.refuse(peer, refusal);
-                &[]
+                PeerDigests::default()
             }
         };
         self.deliver_notices();
         Ok(registry)
     }
+
+    /// Returns the peer's digest of absent owners' records, if both nodes now know the same former members. Otherwise,
+    /// comparing those records would transfer the same ones at every push/pull.
+    fn merge_departures(&mut self, theirs: &Departures<'_>, id: StreamId) -> Option<u64> {
+        let Node { cx, swim, serf, .. } = self;
+        serf.merge_departures(cx, swim, theirs);
+        let agree = theirs.digests.departed == departed_digest(swim);
+        if !agree && id.is_accepted() && cx.metrics.push_pulls == 1 {
+            // The cluster has found this node first, and only replies list former members.
+            swim.exchange_after_join(cx);
+        }
+        theirs.digests.records.filter(|_| agree)
+    }
 }
 
-fn decode_state(bytes: &[u8]) -> Result<serf_message::PushPull<'_>, Refusal> {
+fn decode_state(bytes: &[u8]) -> Result<(serf_message::PushPull<'_>, Option<Departures<'_>>), Refusal> {
     match bytes.split_first() {
-        Some((&kind, body)) if kind == SerfType::PushPull as u8 => serf_message::PushPull::decode(body)
-            .map_err(|error| Refusal::Malformed { what: SerfType::PushPull.as_str(), error }),
+        Some((&kind, body)) if kind == SerfType::PushPull as u8 => {
+            serf_message::PushPull::decode_with_extension(body)
+                .and_then(|(state, extension)| Ok((state, Departures::decode(extension)?)))
+                .map_err(|error| Refusal::Malformed { what: SerfType::PushPull.as_str(), error })
+        }
         Some((&kind, _)) => Err(Refusal::UnknownSerfType(kind)),
         None => Err(Refusal::Malformed { what: SerfType::PushPull.as_str(), error: Malformed::Empty }),
     }

@@ -83,7 +83,11 @@ impl Node {
                 None => Err(CommandError::Registry(RegistryError::Off)),
             },
             Command::SetProperty { key, value } => match registry {
-                Some(registry) => return registry.set_property(cx, token, &key, value.as_deref()),
+                Some(registry) => return registry.set_property(cx, token, &key, value.as_deref(), None),
+                None => Err(CommandError::Registry(RegistryError::Off)),
+            },
+            Command::SetPropertyWithTtl { key, value, ttl } => match registry {
+                Some(registry) => return registry.set_property(cx, token, &key, Some(&value), Some(ttl)),
                 None => Err(CommandError::Registry(RegistryError::Off)),
             },
             Command::Request(command) => match requests {

@@ -83,8 +83,11 @@ impl Node {
         now: Time,
         snapshot: &Restored,
     ) -> Result<Node, ConfigError> {
-        let config = config.into();
+        let mut config = config.into();
         config.validate()?;
+        if config.requests.enabled && !config.registry.enabled {
+            Arc::make_mut(&mut config).registry.enabled = true;
+        }
         let mut cx = Context::new(config.clone(), seed, now);
         let drawn = cx.rng.u64();
         let hash_seed = cx.config.hash_seed.unwrap_or(drawn);
@@ -367,6 +370,9 @@ impl Node {
             Key::StuckLeaving(name) => serf.on_stuck_leaving(cx, swim, &name),
             Key::Check(number) => registry.iter_mut().for_each(|it| it.on_check(cx, number)),
             Key::Output(number) => registry.iter_mut().for_each(|it| it.on_output(cx, number)),
+            Key::Property(key) => {
+                registry.iter_mut().for_each(|it| it.on_property_expired(cx, swim, &key.0, &key.1))
+            }
             Key::Heartbeat => registry.iter_mut().for_each(|it| it.on_heartbeat(cx)),
             Key::Orphans => registry.iter_mut().for_each(|it| it.review_orphans(cx, swim)),
             Key::Deregister(number) => {
@@ -401,6 +407,7 @@ impl Node {
             registry.publish(cx, swim);
             registry.report_properties(cx);
             registry.report_checks(cx);
+            registry.report_first_sync(cx);
         }
     }
 
@@ -410,8 +417,8 @@ impl Node {
             serf.on_membership_change(cx, swim);
         }
         match notice {
-            Notice::Alive { name, departed_since } => {
-                serf.on_alive(cx, swim, &name, departed_since);
+            Notice::Alive { name, departed_for } => {
+                serf.on_alive(cx, swim, &name, departed_for);
                 if let Some(registry) = registry {
                     registry.on_member_alive(cx, swim, &name);
                 }
@@ -435,6 +442,7 @@ impl Node {
                     registry.on_member_forgotten(name);
                 }
             }
+            Notice::Learned(name) => registry.iter_mut().for_each(|it| it.on_member_learned(cx, swim, &name)),
             Notice::Erased(name) => registry.iter_mut().for_each(|it| it.on_member_erased(&name)),
             Notice::Refuted => registry.iter_mut().for_each(|it| it.on_refuted(cx)),
             Notice::OwnNameClaimed => {

@@ -38,11 +38,49 @@ impl Node {
         self.registry.as_ref()?.decided_by(&self.swim, command)
     }
 
-    /// Returns whether this node has synced its registry with another member, or has contacted the cluster and found no
-    /// other registry. Until then, for example just after a restart, services may be missing from the catalog. Always
-    /// `true` if the registry is disabled.
+    /// Returns the value of a member's [property](crate::Command::SetProperty), as far as this node knows it. Always
+    /// returns `None` unless [`registry.enabled`](crate::config::Registry::enabled) is set.
+    #[must_use]
+    pub fn property(&self, member: &str, key: &str) -> Option<&str> {
+        self.registry.as_ref()?.property(member, key)
+    }
+
+    /// Returns the keys and values of a member's properties whose keys start with `prefix`, sorted by key. The cost is
+    /// proportional to the number of results.
+    pub fn list_properties<'a, 'p>(
+        &'a self,
+        member: &str,
+        prefix: &'p str,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, 'p> {
+        let list = self.registry.as_ref().map(|it| it.table.properties().list(member, prefix));
+        list.into_iter().flatten().map(|(key, value)| (&**key, &**value))
+    }
+
+    /// Returns a member's [generation](crate::config::Registry::generation), a number that increases each time the member
+    /// restarts. [`Event::Restarted`](crate::Event::Restarted) reports each increase.
+    ///
+    /// Returns `None` until the member's records have arrived, and if the member or this node has no registry. Serf
+    /// members have no registry.
+    #[must_use]
+    pub fn generation(&self, member: &str) -> Option<u64> {
+        self.registry().generation(self.members(), member)
+    }
+
+    /// The earlier name of [`is_synced`](Self::is_synced).
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `is_synced`")]
     #[must_use]
     pub fn has_compared_registry(&self) -> bool {
+        self.is_synced()
+    }
+
+    /// Returns whether this node has received all of another member's properties and services at least once. Until then,
+    /// a missing property may just not have arrived yet. [`Event::Synced`](crate::Event::Synced) reports the change.
+    ///
+    /// A node that has never met another member is not synced. A node without a registry always is, and so is a node that
+    /// has joined a cluster in which no other member has a registry.
+    #[must_use]
+    pub fn is_synced(&self) -> bool {
         self.registry.as_ref().is_none_or(|registry| registry.has_compared())
     }
 }

@@ -8,27 +8,26 @@
 //! # How changes spread
 //! A change is gossiped to the members that have a registry. Anti-entropy repairs whatever gossip misses: members
 //! compare digests of all their records, and exchange those that differ (`sketch`).
-//!
-//! # The files, from the bottom up
-//! | file | purpose |
-//! |---|---|
-//! | `service`, `check`, `node` | the contents of records |
-//! | `record` | a record, its key, its stamp, and the update that carries a change |
-//! | `command` | commands and their errors |
-//! | `encoding` | updates on the wire and in the log |
-//! | `interner` | texts that many records share |
-//! | `precedence`, `table` | which version holds; all records known |
-//! | `limits`, `reserved` | what may be registered |
-//! | `check_state`, `own` | a check's state machine; what this agent registers |
-//! | `journal` | registrations on disk, in a log |
-//! | `gossip` | spreads and merges updates, holds back early ones, and fetches those too large for a packet |
-//! | `anti_entropy`, `sync_session`, `sketch` | compares all records with another member over a stream |
-//! | `remote_write` | catalog writes on their way between agents |
-//! | `state` | the registry of a node, and the execution of commands |
-//! | `properties` | values of members, replicated as records |
-//! | `forward` | forwards catalog writes to their owner |
-//! | `orphans`, `adoption` | external nodes whose owner is gone, and how they get a new one |
-//! | `view`, [`catalog`] | what readers get, and what they look things up in |
+
+// | file | purpose |
+// |---|---|
+// | `service`, `check`, `node` | the contents of records |
+// | `record` | a record, its key, its stamp, and the update that carries a change |
+// | `command` | commands and their errors |
+// | `encoding` | updates on the wire and in the log |
+// | `interner` | texts that many records share |
+// | `precedence`, `table` | which version holds; all records known |
+// | `limits`, `reserved` | what may be registered |
+// | `check_state`, `own` | a check's state machine; what this agent registers |
+// | `journal` | registrations on disk, in a log |
+// | `gossip` | spreads and merges updates, holds back early ones, and fetches those too large for a packet |
+// | `anti_entropy`, `sync_session`, `sketch` | compares all records with another member over a stream |
+// | `remote_write` | catalog writes on their way between agents |
+// | `state` | the registry of a node, and the execution of commands |
+// | `properties` | values of members, replicated as records |
+// | `forward` | forwards catalog writes to their owner |
+// | `orphans`, `adoption` | external nodes whose owner is gone, and how they get a new one |
+// | `view`, [`catalog`] | what readers get, and what they look things up in |
 
 pub mod catalog;
 pub mod check;

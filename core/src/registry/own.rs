@@ -5,6 +5,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use self::checks::Checks;
 use super::check::{CheckSpec, Probe};
@@ -210,6 +211,19 @@ impl LocalRecords {
         self.put(cx, table, Update::Put(record));
     }
 
+    /// Writes a record even if it is unchanged, with the current time as its registration time.
+    pub(crate) fn renew(&mut self, cx: &Context, table: &mut Table, key: Key, body: Body) {
+        self.unsaved.insert(key.clone());
+        let time = self.time_of_day(cx).saturating_mul(1000).max(1);
+        let record = Record::with_registration_time(table.seed(), key, self.next_stamp(), body, time);
+        self.put(cx, table, Update::Put(record));
+    }
+
+    /// The time since a record was [renewed](Self::renew), in this run or an earlier one.
+    pub(crate) fn age_of(&self, cx: &Context, record: &Record) -> Duration {
+        Duration::from_millis(self.time_of_day(cx).saturating_sub(record.registered_at() / 1000))
+    }
+
     /// An instance that changes keeps its registration time. A new one is younger than all that this agent has
     /// seen, even if its clock is behind (a hybrid logical clock).
     fn registration_time(&self, cx: &Context, table: &Table, key: &Key, body: &Body) -> u64 {
@@ -311,7 +325,11 @@ impl LocalRecords {
     pub(crate) fn set_node(&mut self, cx: &Context, table: &mut Table, info: NodeInfo) {
         let floor = table.head(&self.me).map_or(self.generation, |head| head.floor);
         let key = self.key(Kind::Node, "");
-        self.write(cx, table, key, Body::Node(NodeInfo { floor, ..info }.into()));
+        self.write(cx, table, key.clone(), Body::Node(NodeInfo { floor, ..info }.into()));
+        // Other members recognize a restart by the generation of this record.
+        if table.get(&key).is_some_and(|record| record.stamp().generation < self.generation) {
+            self.restamp(cx, table, &key);
+        }
     }
 
     /// Whether records with these keys may be registered here. One that replaces another needs no room.

@@ -1,10 +1,14 @@
 //! Properties: values that each member replicates to all (`core/docs/actor-reference.md#properties`).
 //!
-//! A property is an instance on the node [`NODE`], with its key as the ID and its value as the only meta data. That node
+//! A property is an instance on the node [`NODE`], with its key as the ID and its value as the first metadata. That node
 //! has no node record, so no catalog shows it, not even that of a release without properties.
 
-use alloc::vec::Vec;
+mod index;
+mod ttl;
 
+use core::time::Duration;
+
+pub(crate) use self::index::PropertyIndex;
 use super::command::RegistryError;
 use super::encoding::{ID_MAX, RECORD_MAX};
 use super::journal::Waiter;
@@ -68,7 +72,12 @@ impl Key {
 }
 
 pub(super) fn value(record: &Record) -> Option<&Text> {
-    record.service()?.meta.first().map(|(_, value)| value).filter(|_| record.key().is_property())
+    value_of(record.body()).filter(|_| record.key().is_property())
+}
+
+fn value_of(body: &Body) -> Option<&Text> {
+    let Body::Service(service) = body else { return None };
+    service.meta.first().map(|(_, value)| value)
 }
 
 /// The key of the record that holds a member's property.
@@ -81,22 +90,26 @@ impl Registry {
         value(self.table.find(record_key(member, key))?).map(|value| &**value)
     }
 
-    /// The keys and values of a member's properties, sorted by key.
-    pub(crate) fn properties(&self, member: &str) -> Vec<(&str, &str)> {
-        let records = self.table.of_owner(member);
-        let mut all: Vec<_> =
-            records.filter_map(|record| Some((&*record.key().id, &**value(record)?))).collect();
-        all.sort_unstable();
-        all
-    }
-
     /// Sets a property of this member, or deletes it.
-    pub(crate) fn set_property(&mut self, cx: &mut Context, token: Token, key: &str, value: Option<&str>) {
-        let result = self.write_property(cx, key, value);
+    pub(crate) fn set_property(
+        &mut self,
+        cx: &mut Context,
+        token: Token,
+        key: &str,
+        value: Option<&str>,
+        ttl: Option<Duration>,
+    ) {
+        let result = self.write_property(cx, key, value, ttl);
         self.answer_when_saved(cx, Waiter::Client(token), result);
     }
 
-    fn write_property(&mut self, cx: &Context, id: &str, value: Option<&str>) -> Result<(), RegistryError> {
+    fn write_property(
+        &mut self,
+        cx: &Context,
+        id: &str,
+        value: Option<&str>,
+        ttl: Option<Duration>,
+    ) -> Result<(), RegistryError> {
         let Registry { own, table, .. } = self;
         if id.is_empty() {
             return Err(RegistryError::Unusable { what: "key of the property", why: "is missing" });
@@ -115,13 +128,21 @@ impl Registry {
         };
         at_most("value of the property", value.len(), VALUE_MAX)?;
         own.has_room(cx, table, [key.clone()])?;
-        let service = Service { meta: [("".into(), value.into())].into(), ..Service::default() };
-        own.write(cx, table, key, Body::Service(service));
+        let meta =
+            [("".into(), value.into())].into_iter().chain(ttl.map(ttl::metadata).transpose()?).collect();
+        let body = Body::Service(Service { meta, ..Service::default() });
+        match ttl {
+            Some(_) => own.renew(cx, table, key, body),
+            None => own.write(cx, table, key, body),
+        }
         Ok(())
     }
 
-    /// Delivers the changes of properties to the application.
+    /// Delivers the changes of properties to the application, and updates their timers.
     pub(crate) fn report_properties(&mut self, cx: &mut Context) {
+        while let Some(key) = self.table.changed_ttls.pop() {
+            self.schedule_expiry(cx, key);
+        }
         if self.table.changed_properties.is_empty() {
             return;
         }

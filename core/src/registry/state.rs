@@ -61,6 +61,10 @@ pub(super) struct Sync {
     pub(super) failed: bool,
     /// At least one has completed, or no other member has a registry.
     pub(super) compared: bool,
+    /// The application has been told that `compared` is set.
+    pub(super) is_reported: bool,
+    /// The next session must also compare the records of absent owners.
+    pub(super) includes_absent: bool,
     /// A member that is back after a long time, with which all records are to be compared.
     pub(super) returned: Option<Text>,
     /// Sessions still to follow one that brought many records.
@@ -109,6 +113,8 @@ impl Registry {
             records: self.orphans.as_ref().map_or_else(|| records.clone(), |it| it.combined_with(records)),
             bytes: self.table.bytes(),
             seed: self.table.seed(),
+            properties: self.table.properties().clone(),
+            is_synced: self.has_compared(),
         }
     }
 

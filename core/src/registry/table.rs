@@ -6,7 +6,7 @@ use core::cmp::Ordering;
 
 use super::node::NodeInfo;
 use super::precedence::{CurrentEntry, precedence};
-use super::properties;
+use super::properties::{self, PropertyIndex};
 use super::record::{Key, Kind, LentKey, Record, Stamp, Update, owner_position};
 use super::service::Text;
 use super::sketch::Sketch;
@@ -62,8 +62,12 @@ pub(crate) struct Table {
     bytes: usize,
     /// Records that there was no room for, by their positions in `records`.
     refused: BTreeMap<u64, Refused>,
-    /// Owners that departed so long ago that new members do not learn of them.
-    absent: BTreeSet<Text>,
+    /// Owners that departed so long ago that new members of release 0.3.0 and earlier do not learn of them. The value is
+    /// whether there was room for all of the owner's records.
+    absent: BTreeMap<Text, bool>,
+    properties: PropertyIndex,
+    /// Changed properties that have or had a TTL, until their timers are updated.
+    pub(super) changed_ttls: Vec<Key>,
     /// Made with the first comparison, and kept up to date from then on.
     sketch: Option<Sketch>,
     /// The latest registration time among all instances that were ever held.
@@ -102,7 +106,9 @@ impl Table {
             tombstones: BTreeMap::new(),
             expiring: BTreeSet::new(),
             refused: BTreeMap::new(),
-            absent: BTreeSet::new(),
+            absent: BTreeMap::new(),
+            properties: PropertyIndex::new(),
+            changed_ttls: Vec::new(),
             sketch: None,
             latest_registration: 0,
             limits,
@@ -124,13 +130,17 @@ impl Table {
     }
 
     /// Replaces all records by these, which take so many bytes of memory.
-    pub(crate) fn adopt(&mut self, records: Trie<Record>, bytes: usize) {
-        (self.records, self.bytes) = (records, bytes);
+    pub(crate) fn adopt(&mut self, records: Trie<Record>, properties: PropertyIndex, bytes: usize) {
+        (self.records, self.properties, self.bytes) = (records, properties, bytes);
         self.sketch = None;
     }
 
     pub(crate) const fn latest_registration(&self) -> u64 {
         self.latest_registration
+    }
+
+    pub(crate) const fn properties(&self) -> &PropertyIndex {
+        &self.properties
     }
 
     pub(crate) const fn seed(&self) -> u64 {
@@ -191,10 +201,15 @@ impl Table {
         refused.map(|it| it.digest)
     }
 
-    /// Digests of the records of absent owners. They are kept, since the owners may come back, but do not
-    /// count when tables are compared: newcomers cannot have them, and would be sent them each time.
+    /// Digests of the records of absent owners. They count only in comparisons with [`FULL_KEY`], because a peer that
+    /// does not know these owners would be sent them each time.
     pub(crate) fn absent(&self) -> impl Iterator<Item = u64> {
-        self.absent.iter().flat_map(|owner| self.of_owner(owner)).map(Record::digest)
+        self.absent.keys().flat_map(|owner| self.of_owner(owner)).map(Record::digest)
+    }
+
+    /// The digest of the records that [`digest`](Self::digest) omits. `None` if there was no room for some of them.
+    pub(crate) fn absent_digest(&self) -> Option<u64> {
+        self.absent.values().all(|is_complete| *is_complete).then(|| self.absent().fold(0, u64::wrapping_add))
     }
 
     /// The digest of everything that others need not send. Tables that agree have the same.
@@ -288,7 +303,8 @@ impl Table {
     }
 
     fn put(&mut self, record: Record, limits: Limits) -> MergeResult {
-        let (held, bytes) = (self.get(record.key()).map(Record::bytes), record.bytes());
+        let old = self.get(record.key()).cloned();
+        let (held, bytes) = (old.as_ref().map(Record::bytes), record.bytes());
         if !limits.admit(self, held, bytes) {
             // The version held before is out of date now.
             self.take_out(record.key());
@@ -305,11 +321,15 @@ impl Table {
         self.bytes = self.bytes - held.unwrap_or_default() + bytes;
         if record.key().is_property() {
             let value = properties::value(&record);
-            if value != self.get(record.key()).and_then(properties::value) {
+            if value != old.as_ref().and_then(properties::value) {
                 self.changed_properties.push((record.key().clone(), value.cloned()));
             }
+            if old.iter().chain([&record]).any(|it| it.ttl().is_some()) {
+                self.changed_ttls.push(record.key().clone());
+            }
+            self.properties.insert(&record);
         }
-        let old = self.records.upsert(record, self.pool.as_mut());
+        self.records.replace(old.as_ref(), record, self.pool.as_mut());
         if let Some(sketch) = &mut self.sketch {
             old.iter().for_each(|old| sketch.remove(old.digest()));
             sketch.insert(digest);
@@ -321,7 +341,8 @@ impl Table {
     }
 
     fn refuse(&mut self, record: &Record) {
-        if self.absent.contains(&record.key().owner) {
+        if let Some(is_complete) = self.absent.get_mut(&record.key().owner) {
+            *is_complete = false;
             return;
         }
         let position = crate::trie::Record::hash(record);
@@ -341,12 +362,12 @@ impl Table {
     /// Excludes an absent owner's records from comparisons.
     pub(crate) fn hide_owner(&mut self, owner: Text) {
         self.forget_refused(&owner);
-        self.absent.insert(owner);
+        self.absent.insert(owner, true);
     }
 
     /// Includes an owner's records again. Returns whether they were hidden.
     pub(crate) fn restore_owner(&mut self, owner: &str) -> bool {
-        self.absent.remove(owner)
+        self.absent.remove(owner).is_some()
     }
 
     /// The owner whose records a new record makes void, and below which generation.
@@ -373,7 +394,9 @@ impl Table {
     pub(crate) fn take_out(&mut self, key: &Key) -> Option<Record> {
         let old = self.records.remove(key.hash(self.seed), key, self.pool.as_mut());
         self.bytes -= old.as_ref().map_or(0, Record::bytes);
-        if old.is_some() && key.is_property() {
+        if let Some(old) = old.as_ref().filter(|_| key.is_property()) {
+            self.properties.remove(old);
+            self.changed_ttls.extend(old.ttl().map(|_| key.clone()));
             self.changed_properties.push((key.clone(), None));
         }
         if let (Some(sketch), Some(old)) = (&mut self.sketch, &old) {

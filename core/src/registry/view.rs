@@ -1,8 +1,10 @@
 //! The records that a node's registry holds at one moment, for readers.
 
-use super::properties;
-use super::record::{Key, Record};
+use super::properties::{self, PropertyIndex};
+use super::record::{Key, Kind, LentKey, Record};
+use super::service::Text;
 use crate::trie::Trie;
+use crate::view::View;
 
 /// An immutable snapshot of the records in a node's registry. Cloning takes constant time.
 #[derive(Clone, Debug, Default)]
@@ -12,6 +14,8 @@ pub struct RegistryView {
     pub(crate) bytes: usize,
     /// The hash seed of the records.
     pub(crate) seed: u64,
+    pub(crate) properties: PropertyIndex,
+    pub(crate) is_synced: bool,
 }
 
 impl RegistryView {
@@ -25,9 +29,64 @@ impl RegistryView {
     /// member's properties remain until the member is reaped.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&str> {
-        let key = properties::record_key(member, key);
-        let record = self.records.get_by(key.hash(self.seed), |record| record.lent().cmp(&key))?;
-        properties::value(record).map(|value| &**value)
+        properties::value(self.find(properties::record_key(member, key))?).map(|value| &**value)
+    }
+
+    /// Returns the keys and values of a member's properties whose keys start with `prefix`, sorted by key.
+    pub fn list_properties<'a, 'p>(
+        &'a self,
+        member: &str,
+        prefix: &'p str,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, 'p> {
+        self.properties.list(member, prefix).map(|(key, value)| (&**key, &**value))
+    }
+
+    /// Calls `changed` with the member, key and new value of each property under `prefix` that differs from an `earlier`
+    /// view of the same node. Without one, all of those properties count as new.
+    #[doc(hidden)]
+    pub fn diff_properties(
+        &self,
+        earlier: Option<&RegistryView>,
+        prefix: &str,
+        mut changed: impl FnMut(&Text, &Text, Option<&Text>),
+    ) {
+        let Some(earlier) = earlier else {
+            for member in self.properties.members() {
+                self.properties
+                    .list(member, prefix)
+                    .for_each(|(key, value)| changed(member, key, Some(value)));
+            }
+            return;
+        };
+        earlier.records.diff(&self.records, |old, new| {
+            let value = new.and_then(properties::value);
+            if let Some(key) = new.or(old).map(Record::key)
+                && key.id.starts_with(prefix)
+                && value != old.and_then(properties::value)
+            {
+                changed(&key.owner, &key.id, value);
+            }
+        });
+    }
+
+    /// See [`Node::generation`](crate::Node::generation).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn generation(&self, members: &View, member: &str) -> Option<u64> {
+        // The records of an earlier run remain if the member comes back without a registry.
+        members.get(member).filter(|member| !member.identity.lacks_registry())?;
+        Some(self.find(LentKey { owner: member, node: member, kind: Kind::Node, id: "" })?.stamp().generation)
+    }
+
+    /// See [`Node::is_synced`](crate::Node::is_synced). Always `false` without a registry.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_synced(&self) -> bool {
+        self.is_synced
+    }
+
+    fn find(&self, key: LentKey<'_>) -> Option<&Record> {
+        self.records.get_by(key.hash(self.seed), |record| record.lent().cmp(&key))
     }
 
     /// Returns whether both views share the same memory, which implies that they have the same records.

@@ -14,7 +14,9 @@
 //! | 38 refused | why it was not executed (text) | server |
 //! | 39 upgrade | nothing: the stream is now a [channel](super::channel), on which both sides send `part` and `read` | server |
 //!
-//! Where streams are reused, another `open` may follow an answer. The nonces stay, so it gets no `continue`.
+//! A client asks to [reuse](super::reuse) the stream with a byte of 1 after `open`, and the server agrees with one after
+//! `continue`. Earlier releases ignore that byte. Another `open` may then follow an answer. The nonces stay, so it gets no
+//! `continue`.
 
 use alloc::vec::Vec;
 
@@ -33,6 +35,8 @@ const ALIVE: u8 = 37;
 const REFUSED: u8 = 38;
 const UPGRADE: u8 = 39;
 
+const REUSE: u8 = 1;
+
 /// Whether the first message of a stream begins a request.
 pub(crate) fn is_request(message: &[u8]) -> bool {
     message.first() == Some(&OPEN)
@@ -50,8 +54,8 @@ pub(super) struct Frame<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrameBody<'a> {
-    Open { size: u32, to: &'a str, from: &'a str },
-    Continue { tag: u64 },
+    Open { size: u32, to: &'a str, from: &'a str, reuse: bool },
+    Continue { tag: u64, reuse: bool },
     Part { bytes: &'a [u8], last: bool },
     Read,
     Alive,
@@ -77,11 +81,14 @@ impl<'a> Frame<'a> {
         out.extend(self.tag.to_be_bytes());
         out.extend(self.count.to_be_bytes());
         match self.content {
-            FrameBody::Open { size, to, from } => {
+            FrameBody::Open { size, to, from, reuse } => {
                 out.extend(size.to_be_bytes());
                 Writer::new(&mut out, Dialect::Gossip).str(to).str(from);
+                out.extend(reuse.then_some(REUSE));
             }
-            FrameBody::Continue { tag } => out.extend(tag.to_be_bytes()),
+            FrameBody::Continue { tag, reuse } => {
+                out.extend(tag.to_be_bytes().into_iter().chain(reuse.then_some(REUSE)))
+            }
             FrameBody::Part { bytes, .. } => out.extend_from_slice(bytes),
             FrameBody::Refused(why) => out.extend_from_slice(why.as_bytes()),
             FrameBody::Read | FrameBody::Alive | FrameBody::Upgrade => {}
@@ -97,11 +104,17 @@ impl<'a> Frame<'a> {
             OPEN => {
                 let (size, names) = body.split_first_chunk().ok_or(Malformed::Truncated)?;
                 let mut names = Reader::new(names);
-                FrameBody::Open { size: u32::from_be_bytes(*size), to: names.str()?, from: names.str()? }
+                let (to, from) = (names.str()?, names.str()?);
+                FrameBody::Open {
+                    size: u32::from_be_bytes(*size),
+                    to,
+                    from,
+                    reuse: names.rest().starts_with(&[REUSE]),
+                }
             }
             CONTINUE => {
-                let (tag, _) = body.split_first_chunk().ok_or(Malformed::Truncated)?;
-                FrameBody::Continue { tag: u64::from_be_bytes(*tag) }
+                let (tag, flags) = body.split_first_chunk().ok_or(Malformed::Truncated)?;
+                FrameBody::Continue { tag: u64::from_be_bytes(*tag), reuse: flags.starts_with(&[REUSE]) }
             }
             PART_OF | LAST_PART => FrameBody::Part { bytes: body, last: kind == LAST_PART },
             READ => FrameBody::Read,
@@ -125,8 +138,10 @@ mod tests {
     #[test]
     fn messages_are_read_as_they_were_written() {
         for content in [
-            FrameBody::Open { size: 1 << 20, to: "a", from: "b" },
-            FrameBody::Continue { tag: u64::MAX },
+            FrameBody::Open { size: 1 << 20, to: "a", from: "b", reuse: false },
+            FrameBody::Open { size: 0, to: "a", from: "b", reuse: true },
+            FrameBody::Continue { tag: u64::MAX, reuse: false },
+            FrameBody::Continue { tag: 1, reuse: true },
             FrameBody::Part { bytes: b"abc", last: false },
             FrameBody::Part { bytes: b"", last: true },
             FrameBody::Read,

@@ -13,11 +13,13 @@
 //! | `channel` | a request that has become a two-way channel |
 //! | `frames` | the messages on the stream |
 //! | `open` | one request and its stages |
+//! | `reuse` | streams that are kept for the next request |
 //! | `state` | the requests under way, and their bounds |
 
 mod channel;
 mod frames;
 mod open;
+mod reuse;
 mod state;
 
 use alloc::string::String;
@@ -78,7 +80,8 @@ pub enum RequestCommand {
         within: Duration,
     },
     /// Send a request like [`Ask`](Self::Ask), but with a timeout that also covers the response. A node can send a
-    /// request to itself, in which case both sides see the same [`RequestId`].
+    /// request to itself, in which case both sides see the same [`RequestId`]. The stream is reused if another request
+    /// to the member follows within 3 seconds.
     Send {
         /// The name of the member that the request is addressed to.
         member: String,

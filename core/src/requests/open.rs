@@ -38,6 +38,8 @@ pub(super) struct OpenRequest {
     pub(super) size: usize,
     /// The application has sent it to open a channel.
     pub(super) may_upgrade: bool,
+    /// Both sides have agreed to keep the stream. While it is opening: this node asks for that.
+    pub(super) reuse: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +77,7 @@ impl OpenRequest {
             until: Time::MAX,
             size: 0,
             may_upgrade: false,
+            reuse: false,
         }
     }
 

@@ -22,7 +22,7 @@ use crate::registry::service::Text;
 use crate::rng::{Rng, Substream};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
-use crate::swim::table::member::Status;
+use crate::swim::table::member::{State, Status};
 use crate::timers::Key;
 use crate::wire::message::malformed;
 
@@ -32,18 +32,22 @@ const WINDOW: usize = 4;
 const BYTES_MAX: usize = 64 << 20;
 /// How often the server sends a keep-alive.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a client keeps a stream for reuse. Short, since a request on it is sent even if the server has died.
-const LINGER: Duration = Duration::from_millis(250);
 
 const UNEXPECTED: Refusal = Refusal::Other("unexpected message on a request stream");
 
+/// What the timeout of an outgoing request covers.
+enum Deadline {
+    Admission(Duration),
+    Total(Duration),
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Requests {
-    open: BTreeMap<StreamId, OpenRequest>,
+    pub(super) open: BTreeMap<StreamId, OpenRequest>,
     /// Those of them that this node has dialled and may reuse, by member.
-    idle: BTreeSet<(Text, StreamId)>,
+    pub(super) idle: BTreeSet<(Text, StreamId)>,
     /// Total bytes of incoming requests.
-    bytes: usize,
+    pub(super) bytes: usize,
     /// Outgoing requests so far.
     started: u64,
     /// Separate from the node's, so that the protocol does the same with and without requests.
@@ -80,10 +84,10 @@ impl Requests {
     ) {
         let done = match command {
             RequestCommand::Ask { member, body, within } => {
-                self.start(cx, swim, member, body, within, REQUEST_TIME_MAX).map(|id| Reply::Asked { id })
+                self.start(cx, swim, member, body, Deadline::Admission(within)).map(|id| Reply::Asked { id })
             }
             RequestCommand::OpenChannel { member, body, within } => {
-                self.start(cx, swim, member, body, within, REQUEST_TIME_MAX).map(|id| {
+                self.start(cx, swim, member, body, Deadline::Admission(within)).map(|id| {
                     self.open.entry(id.stream).and_modify(|open| open.may_upgrade = true);
                     Reply::Asked { id }
                 })
@@ -92,7 +96,7 @@ impl Requests {
                 return self.start_local(cx, swim, token, body, timeout);
             }
             RequestCommand::Send { member, body, timeout } => {
-                self.start(cx, swim, member, body, timeout, timeout).map(|id| Reply::Asked { id })
+                self.start(cx, swim, member, body, Deadline::Total(timeout)).map(|id| Reply::Asked { id })
             }
             RequestCommand::Read(id)
             | RequestCommand::Drop(id)
@@ -143,6 +147,10 @@ impl Requests {
                 }
                 Ok(Reply::Done)
             }
+            RequestCommand::Drop(id) if self.is_local(id.stream) => {
+                self.on_failed(cx, id.stream, "the request was dropped");
+                Ok(Reply::Done)
+            }
             RequestCommand::Drop(id) => {
                 self.end(cx, swim, id.stream);
                 Ok(Reply::Done)
@@ -157,9 +165,12 @@ impl Requests {
         swim: &mut Swim,
         member: String,
         body: Bytes,
-        within: Duration,
-        timeout: Duration,
+        deadline: Deadline,
     ) -> Result<RequestId, RequestError> {
+        let (within, timeout, reuse) = match deadline {
+            Deadline::Admission(within) => (within, REQUEST_TIME_MAX, false),
+            Deadline::Total(timeout) => (timeout, timeout, true),
+        };
         check_size(&body)?;
         let not_reached =
             |reason: &str| RequestError::NotReached { member: member.clone(), reason: reason.into() };
@@ -172,34 +183,40 @@ impl Requests {
             return Err(not_reached("it has left"));
         }
         if !known.identity.takes_requests() {
-            return Err(not_reached("it does not support requests; it may run an older version"));
+            return Err(not_reached("it does not support requests: set `requests.enabled` on that member"));
         }
         // A failed member may be back before gossip reports it.
         let (peer, addr) = (known.identity.name.clone(), known.addr());
-        if let Some(open) = self.take_idle(&peer).and_then(|stream| self.open.get_mut(&stream)) {
+        // If a suspect is down, a new stream tells the caller that a retry is safe.
+        if (cx.config.requests.reuses_streams || reuse && known.state == State::Alive)
+            && let Some(open) =
+                self.take_idle(swim, &peer, addr).and_then(|stream| self.open.get_mut(&stream))
+        {
             (open.stage, open.may_upgrade) = (Stage::Sent { unread: 0 }, false);
             open.limit(cx.now, timeout);
             open.await_frame(cx);
-            let first = FrameBody::Open { size: body.len() as u32, to: &peer, from: &swim.me };
+            let first = FrameBody::Open { size: body.len() as u32, to: &peer, from: &swim.me, reuse };
             open.send(cx, swim, &mut self.rng, first);
             open.send_request(cx, swim, &mut self.rng, body);
             return Ok(open.id);
         }
-        let id = self.insert_outgoing(cx, peer, Stage::Opening { body }, timeout)?;
+        let id = self.insert_outgoing(cx, swim, peer, Stage::Opening { body }, timeout)?;
+        self.open.entry(id.stream).and_modify(|open| open.reuse = reuse);
         swim.dial_request(cx, id.stream, addr, cx.now + within.min(SILENCE_MAX));
         Ok(id)
     }
 
-    fn take_idle(&mut self, peer: &Text) -> Option<StreamId> {
-        let first = self.idle.range((peer.clone(), StreamId::for_request(0))..).next();
-        let key = first.filter(|(member, _)| member == peer)?.clone();
-        self.idle.take(&key).map(|(_, stream)| stream)
-    }
-
     /// Delivers a request to this node's own application, within the limits of all others.
-    fn start_local(&mut self, cx: &mut Context, swim: &Swim, token: Token, body: Bytes, timeout: Duration) {
-        let started =
-            check_size(&body).and_then(|()| self.insert_outgoing(cx, swim.me.clone(), Stage::Local, timeout));
+    fn start_local(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        body: Bytes,
+        timeout: Duration,
+    ) {
+        let started = check_size(&body)
+            .and_then(|()| self.insert_outgoing(cx, swim, swim.me.clone(), Stage::Local, timeout));
         match started {
             Ok(id) => {
                 cx.timers.set(Key::KeepAlive(id.stream), self.open[&id.stream].until);
@@ -221,12 +238,13 @@ impl Requests {
 
     fn insert_outgoing(
         &mut self,
-        cx: &Context,
+        cx: &mut Context,
+        swim: &mut Swim,
         peer: Text,
         stage: Stage,
         timeout: Duration,
     ) -> Result<RequestId, RequestError> {
-        if let Some(full) = self.full(&cx.config, false, &peer) {
+        if let Err(full) = self.make_room(cx, swim, false, &peer) {
             return Err(RequestError::Refused { member: peer.to_string(), reason: full.into() });
         }
         let mut open = OpenRequest::new(StreamId::for_request(self.started), peer, stage, self.rng.u64());
@@ -237,23 +255,17 @@ impl Requests {
         Ok(id)
     }
 
-    /// Why there may be no more requests between this node and another one in this direction, if so.
-    fn full(&self, config: &Config, accepted: bool, peer: &str) -> Option<&'static str> {
-        let open = || self.open.iter().filter(|(id, _)| id.is_accepted() == accepted);
-        if open().count() >= usize::from(config.requests.open_max) {
-            return Some("too many requests are in progress");
-        }
-        let of_peer = open().filter(|(_, open)| *open.peer == *peer).count();
-        (of_peer >= usize::from(config.requests.per_member_max))
-            .then_some("too many requests are in progress between the two members")
-    }
-
     /// The stream of an own request is connected.
     pub(crate) fn on_connected(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
         let Some(open) = self.open.get_mut(&id) else { return };
         let Stage::Opening { body } = &open.stage else { return };
         let (size, to) = (body.len() as u32, open.peer.clone());
-        open.send(cx, swim, &mut self.rng, FrameBody::Open { size, to: &to, from: &swim.me });
+        open.send(
+            cx,
+            swim,
+            &mut self.rng,
+            FrameBody::Open { size, to: &to, from: &swim.me, reuse: open.reuse },
+        );
     }
 
     /// Admits or refuses a request on a stream that another member opened.
@@ -262,12 +274,12 @@ impl Requests {
             Ok(frame) => frame,
             Err(error) => return swim.refuse_stream(cx, id, malformed("request", error)),
         };
-        let FrameBody::Open { size, to, from } = frame.content else {
+        let FrameBody::Open { size, to, from, reuse } = frame.content else {
             return swim.refuse_stream(cx, id, UNEXPECTED);
         };
         let size = size as usize;
         let refusal = admission(swim, to, size, self.bytes)
-            .or_else(|| self.full(&cx.config, true, from).map(Refusal::Other));
+            .or_else(|| self.make_room(cx, swim, true, from).err().map(Refusal::Other));
         let mut open =
             OpenRequest::new(id, from.into(), Stage::Arriving { body: BytesMut::new() }, self.rng.u64());
         (open.send_nonce, open.received, open.size) = (frame.tag, 1, size);
@@ -279,8 +291,9 @@ impl Requests {
         swim.streams.set_purpose(id, Purpose::Request);
         open.await_frame(cx);
         cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
-        let tag = open.receive_nonce;
-        open.send(cx, swim, &mut self.rng, FrameBody::Continue { tag });
+        open.reuse = reuse && self.can_keep_stream(cx);
+        let (tag, reuse) = (open.receive_nonce, open.reuse);
+        open.send(cx, swim, &mut self.rng, FrameBody::Continue { tag, reuse });
         self.bytes += size;
         self.open.insert(id, open);
     }
@@ -308,7 +321,8 @@ impl Requests {
             (FrameBody::Upgrade, Stage::Sent { unread: 0 }) if open.may_upgrade => open.become_channel(cx),
             (FrameBody::Alive, _) if id.is_accepted() => {}
             (FrameBody::Alive, _) => open.send(cx, swim, &mut self.rng, FrameBody::Alive),
-            (FrameBody::Continue { tag }, Stage::Opening { body }) => {
+            (FrameBody::Continue { tag, reuse }, Stage::Opening { body }) => {
+                open.reuse &= reuse;
                 let body = core::mem::take(body);
                 (open.send_nonce, open.stage) = (tag, Stage::Sent { unread: 0 });
                 open.send_request(cx, swim, &mut self.rng, body);
@@ -385,24 +399,6 @@ impl Requests {
         }
     }
 
-    /// The last part of an answer was sent or received. A stream that is kept still counts as a request.
-    fn on_answered(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
-        let Some(open) = self.open.get_mut(&id).filter(|_| cx.config.requests.reuses_streams) else {
-            return self.end(cx, swim, id);
-        };
-        (open.id.turn, open.stage) = (open.id.turn.wrapping_add(1), Stage::Idle);
-        self.bytes -= core::mem::take(&mut open.size);
-        cx.timers.cancel(&Key::KeepAlive(id));
-        // The client closes first, so that none of its requests meets a closed stream.
-        if id.is_accepted() {
-            open.limit(cx.now, REQUEST_TIME_MAX);
-        } else {
-            open.limit(cx.now, LINGER);
-            self.idle.insert((open.peer.clone(), id));
-        }
-        open.await_frame(cx);
-    }
-
     /// Sends a keep-alive. For a request to this node itself the timer is its time-out.
     pub(crate) fn on_keepalive(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
         if self.is_local(id) {
@@ -434,7 +430,7 @@ impl Requests {
         emit(cx, open.id, event);
     }
 
-    fn end(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    pub(super) fn end(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
         if self.forget(cx, id).is_some() {
             swim.drop_stream(cx, id);
         }

@@ -1,16 +1,16 @@
 //! The Serf layer on top of SWIM: member status, user events, queries, coordinates and snapshots.
 //!
 //! This layer receives membership changes from the SWIM layer, and uses SWIM's gossip to send its own messages.
-//!
-//! | source | contents |
-//! |---|---|
-//! | `events/` | user events; `delivery.rs` hands them to the application |
-//! | `queries/` | queries (`send.rs`, `respond.rs`), key rotation, event receipts, large messages |
-//! | `members/` | member status and member events, intents, tag updates, leaving, removal, reaping |
-//! | `restart/` | writing and reading the snapshot |
-//! | `coordinates/` | network coordinates (Vivaldi) |
-//! | `push_pull.rs` | Serf's part of a push/pull |
-//! | `usage.rs` | the size and limit of each table |
+
+// | source | contents |
+// |---|---|
+// | `events/` | user events; `delivery.rs` hands them to the application |
+// | `queries/` | queries (`send.rs`, `respond.rs`), key rotation, event receipts, large messages |
+// | `members/` | member status and member events, intents, tag updates, leaving, removal, reaping |
+// | `restart/` | writing and reading the snapshot |
+// | `coordinates/` | network coordinates (Vivaldi) |
+// | `push_pull.rs` | Serf's part of a push/pull |
+// | `usage.rs` | the size and limit of each table |
 
 #[doc(hidden)]
 #[deprecated(note = "use `tidings_core::{LamportClock, LamportTime}`")]
@@ -35,6 +35,7 @@ pub use self::coordinates::{coordinate, vivaldi};
 #[doc(hidden)]
 pub use self::events::dedup;
 pub use self::events::{coalesce, delivered as told};
+pub(crate) use self::members::departures;
 pub use self::members::intent;
 pub use self::queries::{filter, keys};
 pub use self::restart::{restore, snapshot};

@@ -14,7 +14,7 @@ impl Serf {
         self.non_members.as_ref()?.intents.oldest()
     }
 
-    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 14] {
+    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 15] {
         let (events, queries) = (config.events.buffer.max(1), config.queries.buffer.max(1));
         let delivery = self.delivery.as_ref().map_or(0, |delivery| delivery.bytes());
         let non_members = self.non_members.as_deref();
@@ -26,6 +26,7 @@ impl Serf {
         [
             ResourceUsage::new("intents for unknown members", intents, config.members.recent_intents_max),
             ResourceUsage::new("pruned members", pruned, PRUNED_MAX),
+            ResourceUsage::new("reaped members", non_members.map_or(0, |it| it.reaped.len()), PRUNED_MAX),
             ResourceUsage::new("removals", removals, REMOVALS_MAX),
             ResourceUsage::new("event times", self.events.len(), events),
             ResourceUsage::new("bytes of events", self.events.bytes(), config.events.buffer_bytes_max),

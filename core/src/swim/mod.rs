@@ -2,17 +2,17 @@
 //!
 //! The node passes this layer decoded messages (from `../datagram.rs` and `../exchange.rs`) and expired timers. This
 //! layer reports membership changes to the Serf layer.
-//!
-//! | source | contents |
-//! |---|---|
-//! | `table/` | the member table, a member, its tags and meta |
-//! | `detection/` | probes (`probe.rs`), suspicions, local health |
-//! | `claims/` | applying alive, suspect and dead messages (`merge.rs`), address conflicts |
-//! | `spreading/` | gossip of updates, random or on rings |
-//! | `joining/` | joins, seed addresses, push/pull, TCP streams |
-//! | `packets.rs` | assembling and encrypting outgoing datagrams |
-//! | `encrypting_peers.rs` | the peers that encrypt before this node does |
-//! | `usage.rs` | the size and limit of each table |
+
+// | source | contents |
+// |---|---|
+// | `table/` | the member table, a member, its tags and meta |
+// | `detection/` | probes (`probe.rs`), suspicions, local health |
+// | `claims/` | applying alive, suspect and dead messages (`merge.rs`), address conflicts |
+// | `spreading/` | gossip of updates, random or on rings |
+// | `joining/` | joins, seed addresses, push/pull, TCP streams |
+// | `packets.rs` | assembling and encrypting outgoing datagrams |
+// | `encrypting_peers.rs` | the peers that encrypt before this node does |
+// | `usage.rs` | the size and limit of each table |
 
 pub(crate) mod claims;
 pub(crate) mod detection;
@@ -30,6 +30,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -37,6 +38,7 @@ use smallvec::SmallVec;
 use crate::config::Config;
 use crate::context::Context;
 use crate::error::ConfigError;
+use crate::event::Event;
 use crate::input::StreamId;
 use crate::lamport::LamportTime;
 use crate::swim::claims::address_conflict::AddressConflicts;
@@ -76,8 +78,8 @@ pub(crate) enum Notice {
     /// A member is new, or has come back.
     Alive {
         name: Name,
-        /// When it had departed.
-        departed_since: Option<Time>,
+        /// How long it was gone.
+        departed_for: Option<Duration>,
     },
     /// A member is dead or has left.
     Departed(Name),
@@ -85,6 +87,8 @@ pub(crate) enum Notice {
     Updated(Name),
     /// SWIM forgets a member that departed long ago; the Serf layer may retain it.
     Forgotten(Name),
+    /// A peer has described a member that departed before this node knew it.
+    Learned(Name),
     /// A member has left, or is about to be erased without having left.
     Left(Name),
     /// A member is forgotten for good.
@@ -190,12 +194,20 @@ impl Swim {
             incarnation: swim.incarnation,
             state: State::Alive,
         });
-        swim.notices.push(Notice::Alive { name: me, departed_since: None });
+        swim.notices.push(Notice::Alive { name: me, departed_for: None });
         let first = cx.now + cx.rng.part_of(config.probe.interval);
         cx.timers.set_tick(Tick::Probe, first);
         swim.plan_push_pull(cx);
         start_young_time(cx);
+        swim.check_addr(cx);
         Ok(swim)
+    }
+
+    /// This is not an error, because a program may learn its address only after it has created the node.
+    fn check_addr(&self, cx: &mut Context) {
+        if self.addr.ip().to_canonical().is_unspecified() || self.addr.port() == 0 {
+            cx.event(Event::UnreachableAddress { addr: self.addr });
+        }
     }
 
     fn own_identity(&self, config: &Config) -> Arc<Identity> {
@@ -227,6 +239,7 @@ impl Swim {
             return;
         }
         self.addr = addr;
+        self.check_addr(cx);
         self.describe_self(cx, None);
         // Members that could not reach the old address may have declared this node failed.
         self.exchange(cx);

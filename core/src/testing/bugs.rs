@@ -85,6 +85,10 @@ named! {
     TrustsSavedResults = &["R9 no stale health"],
     /// It publishes its records although another member holds its name.
     PublishesAsDuplicate = &["R10 name holder's records"],
+    /// It does not tell newcomers who has failed or left.
+    HidesDepartures = &["L13 former members"],
+    /// It does not fetch the records of members that failed long ago.
+    SkipsAbsentRecords = &["R11 failed members' records"],
 }
 
 /// A set of bugs.

@@ -24,6 +24,7 @@ impl RegistryView {
             for record in &view.records {
                 let newer = |held: &Record| (record.stamp(), record.digest()) > (held.stamp(), held.digest());
                 if all.get(record.key()).is_none_or(newer) {
+                    all.properties.insert(record);
                     let old = all.records.upsert(record.clone(), None);
                     all.bytes = all.bytes + record.bytes() - old.as_ref().map_or(0, Record::bytes);
                 }
@@ -36,7 +37,9 @@ impl RegistryView {
     #[must_use]
     pub fn of(hash_seed: u64, records: impl IntoIterator<Item = Record>) -> RegistryView {
         let records: Trie<Record> = records.into_iter().collect();
-        RegistryView { bytes: records.iter().map(Record::bytes).sum(), records, seed: hash_seed }
+        let mut view = RegistryView { seed: hash_seed, ..RegistryView::default() };
+        records.iter().for_each(|record| view.properties.insert(record));
+        RegistryView { bytes: records.iter().map(Record::bytes).sum(), records, ..view }
     }
 }
 
@@ -66,7 +69,7 @@ impl Node {
     pub fn knows(&mut self, all: &RegistryView) {
         let Some(registry) = &mut self.registry else { return };
         debug_assert_eq!(registry.table.seed(), all.seed, "records made for different seeds");
-        registry.table.adopt(all.records.clone(), all.bytes);
+        registry.table.adopt(all.records.clone(), all.properties.clone(), all.bytes);
     }
 
     /// Drops all outputs but writes to disk: everything else was sent long ago.

@@ -15,8 +15,8 @@ use super::pool::{self, Pool};
 
 /// An edit that is known not to be a no-op.
 pub(super) enum Edit<'a, R: Record> {
-    /// Adds a record or replaces the one with the same key.
-    Put(R),
+    /// Adds a record or replaces the one with the same key, which it moves to the second field.
+    Put(R, &'a mut Option<R>),
     /// Removes an existing record.
     Remove {
         /// Hash of the key.
@@ -29,7 +29,7 @@ pub(super) enum Edit<'a, R: Record> {
 impl<R: Record> Edit<'_, R> {
     fn hash(&self) -> u64 {
         match self {
-            Edit::Put(record) => record.hash(),
+            Edit::Put(record, _) => record.hash(),
             Edit::Remove { hash, .. } => *hash,
         }
     }
@@ -37,9 +37,9 @@ impl<R: Record> Edit<'_, R> {
     /// Applies the edit to a leaf. Returns the new records, or `None` if `records` was updated in place.
     fn apply_to(self, records: &mut Arc<[R]>) -> Option<Arc<[R]>> {
         match self {
-            Edit::Put(record) => match search(records, record.hash(), record.key()) {
+            Edit::Put(record, replaced) => match search(records, record.hash(), record.key()) {
                 Ok(at) => {
-                    Arc::make_mut(records)[at] = record;
+                    *replaced = Some(core::mem::replace(&mut Arc::make_mut(records)[at], record));
                     None
                 }
                 Err(at) => {
@@ -72,7 +72,7 @@ impl<R: Record> Subtree<R> {
         }
         match &mut self.node {
             Node::Empty => {
-                if let Edit::Put(record) = edit {
+                if let Edit::Put(record, _) = edit {
                     self.node = Node::Leaf(Arc::new([record]));
                 }
             }

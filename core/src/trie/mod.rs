@@ -135,9 +135,15 @@ impl<R: Record> Trie<R> {
     ///
     /// Inserting a record equal to the existing one changes nothing and copies nothing.
     pub fn upsert(&mut self, record: R, pool: Option<&mut Pool<R>>) -> Option<R> {
-        let old = self.get(record.hash(), record.key()).cloned();
-        self.replace(old.as_ref(), record, pool);
-        old
+        let old = self.get(record.hash(), record.key());
+        if old == Some(&record) {
+            return Some(record);
+        }
+        let change = Summary::of(&record).minus(old.map_or(Summary::ZERO, Summary::of));
+        // The edit moves the old record out, unless the pool already has the result.
+        let mut replaced = old.filter(|_| pool.is_some()).cloned();
+        self.root.apply(0, Edit::Put(record, &mut replaced), change, pool);
+        replaced
     }
 
     /// Like [`upsert`](Self::upsert), for a caller that has already looked up the record's key and found `old`.
@@ -148,7 +154,7 @@ impl<R: Record> Trie<R> {
         );
         if old != Some(&record) {
             let change = Summary::of(&record).minus(old.map_or(Summary::ZERO, Summary::of));
-            self.root.apply(0, Edit::Put(record), change, pool);
+            self.root.apply(0, Edit::Put(record, &mut None), change, pool);
         }
     }
 

@@ -188,16 +188,13 @@ fn search_by<R: Record>(
 ) -> Result<usize, usize> {
     // Hashes nearly always differ, so searching by the hash alone leaves at most one key to compare.
     let first = records.partition_point(|record| record.hash() < hash);
-    let same_hash = records[first..].iter().take_while(|record| record.hash() == hash);
-    let mut index = first;
-    for record in same_hash {
-        match compare(record.key()) {
-            Ordering::Less => index += 1,
-            Ordering::Equal => return Ok(index),
-            Ordering::Greater => break,
-        }
+    let order = |record: &R| record.hash().cmp(&hash).then_with(|| compare(record.key()));
+    match records.get(first).map(order) {
+        Some(Ordering::Equal) => Ok(first),
+        None | Some(Ordering::Greater) => Err(first),
+        // Any number of keys can have the same hash.
+        Some(Ordering::Less) => records.binary_search_by(order),
     }
-    Err(index)
 }
 
 impl<R> Subtree<R> {

@@ -49,7 +49,7 @@ impl<R: Record> Trie<R> {
         }
     }
 
-    /// Starts a [walk](crate::trie#walks). Returns the live record at position `rank` in the order of `hash XOR mask`,
+    /// Starts a walk. Returns the live record at position `rank` in the order of `hash XOR mask`,
     /// or `None` if `rank` is out of range. With a uniformly random rank below [`Trie::live`], every live record is
     /// equally likely to start the walk.
     #[must_use]
@@ -57,7 +57,7 @@ impl<R: Record> Trie<R> {
         self.root.walk_nth::<true>(0, mask, rank)
     }
 
-    /// Continues a [walk](crate::trie#walks) by returning the record after a key, in the order of `hash XOR mask` and
+    /// Continues a walk by returning the record after a key, in the order of `hash XOR mask` and
     /// then key. The key need not be present. `None` ends the pass. Start the next pass with `walk_first(mask, 0)`,
     /// using any mask.
     #[must_use]

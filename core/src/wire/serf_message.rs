@@ -4,12 +4,14 @@
 //! writes the Serf type byte first. On a packet the gossip layer's
 //! [`User`](super::message::MessageType::User) byte stands in front of it.
 
+mod departures;
 mod gossip;
 mod list;
 mod query;
 mod reply;
 mod state;
 
+pub(crate) use departures::{Departure, Departures, Digests, Prune};
 pub use gossip::{Join, Leave, UserEvent};
 pub use list::{Filter, Filters, Pairs, Texts};
 pub use query::{Query, QueryResponse, Relay, encode_filters};

@@ -162,7 +162,7 @@ fn who_joins_itself_has_compared_nothing_and_a_member_without_a_registry_leads_t
         })
         .alone()
         .start();
-    let compared = |cluster: &Cluster| node(cluster, 2).has_compared_registry();
+    let compared = |cluster: &Cluster| node(cluster, 2).is_synced();
     register(&mut cluster, 0, "web-1", web("a"));
     cluster.join(2, &[2]);
     cluster.run(secs(1));
@@ -180,7 +180,7 @@ fn a_member_that_is_joined_by_another_has_compared_its_registry() {
     register(&mut cluster, 1, "web-1", web("a"));
     cluster.join(1, &[0]);
     cluster.run(ms(100));
-    assert!(node(&cluster, 0).has_compared_registry() && knows(&cluster, 0, "n1", "web-1", "a"));
+    assert!(node(&cluster, 0).is_synced() && knows(&cluster, 0, "n1", "web-1", "a"));
 }
 
 #[test]

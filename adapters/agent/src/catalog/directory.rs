@@ -147,7 +147,7 @@ impl LiveCatalog {
         self.0.settled.send_replace(false);
         let directory = self.clone();
         task::spawn(async move {
-            let compared = || directory.node().inspect(|node| node.has_compared_registry());
+            let compared = || directory.node().inspect(|node| node.is_synced());
             let all = async {
                 while let Ok(false) = compared().await {
                     tokio::time::sleep(SYNC_POLL_INTERVAL).await;

@@ -141,7 +141,7 @@ impl JoinState {
         // Serf agents have no catalog to sync with.
         let has_only_serf_peers =
             peers(&view).next().is_some() && peers(&view).all(|member| !member.identity().keeps_registry());
-        if has_only_serf_peers || node.inspect(|node| node.has_compared_registry()).await.unwrap_or(false) {
+        if has_only_serf_peers || node.inspect(|node| node.is_synced()).await.unwrap_or(false) {
             lock(&self.0).was_ready = true;
             return Readiness::Ready;
         }

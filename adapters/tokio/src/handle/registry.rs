@@ -1,10 +1,13 @@
 //! What a member publishes through its handle: services, checks and properties.
 
+use std::time::Duration;
+
 use tidings_core::Command;
 use tidings_core::registry::command::RegistryCommand;
 
 use super::Handle;
 use crate::error::Error;
+use crate::properties::PropertyWatch;
 
 impl Handle {
     /// Registers or deregisters a service or health check, or updates a check's status. Every member that sets
@@ -68,6 +71,20 @@ impl Handle {
         self.done(Command::SetProperty { key: key.into(), value: Some(value.into()) }).await
     }
 
+    /// Sets a property like [`set_property`](Self::set_property), and deletes it after `ttl` unless you set it again. The
+    /// property expires on the other members even if this member fails.
+    ///
+    /// # Errors
+    /// Fails like [`set_property`](Self::set_property), and if `ttl` is not between 1 second and 365 days.
+    pub async fn set_property_with_ttl(
+        &self,
+        key: impl Into<String>,
+        value: impl Into<String>,
+        ttl: Duration,
+    ) -> Result<(), Error> {
+        self.done(Command::SetPropertyWithTtl { key: key.into(), value: value.into(), ttl }).await
+    }
+
     /// Deletes a property of this member.
     ///
     /// # Errors
@@ -78,8 +95,74 @@ impl Handle {
 
     /// Returns this node's copy of a member's property, without blocking. Returns `None` if the property is not set or
     /// has not been replicated to this node yet.
+    ///
+    /// Properties are off by default. Unless [`registry.enabled`](tidings_core::config::Registry::enabled) is set on both
+    /// members, this method always returns `None`.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<String> {
         self.shared.views.load().1.property(member, key).map(str::to_owned)
+    }
+
+    /// Returns the keys and values of a member's properties whose keys start with `prefix`, sorted by key. The cost is
+    /// proportional to the size of the result. To avoid the copies, call the same method on [`registry`](Self::registry).
+    #[must_use]
+    pub fn list_properties(&self, member: &str, prefix: &str) -> Vec<(String, String)> {
+        self.registry()
+            .list_properties(member, prefix)
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect()
+    }
+
+    /// Watches all members' properties whose keys start with `prefix`. Unlike [`subscribe`](Self::subscribe), a watch
+    /// starts with the current properties and never loses a change. It needs
+    /// [`registry.enabled`](tidings_core::config::Registry::enabled).
+    ///
+    /// ```no_run
+    /// # async fn follow(node: tidings_tokio::Handle) {
+    /// let mut shards = std::collections::BTreeMap::new();
+    /// let mut watch = node.watch_properties("shard/");
+    /// while let Some(changes) = watch.next().await {
+    ///     for change in changes {
+    ///         match change.value {
+    ///             Some(value) => shards.insert((change.member, change.key), value),
+    ///             None => shards.remove(&(change.member, change.key)),
+    ///         };
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn watch_properties(&self, prefix: impl Into<String>) -> PropertyWatch {
+        PropertyWatch {
+            prefix: prefix.into(),
+            shared: self.shared.clone(),
+            changed: self.changes(),
+            seen: None,
+        }
+    }
+
+    /// Returns a number that increases each time the member restarts. See
+    /// [`Node::generation`](tidings_core::Node::generation).
+    #[must_use]
+    pub fn generation(&self, member: &str) -> Option<u64> {
+        let views = self.shared.views.load();
+        views.1.generation(&views.0, member)
+    }
+
+    /// Returns whether the other members' properties and services have arrived since this node started. See
+    /// [`Node::is_synced`](tidings_core::Node::is_synced).
+    #[must_use]
+    pub fn is_synced(&self) -> bool {
+        !self.config().registry.enabled || self.shared.views.load().1.is_synced()
+    }
+
+    /// Waits until [`is_synced`](Self::is_synced) is true. Call this after [`join`](Self::join), which returns before any
+    /// property has arrived. On the first member of a cluster, this waits until a second member joins.
+    ///
+    /// # Errors
+    /// Fails if the node stops first.
+    pub async fn synced(&self) -> Result<(), Error> {
+        let is_synced = self.changes().wait_for(|()| self.is_synced()).await.is_ok();
+        if is_synced { Ok(()) } else { Err(self.ended().await) }
     }
 }

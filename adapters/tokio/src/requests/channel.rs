@@ -36,7 +36,7 @@ impl Handle {
     ) -> Result<MemberChannel, Error> {
         let (sender, receiver) = oneshot::channel();
         let command = RequestCommand::OpenChannel { member: member.to_owned(), body, within };
-        let reply = self.request(Command::Request(command), None, Some(sender)).await?;
+        let reply = self.submit(Command::Request(command), None, Some(sender)).await?;
         debug_assert!(matches!(reply, Reply::Asked { .. }));
         let mut request = receiver.await.map_err(|_| Error::Stopped)?;
         let error = match request.events.recv().await.ok_or(Error::Stopped)? {

@@ -13,7 +13,7 @@ use crate::event::Event;
 use crate::input::StreamId;
 use crate::output::StreamAction;
 use crate::registry::service::Text;
-use crate::registry::state::Registry;
+use crate::registry::state::{Registry, Sync};
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::{FULL_KEY, SHARED_KEY};
 use crate::swim::Swim;
@@ -37,6 +37,15 @@ const FULL_SESSIONS: usize = 4;
 /// Bytes of a digest.
 const DIGEST: usize = 8;
 
+/// What a push/pull says about a peer's records.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PeerDigests<'a> {
+    /// Omits the records of absent owners. Empty if the peer has no registry.
+    pub(crate) present: &'a [u8],
+    /// Covers the records of absent owners, if they can be compared with this peer.
+    pub(crate) absent: Option<u64>,
+}
+
 impl Registry {
     /// The digest of all records, as push/pulls carry it.
     pub(crate) fn digest(&self) -> [u8; DIGEST] {
@@ -48,16 +57,32 @@ impl Registry {
         self.sync.compared
     }
 
-    /// A peer has answered a push/pull. If its records differ, they are compared. `digest` is empty if the peer
-    /// has no registry.
+    pub(crate) fn report_first_sync(&mut self, cx: &mut Context) {
+        if self.sync.compared && !self.sync.is_reported {
+            self.sync.is_reported = true;
+            cx.event(Event::Synced {});
+        }
+    }
+
+    /// A peer has answered a push/pull. If its records differ, they are compared.
     pub(crate) fn on_peer_digest(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
         peer: SocketAddr,
-        digest: &[u8],
+        theirs: PeerDigests<'_>,
     ) {
-        if digest == self.digest() {
+        let (digest, ours) = (theirs.present, self.digest());
+        let mut is_equal = digest == ours && !self.sync.includes_absent;
+        if let (Ok(digest), Some((there, here))) =
+            (digest.try_into(), theirs.absent.zip(self.table.absent_digest()))
+        {
+            // Members begin to count an owner as absent at different times, so only the sums are comparable.
+            is_equal =
+                u64::from_be_bytes(digest).wrapping_add(there) == u64::from_be_bytes(ours).wrapping_add(here);
+            self.sync.includes_absent = !is_equal && here != there;
+        }
+        if is_equal {
             // An equal digest proves nothing if the node has joined itself.
             self.sync.compared |= self.table.records().len() > self.own.len();
         } else if digest.len() == DIGEST {
@@ -120,8 +145,15 @@ impl Registry {
     }
 
     fn sync_with(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr) {
-        // Records that collide under one key, by chance or by design, differ under another.
-        let key = if self.sync.failed { cx.rng.u64() as u32 } else { SHARED_KEY };
+        let Sync { failed, compared, includes_absent, .. } = self.sync;
+        let key = if includes_absent && !(failed && compared) && !bug!(cx, SkipsAbsentRecords) {
+            FULL_KEY
+        } else if failed {
+            // Records that collide under one key, by chance or by design, differ under another.
+            cx.rng.u64() as u32
+        } else {
+            SHARED_KEY
+        };
         self.dial_session(cx, swim, peer, key);
     }
 
@@ -213,13 +245,16 @@ impl Registry {
         let session = self.sync.sessions.remove(&id);
         // Records flow both ways, so it does not matter which side opened the session.
         // But the records of unknown members are held back, so this node must have received a member list.
-        self.sync.compared |=
-            complete && cx.metrics.push_pulls > 0 && session.is_some_and(|it| it.has_accepted_comparison);
+        self.sync.compared |= complete
+            && !self.sync.includes_absent
+            && cx.metrics.push_pulls > 0
+            && session.is_some_and(|it| it.has_accepted_comparison);
         if self.sync.current == Some(id) {
             self.sync.current = None;
             self.sync.failed = !complete;
             self.sync.compared |= complete;
             if complete {
+                self.sync.includes_absent = false;
                 self.plan_next_follow_up(cx);
             } else {
                 plan_sync(cx);

@@ -9,9 +9,10 @@ use smallvec::SmallVec;
 use super::messages::{self, Item, Notice};
 use crate::context::Context;
 use crate::error::Refusal;
+use crate::event::Event;
 use crate::input::StreamId;
 use crate::registry::anti_entropy::sync::plan_sync;
-use crate::registry::record::Update;
+use crate::registry::record::{Record, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
@@ -51,7 +52,13 @@ impl Registry {
     }
 
     /// Gossips an update to the members with a registry; `first`: this node is the originator.
-    fn broadcast(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update, first: bool) {
+    pub(in crate::registry) fn broadcast(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        update: &Update,
+        first: bool,
+    ) {
         if swim.others_with_registry() == 0 || swim.own_name.is_in_doubt() {
             return;
         }
@@ -108,6 +115,9 @@ impl Registry {
             MergeResult::Full => cx.refuse(from, Refusal::Full("the registry")),
             MergeResult::Applied(old) if update.key().is_external() => {
                 self.on_external_changed(cx, swim, update.key(), old.as_ref());
+            }
+            MergeResult::Applied(old) if is_restart(old.as_ref(), update) => {
+                cx.event(Event::Restarted { member: owner.clone(), generation: update.stamp().generation });
             }
             _ => {}
         }
@@ -166,11 +176,12 @@ impl Registry {
         let pool = self.table.pool.take();
         for update in updates {
             match self.on_update(cx, swim, from, update) {
-                MergeResult::Applied(_) => {
+                MergeResult::Applied(old) => {
                     session.applied += 1;
-                    if session.applied <= FORWARDED_MAX {
+                    if session.applied <= FORWARDED_MAX || is_restart(old.as_ref(), update) {
                         self.broadcast(cx, swim, update, false);
-                    } else if session.applied == FORWARDED_MAX + 1 {
+                    }
+                    if session.applied == FORWARDED_MAX + 1 {
                         self.plan_follow_ups(cx);
                     }
                 }
@@ -215,7 +226,14 @@ impl Registry {
         }
     }
 
-    /// A member departed so long ago that new members do not learn of it.
+    /// A peer has described a member that departed earlier, so its records are missing here.
+    pub(crate) fn on_member_learned(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
+        self.table.hide_owner(name.clone());
+        self.sync.includes_absent |= swim.members.get(name).is_some_and(|it| !it.identity.lacks_registry());
+        self.on_name_settled(cx, swim, name);
+    }
+
+    /// A member departed so long ago that new members of release 0.3.0 and earlier do not learn of it.
     pub(crate) fn on_member_forgotten(&mut self, name: Text) {
         self.table.hide_owner(name);
     }
@@ -225,6 +243,12 @@ impl Registry {
         self.table.forget(name);
         self.fetches.forget(name);
     }
+}
+
+/// Whether an update replaces the node record of a member's earlier run.
+fn is_restart(old: Option<&Record>, update: &Update) -> bool {
+    let (Some(old), Update::Put(new)) = (old, update) else { return false };
+    new.node().is_some() && !new.key().is_external() && old.stamp().generation < new.stamp().generation
 }
 
 /// Whether records of this owner are merged.

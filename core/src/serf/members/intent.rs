@@ -77,6 +77,10 @@ impl RecentIntents {
         self.by_name.get(name).copied()
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, Intent)> {
+        self.by_name.iter().map(|(name, intent)| (&**name, *intent))
+    }
+
     pub(crate) fn forget(&mut self, name: &str) {
         if let Some((name, intent)) = self.by_name.remove_entry(name) {
             self.by_age.remove(&(intent.received, name));

@@ -11,6 +11,7 @@
 //! | `non_members.rs` | state about names outside the member table, such as pruned ones |
 //! | `intent.rs` | the buffer for intents about unknown members |
 
+pub(crate) mod departures;
 pub mod intent;
 mod leave;
 pub(super) mod non_members;

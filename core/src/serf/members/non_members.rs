@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
 
 use crate::config::Config;
 use crate::context::Context;
@@ -19,9 +20,9 @@ use crate::swim::Swim;
 use crate::swim::table::member::{Member, State};
 use crate::swim::table::members::Name;
 use crate::time::Time;
-use crate::wire::serf_message::{Leave, PushPull};
+use crate::wire::serf_message::{Leave, Prune, PushPull};
 
-/// Limit of remembered pruned names; the oldest are evicted.
+/// Limit of remembered pruned names, and of reaped ones; the oldest are evicted.
 pub(crate) const PRUNED_MAX: usize = 4096;
 /// Prunes resent to a peer per push/pull; the rest follow with the next one.
 const REMINDERS_MAX: usize = 64;
@@ -31,10 +32,18 @@ const REMINDERS_MAX: usize = 64;
 pub(crate) struct NonMembers {
     /// The newest intent about each unknown name.
     pub(crate) intents: RecentIntents,
-    /// The leave intent by which each name was pruned.
+    /// The leave intent by which each name was pruned. `received` holds the time at which the entry expires, because
+    /// a prune may be older than this node's clock.
     pub(crate) pruned: RecentIntents,
+    /// When each name was reaped, so that a peer that reaps later does not bring it back.
+    pub(crate) reaped: RecentIntents,
     /// Running removals.
     pub(crate) removals: BTreeMap<Name, Removal>,
+}
+
+/// After this time, all members have reaped a name.
+pub(super) fn longest_retention(config: &Config) -> Duration {
+    config.members.reconnect_timeout.max(config.members.tombstone_timeout)
 }
 
 impl Serf {
@@ -44,15 +53,43 @@ impl Serf {
 
     /// Drops expired intents and prunes.
     pub(crate) fn expire_non_members(&mut self, now: Time, config: &Config) {
-        let Some(non_members) = &mut self.non_members else { return };
-        let members = &config.members;
-        non_members.intents.expire(now, members.recent_intent_timeout);
-        // After that time, all members have reaped the name.
-        non_members.pruned.expire(now, members.reconnect_timeout.max(members.tombstone_timeout));
-        if non_members.intents.is_empty() && non_members.pruned.is_empty() && non_members.removals.is_empty()
-        {
+        let Some(NonMembers { intents, pruned, reaped, removals }) = self.non_members.as_deref_mut() else {
+            return;
+        };
+        intents.expire(now, config.members.recent_intent_timeout);
+        pruned.expire(now, Duration::ZERO);
+        reaped.expire(now, longest_retention(config));
+        if intents.is_empty() && pruned.is_empty() && reaped.is_empty() && removals.is_empty() {
             self.non_members = None;
         }
+    }
+
+    /// The intent that arrived before its member did.
+    pub(crate) fn early_intent(&self, name: &str) -> Option<Intent> {
+        self.non_members.as_ref()?.intents.get(name)
+    }
+
+    pub(super) fn record_reap(&mut self, now: Time, name: &str) {
+        let reaped = &mut self.non_members().reaped;
+        reaped.forget(name);
+        reaped.record(
+            PRUNED_MAX,
+            name,
+            Intent { kind: IntentKind::Leave, ltime: LamportTime(0), received: now },
+        );
+    }
+
+    pub(super) fn reaped_at(&self, name: &str) -> Option<Time> {
+        Some(self.non_members.as_ref()?.reaped.get(name)?.received)
+    }
+
+    pub(super) fn prunes(&self, now: Time) -> impl Iterator<Item = Prune<'_>> {
+        let all = self.non_members.iter().flat_map(|it| it.pruned.iter());
+        all.map(move |(name, intent)| Prune {
+            name,
+            ltime: intent.ltime,
+            remaining: intent.received.since(now),
+        })
     }
 
     /// When a name was pruned, unless it has rejoined since.
@@ -61,8 +98,12 @@ impl Serf {
     }
 
     /// Records a prune; returns whether it is new.
-    pub(crate) fn record_prune(&mut self, now: Time, name: &str, ltime: LamportTime) -> bool {
-        let intent = Intent { kind: IntentKind::Leave, ltime, received: now };
+    pub(crate) fn record_prune(&mut self, cx: &Context, name: &str, ltime: LamportTime) -> bool {
+        self.record_prune_until(cx.now + longest_retention(&cx.config), name, ltime)
+    }
+
+    pub(super) fn record_prune_until(&mut self, until: Time, name: &str, ltime: LamportTime) -> bool {
+        let intent = Intent { kind: IntentKind::Leave, ltime, received: until };
         self.non_members().pruned.record(PRUNED_MAX, name, intent)
     }
 

@@ -1,17 +1,29 @@
 //! Reconnects to failed members, and reaps those that failed or left long ago (`core/docs/serf.md#failed-members`).
 
 use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::time::Duration;
 
+use crate::config::Config;
 use crate::context::Context;
 use crate::event::Event;
 use crate::serf::Serf;
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
-use crate::time::Time;
+use crate::swim::table::members::Departed;
 use crate::timers::Tick;
 
 /// Failed members that are contacted at once when the host has an address again.
 const RECONNECTS_MAX: usize = 3;
+
+/// How long a member with this status stays listed. `None` if it has not departed.
+pub(super) const fn retention(config: &Config, status: Status) -> Option<Duration> {
+    match status {
+        Status::Failed => Some(config.members.reconnect_timeout),
+        Status::Left => Some(config.members.tombstone_timeout),
+        Status::None | Status::Alive | Status::Leaving => None,
+    }
+}
 
 impl Serf {
     /// Reaps expired members and intents.
@@ -24,15 +36,11 @@ impl Serf {
             .all_departed()
             .filter_map(|(name, departed)| {
                 let member = swim.members.get(name)?;
-                let retention = match member.status {
-                    Status::Failed => config.members.reconnect_timeout,
-                    Status::Left => config.members.tombstone_timeout,
-                    _ => return None,
-                };
-                (departed.since + retention < cx.now).then(|| member.clone())
+                (departed.age(cx.now) > retention(&config, member.status)?).then(|| member.clone())
             })
             .collect();
         for member in over {
+            self.record_reap(cx.now, member.name());
             self.erase(cx, swim, &member);
         }
     }
@@ -43,8 +51,8 @@ impl Serf {
             return;
         }
         let mut failed: Vec<_> =
-            failed_members(swim).map(|(since, member)| (since, member.clone())).collect();
-        failed.sort_by_key(|(since, _)| *since);
+            failed_members(swim).map(|(departed, member)| (departed.age(cx.now), member.clone())).collect();
+        failed.sort_by_key(|(age, _)| Reverse(*age));
         for (_, member) in failed.into_iter().rev().take(RECONNECTS_MAX) {
             swim.dial_reconnect(cx, &member);
             cx.event(Event::Reconnecting { member });
@@ -71,9 +79,10 @@ impl Serf {
     }
 }
 
-/// The failed members, each with the time of its failure.
-fn failed_members(swim: &Swim) -> impl Iterator<Item = (Time, &Member)> {
+/// The failed members that may come back.
+fn failed_members(swim: &Swim) -> impl Iterator<Item = (&Departed, &Member)> {
     let departed = swim.members.all_departed();
-    let members = departed.filter_map(|(name, departed)| Some((departed.since, swim.members.get(name)?)));
-    members.filter(|(_, member)| member.status == Status::Failed)
+    let members = departed.filter_map(|(name, departed)| Some((departed, swim.members.get(name)?)));
+    // A member at this node's address is its predecessor.
+    members.filter(|(_, member)| member.status == Status::Failed && member.addr() != swim.addr)
 }

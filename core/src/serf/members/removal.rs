@@ -142,13 +142,12 @@ impl Serf {
         prune: bool,
         waiter: Option<Waiter>,
     ) {
-        let has_departed = |member: &Member| matches!(member.status, Status::Failed | Status::Left);
-        let prune_now = prune && swim.members.view().get(node).is_some_and(has_departed);
+        let prune_now = prune && swim.members.view().get(node).is_some_and(Member::has_departed);
         let leave = Leave { ltime: self.clocks.member.now(), node, prune: prune_now };
         self.clocks.member.increment();
         self.on_leave_intent(cx, swim, &leave);
         if prune && !prune_now && *node != *swim.me {
-            self.record_prune(cx.now, node, leave.ltime);
+            self.record_prune(cx, node, leave.ltime);
         }
         self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
     }

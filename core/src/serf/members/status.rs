@@ -28,7 +28,7 @@ impl Serf {
         cx: &mut Context,
         swim: &mut Swim,
         name: &str,
-        departed_since: Option<Time>,
+        departed_for: Option<Duration>,
     ) {
         let Some(member) = noticed(swim, name) else { return };
         let (mut status, mut ltime) = (Status::Alive, member.status_ltime);
@@ -36,7 +36,7 @@ impl Serf {
         if let Some(pruned) = pruned {
             ltime = ltime.max(pruned);
         } else if member.status == Status::None {
-            match self.non_members.as_ref().and_then(|non_members| non_members.intents.get(name)) {
+            match self.early_intent(name) {
                 Some(Intent { kind: IntentKind::Join, ltime: at, .. }) => ltime = at,
                 Some(Intent { kind: IntentKind::Leave, ltime: at, .. }) => {
                     (status, ltime) = (Status::Leaving, at)
@@ -44,9 +44,7 @@ impl Serf {
                 None => {}
             }
         }
-        if member.status == Status::Failed
-            && departed_since.is_some_and(|since| cx.now.since(since) < FLAP_TIMEOUT)
-        {
+        if member.status == Status::Failed && departed_for.is_some_and(|time| time < FLAP_TIMEOUT) {
             cx.metrics.members_flapped += 1;
         }
         cx.metrics.members_joined += 1;
@@ -55,7 +53,7 @@ impl Serf {
         if status == Status::Leaving || pruned.is_some() {
             self.schedule_leave_check(cx, &member);
         }
-        if departed_since.is_some() && bug!(cx, HidesReturns) {
+        if departed_for.is_some() && bug!(cx, HidesReturns) {
             return;
         }
         self.emit_member_event(cx, swim, MemberEventKind::Join, member);
@@ -97,7 +95,7 @@ impl Serf {
         }
         let Some(member) = known(swim, leave.node) else {
             if leave.prune || self.pruned(leave.node).is_some() {
-                return self.record_prune(cx.now, leave.node, leave.ltime);
+                return self.record_prune(cx, leave.node, leave.ltime);
             }
             return self.buffer_intent(cx, leave.node, IntentKind::Leave, leave.ltime);
         };
@@ -116,7 +114,7 @@ impl Serf {
             return false;
         }
         if leave.prune {
-            self.record_prune(cx.now, leave.node, leave.ltime);
+            self.record_prune(cx, leave.node, leave.ltime);
         }
         match member.status {
             Status::Alive => {

@@ -28,8 +28,6 @@ use crate::wire::serf_message::{self as serf, SerfType};
 
 /// Peers relay for others from this gossip protocol on.
 const RELAY_SINCE: u8 = 5;
-/// A response of this size may use a datagram at any packet size: Serf's limit.
-const DATAGRAM_MIN: usize = 1024;
 /// In larger clusters, large responses are staggered.
 const AT_ONCE: usize = 100;
 /// Time between two of them.
@@ -166,7 +164,7 @@ impl Serf {
 
     /// Bytes of an answer that a datagram carries.
     fn datagram_max(cx: &Context, swim: &Swim) -> usize {
-        (swim.message_max(cx) - 1).max(DATAGRAM_MIN)
+        swim.message_max(cx) - 1
     }
 
     /// Size limit of an encoded response. It exceeds a datagram only for alive members at their known address, so that
@@ -276,6 +274,12 @@ impl Serf {
             return cx.refuse(from, Refusal::Other("a relayed message is not a query response"));
         }
         if to != swim.addr {
+            if relay.inner.len() > Self::datagram_max(cx, swim) {
+                return cx.refuse(
+                    from,
+                    Refusal::Other("a relayed query response does not fit this node's packets"),
+                );
+            }
             let message = user_message(|out| out.extend_from_slice(relay.inner));
             return swim.packets.send_direct(cx, to, &message);
         }

@@ -20,7 +20,16 @@ impl Serf {
     pub(crate) fn report_missing(&mut self, cx: &mut Context, swim: &mut Swim) {
         let Some(snapshot) = self.snapshot.as_ref().filter(|_| !self.leaving.is_leaving()) else { return };
         for (name, addr) in snapshot.members().clone() {
-            if swim.members.get(&name).is_some() || swim.members.len() >= cx.config.members.max {
+            if let Some(member) = swim.members.get(&name).cloned() {
+                // A peer has told of its departure, but the last thing that the application heard was its join.
+                match (swim.members.mark_reported(&name), member.status) {
+                    (true, Status::Failed) => self.report_failure(cx, member),
+                    (true, _) => self.snapshot_member(cx, swim, MemberEventKind::Leave, &member),
+                    (false, _) => {}
+                }
+                continue;
+            }
+            if swim.members.len() >= cx.config.members.max {
                 continue;
             }
             let versions = Versions::ours(cx.config.protocol);
@@ -33,7 +42,7 @@ impl Serf {
                 // SWIM does not gossip about it, and any alive message brings it back.
                 state: State::Forgotten,
             };
-            let intent = self.non_members.as_ref().and_then(|non_members| non_members.intents.get(&name));
+            let intent = self.early_intent(&name);
             let has_left =
                 intent.is_some_and(|it| it.kind == IntentKind::Leave) || self.pruned(&name).is_some();
             // At the local address it is a former name of this node.
@@ -45,9 +54,13 @@ impl Serf {
             let member = self.set_status(cx, swim, &member, Status::Failed, ltime);
             // It may have crashed together with this node.
             swim.members.mark_departed(&name, cx.now, false, Some(cx.now));
-            cx.metrics.members_failed += 1;
-            // It stays in the snapshot until reaped, so a node that starts twice without a network can rejoin.
-            self.deliver_member_event(cx, MemberEventKind::Failed, member);
+            self.report_failure(cx, member);
         }
+    }
+
+    /// The member stays in the snapshot until it is reaped, so a node that starts twice without a network can rejoin.
+    fn report_failure(&mut self, cx: &mut Context, member: Member) {
+        cx.metrics.members_failed += 1;
+        self.deliver_member_event(cx, MemberEventKind::Failed, member);
     }
 }

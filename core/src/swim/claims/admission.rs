@@ -35,6 +35,15 @@ impl Swim {
         Ok(())
     }
 
+    /// Whether a member that has already departed may enter the table. The last eighth is left for live members.
+    pub(crate) fn admits_departed(&self, cx: &Context, claim: &AliveClaim<'_>) -> bool {
+        let (max, incarnation) = (cx.config.members.max, claim.incarnation);
+        self.members.len() < max - max.div_ceil(8)
+            && incarnation > 0
+            && incarnation_limit::accepted_incarnation(|| 0, incarnation) == Some(incarnation)
+            && self.admit(cx, claim).is_ok()
+    }
+
     /// The incarnation at which a claim is accepted; refuses the claim if there is none.
     pub(super) fn admit_incarnation(
         &self,

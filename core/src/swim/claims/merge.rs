@@ -97,7 +97,7 @@ impl Swim {
             return;
         }
         let identity = &member.identity;
-        let parts = self.packets.begin();
+        // With long tags, both claims would not fit one packet.
         for (meta, versions) in [(&*identity.meta, identity.versions), (claim.meta, claim.versions)] {
             let alive = Alive {
                 node: claim.name,
@@ -107,9 +107,9 @@ impl Swim {
                 meta,
                 versions: Some(versions),
             };
-            parts.push_with(|out| alive.encode(out));
+            self.packets.begin().push_with(|out| alive.encode(out));
+            self.packets.finish(cx, claim.addr, identity.versions.protocol_max >= CRC_SINCE);
         }
-        self.packets.finish(cx, claim.addr, identity.versions.protocol_max >= CRC_SINCE);
     }
 
     fn accept_alive(&mut self, cx: &mut Context, claim: &AliveClaim<'_>, known: Option<Member>) {
@@ -140,10 +140,10 @@ impl Swim {
         self.gossip_alive(cx, &member, None);
         match before {
             None | Some(State::Dead | State::Left | State::Forgotten) => {
-                let departed_since = self.members.departed(&name).map(|departed| departed.since);
+                let departed_for = self.members.departed(&name).map(|it| it.age(cx.now));
                 self.members.clear_departed(&name);
                 cx.timers.cancel(&Key::Forget(name.clone()));
-                self.notices.push(Notice::Alive { name, departed_since });
+                self.notices.push(Notice::Alive { name, departed_for });
             }
             _ if meta_changed || moved => self.notices.push(Notice::Updated(name)),
             _ => {}

@@ -193,16 +193,20 @@ impl Swim {
 impl<'a> PushNode<'a> {
     /// A member's push/pull record; `None` if SWIM has forgotten it.
     pub(crate) fn of(member: &'a Member) -> Option<Self> {
+        (member.state != State::Forgotten).then(|| Self::with_state(member, member.state))
+    }
+
+    pub(crate) fn with_state(member: &'a Member, state: State) -> Self {
         let identity = member.identity();
-        (member.state != State::Forgotten).then(|| PushNode {
+        PushNode {
             name: &identity.name,
             addr: identity.addr.ip(),
             port: identity.addr.port(),
             meta: &identity.meta,
             incarnation: member.incarnation,
-            state: member.state,
+            state,
             versions: Some(identity.versions),
-        })
+        }
     }
 }
 

@@ -128,6 +128,10 @@ impl Member {
         self.live() && self.identity.on_rings()
     }
 
+    pub(crate) const fn has_departed(&self) -> bool {
+        matches!(self.status, Status::Failed | Status::Left)
+    }
+
     /// Whether the catalog shows the member, which it does even after a failure.
     pub(crate) const fn is_in_catalog(&self) -> bool {
         !matches!(self.status, Status::None | Status::Left)

@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use smallvec::SmallVec;
 
@@ -24,12 +25,22 @@ pub(crate) type Name = Arc<str>;
 /// What is remembered of a member that is dead, left or forgotten by SWIM.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Departed {
-    /// Since when.
+    /// When this node learned of the departure.
     pub(crate) since: Time,
+    /// How long ago the departure was at that time. It may predate the origin of this node's clock.
+    earlier: Duration,
+    /// Whether the application has received an event for the departure.
+    is_reported: bool,
     /// When it was first missed, if only its process may have ended while its host still runs.
     pub(crate) crashed_at: Option<Time>,
     /// Its index among the recently dead, if it is one of them.
     dead_index: Option<usize>,
+}
+
+impl Departed {
+    pub(crate) const fn age(&self, now: Time) -> Duration {
+        now.since(self.since).saturating_add(self.earlier)
+    }
 }
 
 /// All members this node knows.
@@ -175,7 +186,21 @@ impl Members {
             self.recently_dead.push(name.clone());
             self.recently_dead.len() - 1
         });
-        self.departed.insert(name.clone(), Departed { since: now, crashed_at, dead_index });
+        let departed =
+            Departed { since: now, earlier: Duration::ZERO, is_reported: true, crashed_at, dead_index };
+        self.departed.insert(name.clone(), departed);
+    }
+
+    /// Records a departure that this node has not witnessed. It cannot rule out a crash on a host that still runs.
+    pub(crate) fn mark_departed_earlier(&mut self, name: &Name, now: Time, earlier: Duration) {
+        let departed =
+            Departed { since: now, earlier, is_reported: false, crashed_at: Some(now), dead_index: None };
+        self.departed.insert(name.clone(), departed);
+    }
+
+    /// Returns whether the member has departed without an event so far.
+    pub(crate) fn mark_reported(&mut self, name: &str) -> bool {
+        self.departed.get_mut(name).is_some_and(|it| !core::mem::replace(&mut it.is_reported, true))
     }
 
     pub(crate) fn clear_departed(&mut self, name: &str) {

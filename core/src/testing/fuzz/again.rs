@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use crate::error::Malformed;
 use crate::wire::message::Message;
 use crate::wire::serf_message::{
-    ConflictResponse, Join, KeyRequest, KeyResponse, Leave, PushPull, Query, QueryResponse, Relay, SerfType,
-    UserEvent, encode_push_pull,
+    ConflictResponse, Departures, Join, KeyRequest, KeyResponse, Leave, PushPull, Query, QueryResponse,
+    Relay, SerfType, UserEvent, encode_push_pull,
 };
 
 /// A message of SWIM, and what is in it.
@@ -50,7 +50,11 @@ pub fn encoded(kind: SerfType, body: &[u8]) -> Result<Option<Vec<u8>>, Malformed
         SerfType::QueryResponse => QueryResponse::decode(body)?.encode(&mut out),
         SerfType::KeyRequest => KeyRequest::decode(body)?.encode(&mut out),
         SerfType::PushPull => {
-            let state = PushPull::decode(body)?;
+            let (state, extension) = PushPull::decode_with_extension(body)?;
+            let departures = Departures::decode(extension)?;
+            // Times are rounded when they are encoded, so the lists are only walked.
+            let entries = departures.map_or(0, |it| it.departed().count() + it.pruned().count());
+            assert!(entries <= extension.len(), "more former members than bytes");
             encode_push_pull(
                 [state.ltime, state.event_ltime, state.query_ltime],
                 state.status_ltimes,

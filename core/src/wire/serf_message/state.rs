@@ -37,6 +37,12 @@ impl<'a> PushPull<'a> {
     /// # Errors
     /// What is malformed.
     pub fn decode(body: &'a [u8]) -> Result<Self, Malformed> {
+        Self::decode_with_extension(body).map(|(state, _)| state)
+    }
+
+    /// Also returns the bytes that follow the state, which hold [`Departures`](super::Departures).
+    pub(crate) fn decode_with_extension(body: &'a [u8]) -> Result<(Self, &'a [u8]), Malformed> {
+        let mut reader = Reader::new(body);
         let mut this = PushPull {
             ltime: LamportTime(0),
             event_ltime: LamportTime(0),
@@ -46,7 +52,7 @@ impl<'a> PushPull<'a> {
             events: Events(Walk::array(&[])),
             registry: &[],
         };
-        Reader::new(body).fields(&Self::FIELDS, |index, r| {
+        reader.fields(&Self::FIELDS, |index, r| {
             match index {
                 0 => this.ltime = LamportTime(r.u64()?),
                 1 => this.status_ltimes = StatusTimes(Walk::read_map(r, read_status)?),
@@ -58,7 +64,7 @@ impl<'a> PushPull<'a> {
             }
             Ok(())
         })?;
-        Ok(this)
+        Ok((this, reader.rest()))
     }
 }
 

@@ -163,14 +163,20 @@ impl Swim {
         let room = self.room(cx, CRC_OVERHEAD) - GIVEN_OVERHEAD;
         let size = |(_, _, bytes): &(Id, Age, Bytes)| ID_LEN + UPDATE_OVERHEAD + bytes.len();
         for given in packed(&given, room, size).take(PACKETS_MAX) {
+            // The largest messages leave no room for their age and ID. Their arrival settles the request anyway.
+            let has_room = size(&given[0]) <= room;
             let updates = || given.iter().filter(|(_, _, bytes)| !bytes.is_empty());
             let parts = self.packets.begin();
-            parts.push_with(|out| digest::encode_ages(updates().map(|(_, age, _)| age.to_wire()), out));
+            if has_room {
+                parts.push_with(|out| digest::encode_ages(updates().map(|(_, age, _)| age.to_wire()), out));
+            }
             for (_, _, bytes) in updates() {
                 parts.push(bytes);
                 cx.metrics.updates_given += 1;
             }
-            parts.push_with(|out| digest::encode_given(given.iter().map(|(id, ..)| *id), out));
+            if has_room {
+                parts.push_with(|out| digest::encode_given(given.iter().map(|(id, ..)| *id), out));
+            }
             self.finish_ring_packet(cx, &member);
         }
     }

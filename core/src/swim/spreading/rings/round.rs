@@ -186,8 +186,12 @@ impl Swim {
     }
 
     fn send_updates(&mut self, cx: &mut Context, to: &Identity, updates: &[&OutgoingUpdate]) {
+        // The largest messages leave no room for their age. They travel alone.
+        let has_room = updates[0].bytes.len() + UPDATE_OVERHEAD <= self.room_for_updates(cx);
         let parts = self.packets.begin();
-        parts.push_with(|out| encode_ages(updates.iter().map(|update| update.age.to_wire()), out));
+        if has_room {
+            parts.push_with(|out| encode_ages(updates.iter().map(|update| update.age.to_wire()), out));
+        }
         for update in updates {
             parts.push(&update.bytes);
         }

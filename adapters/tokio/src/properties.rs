@@ -1,0 +1,60 @@
+//! Watches properties by comparing snapshots, so that a slow reader needs no queue and misses nothing.
+
+use std::sync::Arc;
+
+use tidings_core::registry::RegistryView;
+use tokio::sync::watch;
+
+use crate::task::Shared;
+
+/// A property that was set or removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PropertyChange {
+    /// The name of the member that publishes the property.
+    pub member: Arc<str>,
+    /// The property's full key, including the watched prefix.
+    pub key: Arc<str>,
+    /// The new value, or `None` if the property no longer exists.
+    pub value: Option<Arc<str>>,
+}
+
+/// Follows all members' properties under a prefix. [`Handle::watch_properties`](crate::Handle::watch_properties)
+/// creates it.
+///
+/// If you apply every change to an empty map, the map matches the node's properties, however slowly you read. A slow
+/// reader only skips values that have been replaced in the meantime. A watch does not keep its node running.
+#[derive(Debug)]
+pub struct PropertyWatch {
+    pub(crate) prefix: String,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) changed: watch::Receiver<()>,
+    /// The snapshot that the reader has caught up with.
+    pub(crate) seen: Option<Arc<RegistryView>>,
+}
+
+impl PropertyWatch {
+    /// Waits for the next changes, and returns them sorted by member and key. Returns `None` once the node has stopped.
+    ///
+    /// The first call returns all current properties without waiting, even if there are none. This method is cancel
+    /// safe.
+    pub async fn next(&mut self) -> Option<Vec<PropertyChange>> {
+        loop {
+            let current = Arc::clone(&self.shared.views.load().1);
+            let mut changes = Vec::new();
+            current.diff_properties(self.seen.as_deref(), &self.prefix, |member, key, value| {
+                changes.push(PropertyChange {
+                    member: member.clone(),
+                    key: key.clone(),
+                    value: value.cloned(),
+                });
+            });
+            let is_first = self.seen.replace(current).is_none();
+            if is_first || !changes.is_empty() {
+                changes.sort_unstable_by(|a, b| (&a.member, &a.key).cmp(&(&b.member, &b.key)));
+                return Some(changes);
+            }
+            self.changed.changed().await.ok()?;
+        }
+    }
+}
