@@ -6,6 +6,7 @@ mod layers;
 mod links;
 mod merge;
 mod own_loop;
+mod readme;
 mod recorded;
 mod registry;
 mod wire;

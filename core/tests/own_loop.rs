@@ -2,7 +2,7 @@
 
 #[allow(dead_code, reason = "the example's own main is not run")]
 #[path = "../examples/mio.rs"]
-mod example;
+pub(crate) mod example;
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;

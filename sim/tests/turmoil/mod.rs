@@ -1,9 +1,14 @@
 //! Embedded members inside turmoil, through the `turmoil` feature of `tidings-tokio`.
 
+mod guide;
+mod hits;
 mod member;
 mod replay;
 mod services;
+mod shards;
 
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tidings_core::Config;
@@ -27,6 +32,26 @@ fn builder(seed: u64) -> turmoil::Builder {
     builder.rng_seed(seed).tick_duration(TICK).min_message_latency(Duration::from_millis(1));
     builder.max_message_latency(Duration::from_millis(60)).simulation_duration(secs(600));
     builder
+}
+
+fn run_for(sim: &mut Sim<'_>, seconds: u64) {
+    let end = sim.elapsed() + secs(seconds);
+    while sim.elapsed() < end {
+        sim.step().expect("no host fails");
+    }
+}
+
+/// Runs the simulation until `future` is ready. The future runs on no host, so it can use handles but not timers.
+#[track_caller]
+fn block_on<T>(sim: &mut Sim<'_>, future: impl Future<Output = T>) -> T {
+    let (mut future, deadline) = (pin!(future), sim.elapsed() + secs(60));
+    loop {
+        if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return output;
+        }
+        assert!(sim.elapsed() < deadline, "no result within a minute");
+        sim.step().expect("no host fails");
+    }
 }
 
 /// Hashes the time and all messages in flight. It skips the content of HTTP, whose `Date` header has the real time.

@@ -10,7 +10,7 @@
 //!
 //! let seed = 7;
 //! let config = |name| Config::lan(name, ([0, 0, 0, 0], 7946).into());
-//! let mut sim = turmoil::Builder::new().rng_seed(seed).build();
+//! let mut sim = turmoil::Builder::new().rng_seed(seed).tcp_capacity(4096).build();
 //! sim.host("a", move || async move {
 //!     let member = tidings_tokio::turmoil::spawn(config("a"), Options::default(), seed)?;
 //!     Err(member.ended().await.into())
@@ -25,6 +25,9 @@
 //! sim.run()?;
 //! # turmoil::Result::Ok(())
 //! ```
+//!
+//! Raise `tcp_capacity` as shown. By default, turmoil panics with "server socket buffer full" when more than 64
+//! connections arrive at once, as they can after a burst of requests or a long `hold`.
 //!
 //! Turmoil does not tell a program which host it runs on. If the configuration advertises an unspecified address, such
 //! as `0.0.0.0`, the member must therefore have the name of its turmoil host. To use another name, advertise the address
