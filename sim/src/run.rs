@@ -9,6 +9,7 @@ use tidings_core::{Config, State, Time};
 
 #[cfg(feature = "testing")]
 use crate::check::Checks;
+use crate::check::former_members;
 use crate::check::quiescence::{self, POLL_INTERVAL, SETTLE};
 use crate::digest::Digest;
 use crate::faults::{Fate, Fault, FaultKind};
@@ -271,6 +272,10 @@ fn run_phases<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Opt
     healed.rejoin(cluster);
     healed.agree(cluster, script.quiet)?;
     let agreed = healed.agreed.unwrap_or(cluster.now());
+    if !healed.tainted {
+        let living = healed.living(cluster);
+        former_members::agree(cluster, &living)?;
+    }
     let quiet_from = cluster.now();
     if let Err(violation) = healed.silence(cluster) {
         // Riders that keep issuing commands keep the cluster busy, which is not the protocol's fault.

@@ -31,6 +31,7 @@ fn suited(bug: Bug, invariant: &str) -> &'static str {
         (_, "L5" | "L6" | "L8" | "L2") => "calm",
         (_, "L9") => "newcomers",
         (_, "S8" | "M20" | "M21" | "L11" | "L12") => "accidents",
+        (_, "L13" | "R11") => "replacements",
         (_, "M15") => "double",
         (_, "R8" | "R9" | "R10") => "operations",
         (_, invariant) if invariant.starts_with('R') => "services",

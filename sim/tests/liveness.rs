@@ -100,10 +100,11 @@ fn an_impossible_core_is_refused() {
 
 #[test]
 fn all_agree_about_departed_members_that_some_never_knew() {
-    let mut cluster = Cluster::lan(5).seed(4).start();
+    let mut cluster =
+        Cluster::lan(5).seed(4).configure(|host, config| config.gossip.rings = host != 0).start();
     cluster.crash(4).crash(0).run(secs(120));
     cluster.restart(0).run(secs(20));
-    assert_eq!(cluster.status(0, 4), None, "newcomers do not learn of former members");
+    assert_eq!(cluster.status(0, 4), None, "Serf-like newcomers do not learn of former members");
     cluster.assert(|c| c.converged());
     // One host misses that the others take the lost member for one that left.
     cluster.partition(&[2]);

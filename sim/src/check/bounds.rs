@@ -35,6 +35,13 @@ fn push_pull(config: &Config, n: usize) -> Option<Duration> {
     config.push_pull.interval.map(|interval| interval.mul_f64(steps.ceil()))
 }
 
+/// L13 and R11: time until push/pull alone has informed `peers` of the `n` members, if only those peers take part. A
+/// push/pull reaches another of them with a probability of `(peers - 1) / (n - 1)`.
+pub(super) fn anti_entropy(config: &Config, n: usize, peers: usize) -> Option<Duration> {
+    let rounds = (libm::log2(peers as f64) - NEVER) * (n - 1) as f64 / (peers - 1) as f64;
+    Some(push_pull(config, n)?.mul_f64(rounds) + config.gossip.to_the_dead)
+}
+
 /// L4: time until a falsely suspected member is alive again at the host that suspected it. The probe interval is scaled
 /// by the worst possible local health.
 pub(super) fn refutation(config: &Config, n: usize) -> Option<Duration> {

@@ -7,6 +7,7 @@ use tidings_core::{
 };
 
 use super::context::CheckContext;
+use super::old_news::is_old_news;
 use super::scene::Scene;
 use super::support::claim::Claim;
 use super::support::names::{ByName, NameId, Names};
@@ -392,6 +393,12 @@ pub(super) fn on_trace<R>(
             if let (Some(doubt), State::Dead, Cause::Timer) = (doubt, after, &trace.cause) {
                 return doubt.on_timeout(cx, host, member);
             }
+            None
+        }
+        Decision::Status { member, after, .. } if is_old_news(host, trace) => {
+            // No event announces this member, so a join or failure event for it now violates M16.
+            let addr = host.member(member).map_or(host.addr(), |it| it.addr());
+            seen.notified.since.insert(names.id(member), (*after, addr, bytes::Bytes::new()));
             None
         }
         Decision::Suspicion { member, from, confirmations, remaining } => {

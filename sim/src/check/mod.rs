@@ -4,8 +4,8 @@
 //! below, the members involved and the time.
 //!
 //! The M (membership), S (Serf layer) and R (registry) invariants are checked at every event on a host. The L
-//! (liveness) invariants apply only while no fault is active and latency is low. L2, L5, L6 and L8 are checked after
-//! the last fault, once the cluster has converged. M17 is checked by `tidings-sim run --twice`.
+//! (liveness) invariants apply only while no fault is active and latency is low. L2, L5, L6, L8, L13 and R11 are checked
+//! after the last fault, once the cluster has converged. M17 is checked by `tidings-sim run --twice`.
 //!
 //! In the table, a *view* is a node's member list. The *spread bound* is the time allowed for an update to reach every
 //! member, by gossip plus one push/pull. `check/bounds.rs` computes this and the other deadlines.
@@ -22,12 +22,12 @@
 //! | M8 one probe | A member has at most one probe in progress, and never probes itself or a member it considers dead or left. |
 //! | M9 round robin | The number of probes between two probes of the same target is less than twice the number of live members, plus one per newcomer. Probes of the ring neighbor and confirmation probes do not count. |
 //! | M10 retransmit limit | An update is sent no more often than the limit for the view's size allows, and never after a newer update about the same member was sent. |
-//! | M11 packet bound | A datagram does not exceed the configured size, including encryption, label and checksum. A Serf message sent directly to one member has its own limit. |
+//! | M11 packet bound | A datagram does not exceed the configured size, including encryption, label and checksum. |
 //! | M12 LHM bounds | The local health score stays below its maximum, and multiplies probe timeouts by at most that maximum. Only a closed port shortens the timeouts. |
 //! | M13 buddy | A ping to a suspect member carries the suspicion, so that the member can refute it. |
 //! | M14 nack timing | A helper whose indirect probe gets no ack sends one nack, at the configured time, and never after an ack. |
 //! | M15 conflict | If several running members share a name, at most one survives the vote, and all members eventually map the name to the winner's address. |
-//! | M16 events match state | Replaying member events from the start reproduces the member list, and every event is a change. |
+//! | M16 events match state | Replaying member events from the start reproduces the member list, and every event is a change. A member that departed before the node knew it is listed without an event. |
 //! | M17 determinism | The same seed and build produce the same trace, byte for byte. |
 //! | M18 told once | On the rings, a member sends an update to three live members (four more if it is the originator), once each. Suspicions and an owner's own registry records may be resent. |
 //! | M19 digests | Digests go only to members on the rings, and list only updates that the sender has. |
@@ -41,6 +41,7 @@
 //! | S6 size limits | An oversized event, query or response is rejected by the node that issues it, never truncated. |
 //! | S7 tags | The tags stored for a member are a set that it published, and change in incarnation order. |
 //! | S8 no old events | A new node without replay delivers no event from before its first push/pull, whichever side connected. |
+//! | S9 old news | Hearing of an earlier departure never revives the member, brings it back after the node pruned or reaped it, or postpones its reaping. |
 //! | L1 completeness | No view shows a crashed member as alive after a full probe cycle plus the maximum suspicion timeout plus the spread bound. |
 //! | L2 convergence | After the last fault, all running members converge on the same members, tags, records and event clock. |
 //! | L3 heal | Members that consider each other dead reconnect without an operator. |
@@ -53,7 +54,8 @@
 //! | L10 made up for | Without faults, a member has an update 2 s after a digest advertised it. |
 //! | L11 restarted seed | A process that restarted without state knows a member within 2 s of being probed. |
 //! | L12 retry pace | A seed search counts no more retries than intervals have passed, and jitter adds at most an eighth to each pause. |
-//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node. |
+//! | L13 former members | Members with rings or a registry come to agree on who has failed or left, and on the tags of failed members. They therefore agree on the owner of every key. |
+//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node, or a property that it has stored for its whole TTL. |
 //! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. |
 //! | R3 TTL not early | A TTL check does not expire until the TTL has passed since the last refresh, by the owner's clock. |
 //! | R4 TTL not late | A TTL check has expired once the owner's clock is past the TTL. Without faults, all members learn of the expiry within the spread bound. |
@@ -63,6 +65,7 @@
 //! | R8 no early removal | A check that probes removes its instance only after three failures in a row, and gives an instance that has never passed a minute. |
 //! | R9 no stale health | Restored checks are probed right away. After more than 10 s of downtime, they are critical until then. |
 //! | R10 name holder's records | No host stores a record from a duplicate of a live and reachable member, unless some host has accepted the duplicate as that member. |
+//! | R11 failed members' records | Members with a registry come to agree on the records of failed members, whenever they joined. |
 //!
 //! A forged or corrupted packet exempts the members it names from the invariants that assume genuine messages
 //! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and
@@ -82,10 +85,12 @@ mod bounds;
 mod conflict;
 mod context;
 mod exchanges;
+pub(crate) mod former_members;
 mod liveness;
 mod membership;
 mod memory;
 mod nacks;
+mod old_news;
 mod packets;
 mod probes;
 pub(crate) mod quiescence;
@@ -123,6 +128,7 @@ pub struct Checks {
     busy: Vec<routine::Busy>,
     hosts: Vec<PerHost>,
     accidents: accidents::Accidents,
+    old_news: old_news::OldNews,
     names: names::Names,
     membership: membership::Membership,
     packets: packets::Packets,
@@ -302,7 +308,8 @@ impl Checks {
         {
             return Some(found);
         }
-        if let Some(found) = self.accidents.see(world, cx, observed).filter(|_| !self.tainted.any()) {
+        let found = self.accidents.see(world, cx, observed).or(self.old_news.see(world, cx, observed));
+        if let Some(found) = found.filter(|_| !self.tainted.any()) {
             return Some(found);
         }
         let Checks { registry, liveness, conflicts, names, tainted, .. } = self;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use tidings_core::wire::message::{Message, MessageType, Ping};
-use tidings_core::{Config, State, View};
+use tidings_core::{State, View};
 
 use super::PerHost;
 use super::context::CheckContext;
@@ -23,9 +23,6 @@ use crate::machine::host::Host;
 use crate::rider::Rider;
 use crate::util::hash::FastHasher;
 use crate::watch::Violation;
-
-/// Bytes of overhead allowed for a direct Serf message on top of its own size limit.
-const DIRECT_OVERHEAD: usize = 256;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Packets {
@@ -70,13 +67,10 @@ impl Packets {
         let host = world.host(cx.host);
         let config = host.config();
         let (seen, held, buddy) = (&mut state.packets, &state.membership, state.probes.buddy.take());
-        if payload.len() > config.packet.size {
-            let most = self.most(config, payload);
-            if payload.len() > most {
-                let what =
-                    format!("the node sent a datagram of {} bytes; the limit is {most}", payload.len());
-                return cx.violation("M11 packet bound", "", what);
-            }
+        let (size, limit) = (payload.len(), config.packet.size);
+        if size > limit {
+            let what = format!("the node sent a datagram of {size} bytes; the limit is {limit}");
+            return cx.violation("M11 packet bound", "", what);
         }
         if scene.tainted.watch() {
             scene.tainted.on_sent(cx, hash(payload));
@@ -145,19 +139,6 @@ impl Packets {
             }
             Statement::Nack(seq) => self.nacks.on_nack(cx, host, to, seq),
         })
-    }
-
-    /// The size limit of a datagram. A datagram with a single direct Serf message has its own limit.
-    fn most(&mut self, config: &Config, payload: &[u8]) -> usize {
-        let (mut direct, mut others) = (0, 0);
-        self.decoder.read(config, payload, |message| match message {
-            Ok(Message::User(_)) => direct += 1,
-            _ => others += 1,
-        });
-        match (direct, others) {
-            (1, 0) => config.packet.size.max(config.queries.response_size_limit + DIRECT_OVERHEAD),
-            _ => config.packet.size,
-        }
     }
 
     /// Called before a host handles a datagram. Records the claims that must take effect and the requests that must be

@@ -112,6 +112,7 @@ impl FaultKind {
             | Self::CrashAt { .. }
             | Self::PowerLoss { .. }
             | Self::RestartAlone { .. }
+            | Self::Replace { .. }
             | Self::ReuseAddress { .. } => Group::Process,
             Self::Freeze { .. }
             | Self::FreezeAt { .. }

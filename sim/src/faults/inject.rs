@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::{StreamId, Time};
+use tidings_core::{Command, StreamId, Time};
 
 use super::plan::{Faults, Planned, Undo};
 use super::sort::sort;
@@ -29,6 +29,12 @@ const TIMERS: u64 = 1 << 34;
 pub(crate) enum Effect {
     /// A process ends. If `powered`, its machine keeps running and resets the process's streams.
     Stop { host: HostId, powered: bool },
+    /// A member leaves gracefully, and then its process ends.
+    Leave(HostId),
+    /// A running member joins through `contacts`.
+    Join { host: HostId, contacts: Vec<HostId> },
+    /// A node receives a command.
+    Command(HostId, Command),
     /// A process receives an input.
     Input(HostId, HostInput),
     /// The output that a process produced while it was blocked is sent.
@@ -108,6 +114,7 @@ impl<R> Injector<'_, R> {
             }
             FaultKind::RestartAlone { members, retry } => self.start_restart_alone(members, *retry),
             FaultKind::ReuseAddress { members, after } => self.start_address_reuse(members, *after),
+            FaultKind::Replace { members, crash } => self.retire(members, *crash),
             FaultKind::Naps { members, .. } => self.start_naps(members),
             FaultKind::CrashAt { members, moment, .. } | FaultKind::FreezeAt { members, moment } => {
                 let hosts = self.pick(members);
@@ -278,6 +285,7 @@ impl<R> Injector<'_, R> {
             Undo::Lift(condition) => self.effects.push(Effect::Lift(condition)),
             Undo::Restart { host, comes_back, contacts } => self.bring_back(host, comes_back, contacts),
             Undo::Replace(host, replacement) => self.effects.push(Effect::Replace(host, replacement)),
+            Undo::StartSuccessor(host, index) => self.start_successor(host, index),
             Undo::Thaw(host) => {
                 self.hosts[host].frozen -= 1;
                 self.hosts[host].eased = Some(now);

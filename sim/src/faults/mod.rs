@@ -8,6 +8,7 @@ mod draw;
 mod forged;
 mod hostile;
 mod inject;
+mod operator;
 mod pick;
 mod plan;
 mod process;
@@ -354,6 +355,15 @@ pub enum FaultKind {
         members: Pick,
         #[serde(with = "crate::span")]
         after: Duration,
+    },
+    /// Each running member in `members` is replaced with a new one. The old member leaves gracefully, or crashes if
+    /// `crash` is set. When the fault ends, a member with a new name, the same tags and an empty disk starts on the same
+    /// host and joins. From then on, a simulated operator checks every 5 seconds whether the old member is listed as
+    /// failed, and [removes](tidings_core::Command::Remove) it if so.
+    Replace {
+        members: Pick,
+        #[serde(default, skip_serializing_if = "is_default")]
+        crash: bool,
     },
 }
 

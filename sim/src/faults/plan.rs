@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidings_core::{Output, Time};
 
 use super::crash_point::{CrashPoint, Doomed};
+use super::operator::Retired;
 use super::{Fault, FaultKind, Replacement, RestartMode};
 use crate::harness::action_log::ScriptClock;
 use crate::net::{ConditionId, HostId, Net};
@@ -20,6 +21,8 @@ pub(super) enum Undo {
     Lift(ConditionId),
     Restart { host: HostId, comes_back: RestartMode, contacts: Vec<HostId> },
     Replace(HostId, Replacement),
+    // The number is an index into `Faults::retired`.
+    StartSuccessor(HostId, u32),
     Thaw(HostId),
     UnblockIo(HostId),
     Service(HostId, Duration),
@@ -39,6 +42,7 @@ impl Undo {
             Self::Lift(_) => None,
             Self::Restart { host, .. }
             | Self::Replace(host, _)
+            | Self::StartSuccessor(host, _)
             | Self::Thaw(host)
             | Self::UnblockIo(host)
             | Self::Service(host, _)
@@ -78,13 +82,14 @@ pub(crate) struct Faults {
     active: usize,
     /// Hosts whose processes wait for a crash point.
     doomed: Vec<Doomed>,
+    pub(super) retired: Vec<Retired>,
     /// When faults without a duration end, if known.
     pub(super) end: Option<Time>,
 }
 
 impl Faults {
     pub(crate) const fn new(seed: u64) -> Self {
-        Faults { seed, planned: Vec::new(), active: 0, doomed: Vec::new(), end: None }
+        Faults { seed, planned: Vec::new(), active: 0, doomed: Vec::new(), retired: Vec::new(), end: None }
     }
 
     /// Adds a fault; returns its number.

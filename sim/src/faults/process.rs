@@ -6,11 +6,12 @@ use std::sync::Arc;
 use super::RestartMode;
 use super::inject::{Effect, Injector};
 use super::plan::Undo;
+use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rng::SeededRng;
 
 /// Number of members through which a restarted host joins.
-const CONTACTS: usize = 3;
+pub(super) const CONTACTS: usize = 3;
 /// RNG substream that selects those members.
 const CONTACT_PICKS: u64 = 1 << 32;
 
@@ -70,12 +71,15 @@ impl<R> Injector<'_, R> {
             }
             RestartMode::NewName => {
                 machine.disk.wipe();
-                let life = machine.life;
-                let config = Arc::make_mut(&mut machine.config);
-                let base = config.name.split('~').next().unwrap_or_default().to_owned();
-                config.name = format!("{base}~{life}");
+                rename(machine);
             }
         }
         self.effects.push(Effect::Restart { host, contacts });
     }
+}
+
+/// Gives a stopped host a name that it has never had, such as `n3~1`.
+pub(super) fn rename<R>(machine: &mut Host<R>) {
+    let name = format!("{}~{}", machine.name().split('~').next().unwrap_or_default(), machine.life);
+    Arc::make_mut(&mut machine.config).name = name;
 }

@@ -20,6 +20,9 @@ impl<R> Injector<'_, R> {
     /// Runs one step of a fault that acts over time.
     pub(crate) fn step(&mut self, step: u32) {
         let planned = &self.faults.planned[self.number];
+        if let FaultKind::Replace { .. } = planned.fault.what {
+            return self.follow_up(step);
+        }
         if planned.over {
             return;
         }

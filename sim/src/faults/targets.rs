@@ -33,6 +33,7 @@ impl FaultKind {
             | Self::CrashAt { members, .. }
             | Self::PowerLoss { members, .. }
             | Self::RestartAlone { members, .. }
+            | Self::Replace { members, .. }
             | Self::ReuseAddress { members, .. }
             | Self::Freeze { members }
             | Self::FreezeAt { members, .. }

@@ -72,7 +72,7 @@ pub struct Recording {
     pub samples: Vec<Sample>,
     /// The gossiped updates, with how fast each one spread. At most 50,000 are tracked.
     pub items: Vec<Item>,
-    /// Number of times that a member received an update that was not tracked because [`items`](Self::items) was full.
+    /// Number of updates that were not tracked because [`items`](Self::items) was full.
     pub items_left_out: u64,
     /// The mean dissemination curve of each kind of update.
     pub curves: Vec<(News, Curve)>,
@@ -222,7 +222,7 @@ impl Watching {
             loss: net.lost as f64 / net.datagrams.max(1) as f64,
             samples: self.samples.done,
             items: self.spread.items,
-            items_left_out: self.spread.left_out,
+            items_left_out: self.spread.left_out.len() as u64,
             curves: self.spread.curves.into_iter().collect(),
             copies: self.copies.finish(),
             crashes: self.detection.crashes,

@@ -1,6 +1,6 @@
 //! Records how updates spread from the originator to all members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tidings_core::{Decision, Event, Member, State, Time};
@@ -92,8 +92,8 @@ pub struct Curve {
 pub(super) struct Spread {
     pub(super) items: Vec<Item>,
     pub(super) curves: BTreeMap<News, Curve>,
-    /// Number of updates that were not tracked.
-    pub(super) left_out: u64,
+    /// The keys of the updates that were not tracked.
+    pub(super) left_out: BTreeSet<(News, u64)>,
     by_key: BTreeMap<(News, u64), usize>,
     /// Items before this index have had their `waiting` set freed.
     first_open: usize,
@@ -140,7 +140,10 @@ impl Spread {
         let (news, _, key) = what;
         let index = match self.by_key.get(&(news, key)) {
             Some(index) => *index,
-            None if self.items.len() >= ITEMS_MAX => return self.left_out += 1,
+            None if self.items.len() >= ITEMS_MAX => {
+                self.left_out.insert((news, key));
+                return;
+            }
             None => self.begin(world, host, what),
         };
         let item = &mut self.items[index];

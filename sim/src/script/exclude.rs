@@ -5,7 +5,7 @@ use super::demand::{Checked, demand};
 use crate::faults::{FaultKind, Group, RestartMode};
 use crate::streams::kind;
 
-/// Stands for every fault after which a host's disk is empty or outdated.
+/// Stands for every fault after which a host's disk is empty or outdated, except the opt-in `replace`.
 const LOST_DISK: &str = "lost-disk";
 /// The values of `return` that can be excluded. `with-state` cannot, so that a crash can always be generated.
 const RESTART_MODES: [(&str, RestartMode); 5] = [
@@ -37,7 +37,7 @@ const fn generated(group: Group) -> &'static [&'static str] {
 }
 
 impl Random {
-    fn lists(&self, name: &str) -> bool {
+    pub(super) fn lists(&self, name: &str) -> bool {
         self.exclude.iter().any(|excluded| excluded == name)
     }
 
@@ -73,7 +73,7 @@ impl Random {
     }
 
     pub(super) fn validate_exclusions(&self) -> Checked {
-        let kinds = Group::ALL.into_iter().flat_map(generated).copied().chain(ACCIDENTS);
+        let kinds = Group::ALL.into_iter().flat_map(generated).copied().chain(ACCIDENTS).chain(["replace"]);
         let names: Vec<&str> =
             [LOST_DISK].into_iter().chain(RESTART_MODES.map(|(name, _)| name)).chain(kinds).collect();
         for name in &self.exclude {
@@ -88,6 +88,11 @@ impl Random {
             has_faults,
             "random.exclude",
             "excludes every fault in `random.groups`; exclude fewer, or set `random.faults` to 0",
+        )?;
+        demand(
+            self.replacements == 0.0 || !self.lists("replace"),
+            "random.exclude",
+            "excludes every replacement; exclude fewer, or remove `random.replacements`",
         )?;
         let has_accidents = self.accidents == 0.0 || self.allows_accidents();
         demand(

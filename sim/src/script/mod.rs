@@ -148,6 +148,10 @@ pub struct Random {
     /// connections, a seed that restarts without state, or an address that another cluster takes over.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accidents: f64,
+    /// The chance, 0.0 to 1.0, of [replacing](crate::FaultKind::Replace) one to three members, one after another, in
+    /// addition to the other faults.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replacements: f64,
 }
 
 /// Members whose settings differ from the rest.

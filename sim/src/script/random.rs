@@ -21,6 +21,7 @@ const SETTINGS_STREAM: u64 = u64::MAX - 3;
 const ZONE_STREAM: u64 = u64::MAX - 4;
 const RINGS_STREAM: u64 = u64::MAX - 5;
 const ACCIDENT_STREAM: u64 = u64::MAX - 6;
+const REPLACEMENT_STREAM: u64 = u64::MAX - 7;
 /// The chance that a fault group is enabled. Each seed picks one: sparse, medium or dense.
 const DENSITIES: [f64; 3] = [0.25, 0.5, 0.9];
 /// Weight of faults that corrupt or forge packets. It is low because they suspend some invariants.
@@ -63,6 +64,10 @@ impl Script {
             let mut accidents = repeat_with(|| accident(&script, &mut rng));
             let allowed = accidents.find(|faults| !faults.iter().any(|fault| random.excludes(&fault.what)));
             script.fault.extend(allowed.into_iter().flatten());
+        }
+        let mut rng = draw.part(REPLACEMENT_STREAM);
+        if rng.chance(random.replacements) {
+            add_replacements(&mut script, &random, &mut rng);
         }
         for number in 0..random.work as u64 {
             let mut rng = draw.part(STREAMS_FROM + number);
@@ -145,6 +150,18 @@ fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
             repeat_with(|| group.draw_fault(&mut rng, script.members)).find(|what| !random.excludes(what));
         let what = what.expect("the iterator is endless");
         script.fault.push(Fault { at, lasts: Some(lasts), stream: Some(STREAMS_FROM + number), what });
+    }
+}
+
+/// Gives each replacement a separate part of the script's time, as in a rolling deployment.
+fn add_replacements(script: &mut Script, random: &Random, rng: &mut SeededRng) {
+    let count = 1 + rng.below(3) as u32;
+    let slot = script.time / count;
+    for number in 0..count {
+        let at = slot * number + rng.between(Duration::ZERO, slot / 2);
+        let lasts = rng.between(Duration::ZERO, slot / 2).max(Duration::from_millis(1));
+        let crash = rng.chance(0.5) && !random.lists("crash");
+        script.fault.push(Fault::new(at, lasts, FaultKind::Replace { members: Pick::Random(1), crash }));
     }
 }
 
@@ -323,7 +340,8 @@ mod tests {
     #[test]
     fn every_expanded_script_is_a_script() {
         let script = script(
-            "members_min = 5\nfaults = 12\nwork = 8\ncore = 0.5\nsettings = 0.7\nzones = 0.5\naccidents = 0.5",
+            "members_min = 5\nfaults = 12\nwork = 8\ncore = 0.5\nsettings = 0.7\nzones = 0.5\naccidents = 0.5\n\
+             replacements = 0.5",
         );
         let script = script.unwrap();
         for seed in 0..400 {

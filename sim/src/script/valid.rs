@@ -96,6 +96,7 @@ fn drawn(random: &Random, members: usize) -> Checked {
     share("random.core", random.core)?;
     share("random.settings", random.settings)?;
     share("random.accidents", random.accidents)?;
+    share("random.replacements", random.replacements)?;
     share("random.zones", random.zones)?;
     let some = random.members_min.is_none_or(|min| (1..=members).contains(&min));
     demand(some, "random.members_min", format!("must be in the range 1 to `members` ({members})"))?;

@@ -21,6 +21,11 @@ impl Shrinker<'_> {
             }
             helped |= self.fewer_forgeries(number);
             helped |= self.plainer_partition(number);
+            helped |= self.attempt(|script| {
+                if let FaultKind::Replace { crash, .. } = &mut script.fault[number].what {
+                    *crash = false;
+                }
+            });
             for pick in 0..self.best.fault[number].what.picks().len() {
                 helped |= self.smaller_pick(|script| script.fault[number].what.picks().remove(pick));
             }

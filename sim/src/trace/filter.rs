@@ -26,7 +26,7 @@ const HAPPENINGS: [&str; 12] = [
 /// Kinds of lines about datagrams.
 const DATAGRAMS: [&str; 3] = ["sent", "received", "lost"];
 /// For each invariant, the kinds of lines and the kinds of messages that are relevant to it.
-const INVARIANTS: [(&str, &[&str], &[&str]); 34] = [
+const INVARIANTS: [(&str, &[&str], &[&str]); 36] = [
     ("M1", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M2", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M3", &["state"], &["alive", "suspect", "dead"]),
@@ -54,6 +54,7 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 34] = [
     ("S5", &["status"], &["join-intent", "leave-intent"]),
     ("S6", &["user-event", "query"], &["user-event", "query"]),
     ("S7", &["member-update", "member-join"], &["alive"]),
+    ("S9", &["status", "forgotten", "member-reap"], &[]),
     ("R1", &["record-written"], &["registry"]),
     ("R2", &["record-written"], &["registry"]),
     ("R3", &["record-written"], &["registry"]),
@@ -64,6 +65,7 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 34] = [
     ("R8", &["record-written"], &[]),
     ("R9", &["record-written"], &[]),
     ("R10", &["record-written"], &[]),
+    ("R11", &["record-written", "status"], &["registry"]),
     ("L", &["state", "status", "refuted", "awareness", "started", "ended", "user-event"], &[]),
 ];
 
@@ -166,11 +168,12 @@ impl Filter {
         let mut choices = vec![Choice { kinds, messages }];
         if let Some(name) = invariant {
             let id = name.split(' ').next().unwrap_or_default();
-            let liveness = ["L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9"].contains(&id);
+            let liveness = ["L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L13"].contains(&id);
             let fits = |known: &str| id == known || known == "L" && liveness;
             let Some((_, sorts, messages)) = INVARIANTS.iter().find(|(known, ..)| fits(known)) else {
                 return Err(format!(
-                    "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, R1 to R10, L1 to L9"
+                    "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, S9, R1 to R11, \
+                     L1 to L9, L13"
                 ));
             };
             choices.push(Choice { kinds: owned(sorts), messages: owned(messages) });

@@ -137,6 +137,9 @@ impl<R: Rider> World<R> {
     fn apply(&mut self, fault: usize, effect: Effect) {
         match effect {
             Effect::Stop { host, powered } => self.stop(host, powered),
+            Effect::Leave(host) => self.perform_action(Action::Leave(host)),
+            Effect::Join { host, contacts } => _ = self.join(host, &contacts),
+            Effect::Command(host, command) => _ = self.command(host, command),
             Effect::Input(host, input) => self.deliver(host, input),
             Effect::Flush(host) => {
                 for (to, payload) in std::mem::take(&mut self.hosts[host].outbox) {

@@ -302,7 +302,7 @@ fn each_difference(
             // Details of departed members are no longer gossiped.
             (Some(old), Some(new)) if !here(old) && !here(new) => old.status() == new.status(),
             (Some(old), Some(new)) => equal(old, new),
-            // New members never learn about members that departed before they joined.
+            // Serf-like members never learn who departed before they joined. L13 checks the other members.
             (Some(only), None) | (None, Some(only)) => !here(only),
             (None, None) => true,
         };

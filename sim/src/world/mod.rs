@@ -244,6 +244,7 @@ impl<R: Rider> World<R> {
     pub fn start(&mut self, host: HostId, how: Start<'_>) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         assert!(machine.node.is_none(), "{} is already running", machine.name());
+        let how = if self.faults.install_successor(host, machine) { Start::Fresh } else { how };
         let seed = SeededRng::of(self.seed, Purpose::Node, host as u64).part(u64::from(machine.life)).seed();
         if machine.life > 0 {
             let previous = std::mem::replace(&mut machine.rider, (self.make_rider)(host));

@@ -54,10 +54,10 @@ fn no_confirmed_hit_is_lost_while_one_member_after_another_loses_power() {
 #[test]
 fn what_was_confirmed_is_on_disk_whenever_the_owner_loses_power() {
     // Whether the hit was confirmed, and how often it was counted. The first write of a run replaces the log, and may
-    // survive unconfirmed; later ones append to it, and are torn.
-    let table: [(u64, &[(bool, u64)]); 2] =
-        [(0, &[(false, 0), (false, 1), (true, 1)]), (1, &[(false, 0), (true, 1)])];
-    for (before, expected) in table {
+    // survive unconfirmed; later ones append to it, and are torn. A power loss also drops a response that is still in
+    // flight, because its stream stays open for reuse.
+    let expected = [(false, 0), (false, 1), (true, 1)];
+    for before in [0, 1] {
         let mut outcomes = BTreeSet::new();
         for micros in (0..=10_000).step_by(25) {
             let (mut cluster, owner, other) = counters(micros);

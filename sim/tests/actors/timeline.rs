@@ -94,6 +94,23 @@ fn a_request_is_followed_to_its_receiver_and_back() {
 }
 
 #[test]
+fn requests_on_reused_streams_keep_their_numbers() {
+    let mut cluster = stores();
+    let bodies = ["a", "b", "reject", "c", "d", "e"];
+    for pair in bodies.chunks(2) {
+        for body in pair {
+            cluster.call(0, Call::Ask("n1", body));
+        }
+        cluster.run(secs(1));
+    }
+    let lines = lines(&cluster);
+    for (number, body) in (1..).zip(bodies) {
+        assert!(lines.contains(&format!("n1  receives request {number} from n0: {body:?}")), "{lines:#?}");
+    }
+    assert!(!lines.iter().any(|line| line.contains(" a request")), "{lines:#?}");
+}
+
+#[test]
 fn a_failed_request_shows_how_far_it_got() {
     let table = [
         ("v", "sends request 1", "n1 has not received it"),

@@ -95,7 +95,7 @@ fn tags_change_with_the_incarnation_and_the_application_is_notified() {
 }
 
 #[test]
-fn gossip_keeps_to_the_packet_size_and_direct_messages_to_their_own() {
+fn gossip_and_direct_messages_keep_to_the_packet_size() {
     let small = || {
         let plan = Cluster::lan(4).seed(3).configure(|_, config| config.packet.size = 576);
         History::of(plan.start())
@@ -107,8 +107,8 @@ fn gossip_keeps_to_the_packet_size_and_direct_messages_to_their_own() {
         payload[0] = MessageType::User as u8;
         sent(&mut small(), 1, payload)
     };
-    assert_eq!(direct(1280), None);
-    assert_finds(direct(1281), &["M11 packet bound", "1281 bytes; the limit is 1280"]);
+    assert_eq!(direct(576), None);
+    assert_finds(direct(577), &["M11 packet bound", "577 bytes; the limit is 576"]);
 }
 
 #[test]

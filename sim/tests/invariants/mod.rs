@@ -6,4 +6,5 @@ mod hearing;
 mod history;
 mod limits;
 mod liveness;
+mod old_news;
 mod safety;

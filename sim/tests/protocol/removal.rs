@@ -69,10 +69,10 @@ fn a_removal_ends_when_all_agree_and_reports_it() {
 
 #[test]
 fn a_name_that_no_member_knows_is_an_error_and_one_that_others_know_is_not() {
-    let mut cluster = Cluster::lan(4).start();
+    let mut cluster = Cluster::lan(4).configure(|host, config| config.gossip.rings = host != 2).start();
     let unknown = CommandError::UnknownMember("stranger".into());
     assert_eq!(cluster.ask(0, removal("stranger", true)), Err(unknown));
-    // A new member does not learn of those that departed before it joined.
+    // A new Serf-like member does not learn of those that departed before it joined.
     cluster.crash(3).eventually(secs(60), |c| c.all_hold(3, Some(Status::Failed)));
     cluster.crash(2).run(secs(60));
     cluster.restart(2).run(secs(10)).assert(|c| c.status(2, 3).is_none());

@@ -322,8 +322,8 @@ fn a_member_without_support_gets_no_requests() {
     cluster.run(secs(5));
     let dialled = cluster.host(0).node().unwrap().metrics().streams_dialled;
     for (name, words) in [
-        ("n1", "it does not support requests; it may run an older version"),
-        ("n2", "it does not support requests; it may run an older version"),
+        ("n1", "it does not support requests: set `requests.enabled` on that member"),
+        ("n2", "it does not support requests: set `requests.enabled` on that member"),
         ("n0", "it is this node"),
         ("n9", "no such member is known"),
     ] {

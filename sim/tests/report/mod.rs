@@ -202,6 +202,8 @@ fn a_violation_stands_at_the_top_with_the_command_that_shows_it_again() {
     assert!(page.text.contains(&format!("Violation: {}", violation.invariant)));
     assert!(page.text.contains("tidings-sim run some.toml --seed 4"));
     assert!(!page.text.contains("No violation"));
+    let without_command = Report { command: String::new(), ..report }.html();
+    assert!(html.contains("Replay with") && !without_command.contains("Replay with"));
 }
 
 #[test]

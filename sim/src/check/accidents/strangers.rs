@@ -104,5 +104,5 @@ impl Strangers {
 
 /// Whether a fault only stops processes, without slowing the network or the running hosts.
 const fn only_ends_processes(fault: &FaultKind) -> bool {
-    matches!(fault, FaultKind::ReuseAddress { .. } | FaultKind::Crash { .. })
+    matches!(fault, FaultKind::ReuseAddress { .. } | FaultKind::Crash { .. } | FaultKind::Replace { .. })
 }

@@ -13,7 +13,7 @@ pub(super) struct Issued {
     pub(super) versions: FastMap<Key, BTreeMap<Stamp, Option<u64>>>,
     /// The highest floor of each owner: the generation below which its records are void.
     floors: FastMap<Arc<str>, u64>,
-    /// The claims to external nodes that other agents have deleted for their departed owners.
+    /// What members have deleted for other owners: expired properties, and departed owners' claims to external nodes.
     pub(super) revoked: BTreeSet<(Key, Stamp)>,
 }
 
@@ -47,7 +47,7 @@ impl Issued {
     /// Whether the key was deleted at this stamp or later.
     pub(super) fn deleted_since(&self, key: &Key, stamp: Stamp) -> bool {
         self.versions.get(key).is_some_and(|of| of.range(stamp..).any(|(_, digest)| digest.is_none()))
-            || self.revoked.contains(&(key.clone(), stamp))
+            || self.revoked.range((key.clone(), stamp)..).next().is_some_and(|(revoked, _)| revoked == key)
     }
 
     pub(super) fn last(&self, key: &Key) -> Option<Stamp> {
@@ -55,7 +55,7 @@ impl Issued {
     }
 }
 
-pub(super) fn of(record: &Record) -> String {
+pub(in crate::check) fn of(record: &Record) -> String {
     let key = record.key();
     let about = match &*key.id {
         "" => String::new(),

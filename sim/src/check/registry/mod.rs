@@ -15,18 +15,19 @@ mod tests;
 mod ttl;
 mod writes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tidings_core::registry::RegistryView;
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::RegistryCommand;
-use tidings_core::registry::record::Kind;
+use tidings_core::registry::record::{Key, Kind, Stamp};
 use tidings_core::{Command, Decision, Event, Input, Node, Output, Status, Time, Token};
 
 use self::duplicates::Duplicates;
 use self::forwards::Forwards;
-use self::issued::{Issued, of};
+use self::issued::Issued;
+pub(super) use self::issued::of;
 use self::obligations::Obligations;
 use self::probed::ProbedChecks;
 use self::readers::Readers;
@@ -57,6 +58,8 @@ struct HostState {
     held: RecordHistory,
     readers: Readers,
     ttls: Ttls,
+    /// The stored version of each property with a TTL, and when it expires by the host's clock.
+    expiring: BTreeMap<Key, (Stamp, Time)>,
     probed: ProbedChecks,
     /// When the host's process ended, in world time.
     stopped: Option<Time>,
@@ -163,6 +166,9 @@ impl Registries {
         seen.held.begin(&view);
         seen.readers.follow(node, &view);
         seen.ttls.begin(node, cx.local);
+        // The checker cannot know when these properties arrived.
+        let expiring = view.records().iter().filter(|record| record.ttl().is_some());
+        seen.expiring = expiring.map(|record| (record.key().clone(), (record.stamp(), cx.local))).collect();
         seen.view = view;
         seen.writes = before.writes;
         let stopped = before.stopped.filter(|_| !host.had_wrong_clock_since(Time::ZERO));
@@ -226,6 +232,11 @@ impl Registries {
             {
                 self.issued.revoked.insert(((**key).clone(), *stamp));
             }
+            Decision::RecordWritten { key, stamp, digest: None }
+                if *key.owner != *cx.name && self.hosts[cx.host].has_expired(key, *stamp, cx.local) =>
+            {
+                self.issued.revoked.insert(((**key).clone(), *stamp));
+            }
             Decision::RecordWritten { key, stamp, .. } if *key.owner != *cx.name => {
                 let what = format!(
                     "the node wrote the record {:?} {} (version {stamp}), but only the record's owner, {}, may write \
@@ -253,6 +264,10 @@ impl Registries {
 }
 
 impl HostState {
+    fn has_expired(&self, key: &Key, stamp: Stamp, now: Time) -> bool {
+        self.expiring.get(key).is_some_and(|(stored, due)| *stored == stamp && *due <= now)
+    }
+
     /// Checks what the last input changed.
     fn verify(
         &mut self,
@@ -274,6 +289,11 @@ impl HostState {
         let scene =
             records::RecordScene { cx, node, issued, view: &self.view, forgotten: &forgotten, tainted };
         for (old, new) in &changes {
+            if let Some(new) = new
+                && let Some(ttl) = new.ttl()
+            {
+                self.expiring.insert(new.key().clone(), (new.stamp(), self.last + ttl));
+            }
             let found = self.held.changed(&scene, old.as_ref(), new.as_ref());
             let found = found.or_else(|| self.ttls.changed(cx, self.last, old.as_ref(), new.as_ref()?));
             if found.is_some() {
