@@ -161,7 +161,7 @@ fn update_tags(
     departure: &Departure<'_>,
 ) {
     let is_newer = (claim.incarnation, claim.meta) > (known.incarnation, &*known.identity.meta);
-    if known.state != State::Forgotten || known.addr() != claim.addr || !is_newer {
+    if known.state != State::Forgotten || !is_newer {
         return;
     }
     let name = known.identity.name.clone();
@@ -170,9 +170,7 @@ fn update_tags(
         swim.members.mark_reported(&name);
         swim.notices.push(Notice::Learned(name));
     }
-    swim.members.put(Member {
-        identity: claim.identity(Some(&known)),
-        incarnation: claim.incarnation,
-        ..known
-    });
+    // Incarnations do not tell which of two addresses is newer, so each node keeps dialing the one that it knows.
+    let identity = AliveClaim { addr: known.addr(), ..*claim }.identity(Some(&known));
+    swim.members.put(Member { identity, incarnation: claim.incarnation, ..known });
 }
