@@ -218,7 +218,7 @@ async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> R
     let Some(watched) = endpoint.watched else {
         let is_large =
             endpoint.scanned.is_some_and(|part| part(api.name()).is_large(&api.catalog.snapshot()));
-        return bulk::poll_if(is_large || has_costly_filter(request), (endpoint.handler)(api, request)).await;
+        return bulk::poll_in(queue(endpoint, request, is_large), (endpoint.handler)(api, request)).await;
     };
     let waiting = match request.params.waiting() {
         Ok(waiting) => waiting,
@@ -252,9 +252,9 @@ async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> R
 /// Serves a look-up in this part of the catalog. The response is cached unless it is sorted by distance, which changes
 /// constantly.
 async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &Request) -> Response {
-    let is_large = || part.is_large(&api.catalog.snapshot()) || has_costly_filter(request);
+    let queue = || queue(endpoint, request, part.is_large(&api.catalog.snapshot()));
     if request.params.has("near") {
-        return bulk::poll_if(is_large(), (endpoint.handler)(api, request)).await;
+        return bulk::poll_in(queue(), (endpoint.handler)(api, request)).await;
     }
     let key = authorize::cache_key(&request.caller, request.params.name(&request.path, &["pretty", "token"]));
     // Read the index first, so that stale data is never cached under a newer one.
@@ -262,22 +262,29 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
     if let Some(answer) = api.cache.get(stamp, &key) {
         return answer;
     }
-    let is_large = is_large();
+    let queue = queue();
     let build = async {
         // Another client may have cached the response while this one waited for its turn.
-        if is_large && let Some(answer) = api.cache.get(stamp, &key) {
+        if queue.is_some()
+            && let Some(answer) = api.cache.get(stamp, &key)
+        {
             return answer;
         }
         let answer = audit::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
         api.cache.put(stamp, key, &answer);
         answer
     };
-    bulk::poll_if(is_large, build).await
+    bulk::poll_in(queue, build).await
 }
 
-/// A regular expression, or an expression of many terms, can take long even on a short list.
-fn has_costly_filter(request: &Request) -> bool {
-    request.params.get("filter").is_some_and(|text| text.len() > 512 || text.contains("matches"))
+/// The queue in which a request waits. `None` if it is small enough to run on a client thread.
+fn queue(endpoint: &Endpoint, request: &Request, is_large: bool) -> Option<bulk::Queue> {
+    if is_large {
+        return Some(endpoint.queue);
+    }
+    // A regular expression, or an expression of many terms, can take long even on a short list.
+    let filter = request.params.get("filter")?;
+    (filter.len() > 512 || filter.contains("matches")).then_some(bulk::Queue::Filters)
 }
 
 /// Differs after every change of a part of the catalog, or of the nodes by whose meta data its entries may

@@ -15,6 +15,7 @@ use super::{acl, acl_blocking, events, raft, status, store, unsupported};
 use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use crate::access::Resource::{Agent, Event, Node, Operator, Service};
 use crate::catalog::Watch;
+use crate::util::bulk::Queue;
 use crate::web::request::Request;
 use crate::web::response::Response;
 
@@ -33,6 +34,8 @@ pub(super) struct Endpoint {
     pub(super) watched: Option<fn(&str) -> Watch>,
     /// The part of the catalog with which the handler's work grows, given the agent's name. `watched` implies it.
     pub(super) scanned: Option<fn(&str) -> Watch>,
+    /// Where a request waits if the part that it reads is large.
+    pub(super) queue: Queue,
     /// The store serves this endpoint, and also authorizes and logs its requests.
     pub(super) stored: bool,
     /// How a request for another datacenter gets there. `None`: it is refused.
@@ -73,6 +76,7 @@ macro_rules! route {
             handler: |api, request| Box::pin(async move { Response::from($handler(api, request).await) }),
             watched: None,
             scanned: None,
+            queue: Queue::Jobs,
             stored: false,
             crossing: None,
             ignores_dc: false,
@@ -83,7 +87,7 @@ macro_rules! route {
 
 /// The first match wins, so a path must come before its prefixes.
 const ROUTES: &[Endpoint] = &[
-    route!(GET "/v1/agent/self", Read(Agent), agent::itself).scanning(|_| Watch::Checks).ignoring_dc(),
+    route!(GET "/v1/agent/self", Read(Agent), agent::itself).scanning(node).for_operators().ignoring_dc(),
     route!(GET "/v1/agent/version", Read(Agent), agent::version).ignoring_dc(),
     route!(GET "/v1/agent/host", Read(Operator), host::host).ignoring_dc(),
     route!(GET "/v1/agent/members", Sees(&[Node]), agent::members)
@@ -101,10 +105,16 @@ const ROUTES: &[Endpoint] = &[
     route!(PUT "/v1/agent/force-leave/*", Write(Operator), agent::force_leave),
     route!(PUT "/v1/agent/reload", Write(Agent), agent::reload),
     route!(GET "/v1/agent/monitor", Read(Agent), agent::monitor).ignoring_dc(),
-    route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics).scanning(|_| Watch::Checks).ignoring_dc(),
-    route!(GET "/metrics", Read(Agent), metrics::prometheus).scanning(|_| Watch::Checks).ignoring_dc(),
+    route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics)
+        .scanning(|_| Watch::Checks)
+        .for_operators()
+        .ignoring_dc(),
+    route!(GET "/metrics", Read(Agent), metrics::prometheus)
+        .scanning(|_| Watch::Checks)
+        .for_operators()
+        .ignoring_dc(),
     route!(GET "/v1/control", Nothing, control::operations),
-    route!(ANY "/v1/control/*", InHandler, control::operate).scanning(|_| Watch::Nodes),
+    route!(ANY "/v1/control/*", InHandler, control::operate).scanning(|_| Watch::Nodes).for_operators(),
     route!(PUT "/v1/agent/service/register", InHandler, services::register_service),
     route!(PUT "/v1/agent/service/deregister/*", InHandler, services::deregister_service),
     route!(PUT "/v1/agent/service/maintenance/*", InHandler, services::maintain_service),
@@ -208,6 +218,11 @@ impl Endpoint {
 
     const fn scanning(mut self, scanned: fn(&str) -> Watch) -> Endpoint {
         self.scanned = Some(scanned);
+        self
+    }
+
+    const fn for_operators(mut self) -> Endpoint {
+        self.queue = Queue::Operator;
         self
     }
 

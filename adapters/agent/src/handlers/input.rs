@@ -19,11 +19,7 @@ pub(super) enum Trigger {
 impl Trigger {
     /// Runs `encode` as large work if this is the change of a large service.
     pub(super) fn encode<T>(&self, encode: impl FnOnce() -> T) -> T {
-        if self.service().is_some_and(|it| it.instances.get(bulk::ITEMS).is_some()) {
-            bulk::run_now(encode)
-        } else {
-            encode()
-        }
+        bulk::run_now_if(self.service().is_some_and(|it| it.instances.get(bulk::ITEMS).is_some()), encode)
     }
 
     pub(super) fn event(&self) -> Option<&Event> {

@@ -266,8 +266,8 @@ async fn call(operator: Option<Operator>, caller: Caller, request: protocol::Cal
     let Some(operator) = operator else { return refused(&"this agent does not support the `call` command") };
     let _record = CallRecord(caller.clone(), &request.name);
     let is_large = operator.control.node().view().len() > bulk::ITEMS;
-    match bulk::poll_if(
-        is_large,
+    match bulk::poll_in(
+        is_large.then_some(bulk::Queue::Operator),
         operations::run(Operator { caller, ..operator }, &request.name, request.body),
     )
     .await

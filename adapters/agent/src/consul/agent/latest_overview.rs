@@ -1,6 +1,8 @@
 //! The last response of `/v1/agent/overview`, which its clients share.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
 
 use crate::web::EncodedJson;
 

@@ -21,8 +21,7 @@ use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
 use crate::consul::history::{Change, DatedEntry, check_state, member_state, prefix};
 use crate::store::announce;
-use crate::util::mutex::lock;
-use crate::util::{unix_time, version};
+use crate::util::{task, unix_time, version};
 use crate::web::EncodedJson;
 use crate::web::audit::mark_hidden;
 use crate::web::request::Request;
@@ -46,13 +45,13 @@ pub(crate) async fn overview(api: &ConsulApi, request: &Request) -> Result<Respo
         };
         let _ = tokio::time::timeout_at(waiting.end(), changed).await;
     }
-    let mut latest = lock(&api.latest_overview.0);
+    let mut latest = api.latest_overview.0.lock().await;
     let current = api.history.index();
     let (caller, rights) = (&request.caller, request.caller.rights_id());
     let response = match &*latest {
         Some(it) if (it.known, it.rights, it.index) == (known, rights, current) => it,
         _ => {
-            let (index, body) = encode(api, caller, known);
+            let (index, body) = encode(api, caller, known).await;
             &*latest.insert(EncodedOverview {
                 known,
                 rights,
@@ -91,11 +90,13 @@ struct Overview<'a> {
 }
 
 /// The current index, and the response for a client at `known`.
-fn encode(api: &ConsulApi, caller: &Caller, known: u64) -> (u64, Arc<EncodedJson>) {
+async fn encode(api: &ConsulApi, caller: &Caller, known: u64) -> (u64, Arc<EncodedJson>) {
     let mut update = api.history.read(unix_time::millis(), known);
     update.retain_visible(caller);
     // After reading the history, so that the catalog has every change up to that index.
-    api.catalog.refresh();
+    // A separate task never holds the catalog's lock while this request waits for its turn.
+    let live = api.catalog.clone();
+    let _ = task::spawn(async move { live.catch_up().await }).await;
     let (catalog, view) = (api.catalog.snapshot(), api.catalog.node().view());
     let registry = api.catalog.node().registry();
     let selections = match &update.changes {

@@ -170,9 +170,11 @@ async fn page(
     let answer = Listing::new(call.caller, Visible::All, Form::Page)
         .respond(call, vec![Entries::Copied(entries)])
         .await;
-    Ok(cursor
-        .into_iter()
-        .fold(indexed(index, answer), |answer, cursor| answer.with("x-tidings-next-page", cursor)))
+    let answer = indexed(index, answer);
+    Ok(match cursor {
+        Some(cursor) => answer.with("x-tidings-next-page", cursor),
+        None => answer,
+    })
 }
 
 async fn put(call: &Call<'_>, request: &Request, key: Bytes) -> Result<Response, ApiError> {

@@ -34,7 +34,10 @@ impl Committed {
 
     pub(crate) fn into_response(self, writes: bool) -> Response {
         let response = Outcome { results: Some(self.results), errors: None }.into_response(writes);
-        self.reached.into_iter().fold(response, |response, index| response.with(INDEX, index))
+        match self.reached {
+            Some(index) => response.with(INDEX, index),
+            None => response,
+        }
     }
 }
 

@@ -201,11 +201,12 @@ impl Forwarder {
     fn recall(&self, request: &StoreRequest<'_>) -> Option<Response> {
         let (known, request) = (self.known_for(request)?, &*request.http);
         let age = known.confirmed.elapsed();
+        if request.params.max_stale().is_some_and(|max| age > max) {
+            return None;
+        }
         let response = read_answer(&known.response).ok()?;
         let caller = self.0.gate.identify(request.credentials);
-        let check = || may_read(&caller, request, &response);
-        let is_allowed = if response.body.exceeds(bulk::BYTES) { bulk::run_now(check) } else { check() };
-        if !is_allowed || request.params.max_stale().is_some_and(|max| age > max) {
+        if !bulk::run_now_if(response.body.exceeds(bulk::BYTES), || may_read(&caller, request, &response)) {
             return None;
         }
         caller.record(

@@ -21,9 +21,20 @@ pub(crate) const ITEMS: usize = 512;
 /// Encoding more bytes counts as large.
 pub(crate) const BYTES: usize = 256 << 10;
 
-static JOBS: Semaphore = Semaphore::const_new(THREADS);
-/// Separate, or a streamed response would wait for all queued jobs before each of its chunks.
-static STEPS: Semaphore = Semaphore::const_new(THREADS);
+/// Work waits only for other work in the same queue.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Queue {
+    /// Requests whose results are large.
+    Jobs,
+    /// The chunks of streamed responses, which would otherwise each wait for all queued jobs.
+    Steps,
+    /// Metrics and commands. Operators need them most while clients overload the agent.
+    Operator,
+    /// Filters that may be costly, on short lists.
+    Filters,
+}
+
+static QUEUES: [Semaphore; 4] = [const { Semaphore::const_new(THREADS) }; 4];
 
 thread_local! {
     static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
@@ -47,6 +58,10 @@ pub(crate) fn run_now<T>(work: impl FnOnce() -> T) -> T {
     result.expect("the work has run")
 }
 
+pub(crate) fn run_now_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
+    if is_large { run_now(work) } else { work() }
+}
+
 fn run_erased(work: &mut dyn FnMut()) {
     struct Restore(bool);
     impl Drop for Restore {
@@ -58,14 +73,15 @@ fn run_erased(work: &mut dyn FnMut()) {
     if has_pool() { tokio::task::block_in_place(work) } else { work() }
 }
 
-async fn run_in<T>(queue: &Semaphore, work: impl FnOnce() -> T) -> T {
-    let _permit = if has_pool() && !is_running() { queue.acquire().await.ok() } else { None };
+async fn run_in<T>(queue: Queue, work: impl FnOnce() -> T) -> T {
+    let _permit =
+        if has_pool() && !is_running() { QUEUES[queue as usize].acquire().await.ok() } else { None };
     run_now(work)
 }
 
 /// Waits for its turn among all large work, and runs.
 pub(crate) async fn run<T>(work: impl FnOnce() -> T) -> T {
-    run_in(&JOBS, work).await
+    run_in(Queue::Jobs, work).await
 }
 
 pub(crate) async fn run_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
@@ -75,18 +91,18 @@ pub(crate) async fn run_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
 /// Runs one step of a streamed response, which handles about [`BYTES`].
 pub(crate) async fn step<T>(work: impl FnOnce() -> T) -> T {
     tokio::task::yield_now().await;
-    run_in(&STEPS, work).await
+    run_in(Queue::Steps, work).await
 }
 
-/// Runs each poll of a large future as large work. While the future waits, it holds neither a thread nor a turn.
-pub(crate) async fn poll_if<F: Future>(is_large: bool, future: F) -> F::Output {
+/// Runs each poll of a future in a queue, if there is one. While the future waits, it holds neither a thread nor a turn.
+pub(crate) async fn poll_in<F: Future>(queue: Option<Queue>, future: F) -> F::Output {
     let mut future = pin!(future);
-    if !is_large {
-        return future.await;
-    }
+    let Some(queue) = queue else { return future.await };
     loop {
         let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-        if let Poll::Ready(output) = run(|| future.as_mut().poll(&mut Context::from_waker(&waker))).await {
+        if let Poll::Ready(output) =
+            run_in(queue, || future.as_mut().poll(&mut Context::from_waker(&waker))).await
+        {
             return output;
         }
         // The future has the waker.
@@ -98,7 +114,7 @@ pub(crate) async fn poll_if<F: Future>(is_large: bool, future: F) -> F::Output {
 /// Polls a future whose size is not known in advance. It neither delays other requests, nor waits for a turn.
 pub(crate) async fn poll_now_if<F: Future>(may_be_large: bool, future: F) -> F::Output {
     let mut future = pin!(future);
-    if may_be_large { poll_fn(|cx| run_now(|| future.as_mut().poll(cx))).await } else { future.await }
+    poll_fn(|cx| run_now_if(may_be_large, || future.as_mut().poll(cx))).await
 }
 
 /// Frees a large value on another thread.
@@ -120,15 +136,24 @@ mod tests {
     use crate::util::task::spawn;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn large_work_leaves_the_pool_to_other_tasks() {
-        let ((started, has_started), (finish, finished)) = (oneshot::channel(), mpsc::channel());
-        let large = spawn(poll_if(true, async move {
-            tokio::task::yield_now().await;
-            started.send(()).unwrap();
-            finished.recv_timeout(Duration::from_secs(60))
-        }));
-        has_started.await.unwrap();
-        spawn(step(move || finish.send(())));
-        assert_eq!(large.await.unwrap(), Ok(()));
+    async fn large_jobs_delay_neither_other_tasks_nor_other_queues() {
+        let mut jobs = Vec::new();
+        for _ in 0..THREADS {
+            let ((started, has_started), (finish, finished)) = (oneshot::channel(), mpsc::channel());
+            let job = spawn(poll_in(Some(Queue::Jobs), async move {
+                tokio::task::yield_now().await;
+                started.send(()).unwrap();
+                finished.recv_timeout(Duration::from_secs(60))
+            }));
+            has_started.await.unwrap();
+            jobs.push((finish, job));
+        }
+        for queue in [None, Some(Queue::Steps), Some(Queue::Operator), Some(Queue::Filters)] {
+            spawn(poll_in(queue, async {})).await.unwrap();
+        }
+        for (finish, job) in jobs {
+            finish.send(()).unwrap();
+            assert_eq!(job.await.unwrap(), Ok(()));
+        }
     }
 }
