@@ -1,6 +1,7 @@
 //! End-to-end tests of nodes on the loopback interface, and in memory.
 
 mod paused;
+mod shared_state;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -13,6 +13,7 @@ mod doctor;
 mod duplicates;
 mod events;
 mod fail;
+mod former_members;
 mod gossip;
 mod hostile;
 mod intents;

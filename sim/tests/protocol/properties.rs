@@ -1,6 +1,7 @@
 //! Properties: each member's values reach all members with a registry, and no catalog.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryError, Write};
@@ -9,9 +10,14 @@ use tidings_core::{Command, CommandError, Event, Reply};
 use tidings_sim::{Cluster, HostId, each_seed};
 
 use crate::protocol::registry::cluster;
-use crate::protocol::{force_leave, node, secs};
+use crate::protocol::{force_leave, ms, node, secs};
 
-fn set(cluster: &mut Cluster, host: HostId, key: &str, value: Option<&str>) -> Result<Reply, CommandError> {
+pub(super) fn set(
+    cluster: &mut Cluster,
+    host: HostId,
+    key: &str,
+    value: Option<&str>,
+) -> Result<Reply, CommandError> {
     cluster.ask(host, Command::SetProperty { key: key.into(), value: value.map(Into::into) })
 }
 
@@ -143,4 +149,104 @@ fn keys_values_and_their_number_are_limited() {
         assert_eq!(set(&mut cluster, 0, &key, Some(&value)).unwrap_err().to_string(), expected);
     }
     set(&mut cluster, 0, &key, Some("replaced")).unwrap();
+}
+
+fn set_with_ttl(cluster: &mut Cluster, host: HostId, ttl: Duration) -> Result<Reply, CommandError> {
+    cluster.ask(host, Command::SetPropertyWithTtl { key: "load".into(), value: "1".into(), ttl })
+}
+
+/// The number of running hosts that can read a `load`.
+fn readers(cluster: &Cluster) -> usize {
+    cluster.living().into_iter().filter(|host| !loads(cluster, *host).is_empty()).count()
+}
+
+#[test]
+fn a_ttl_runs_from_the_last_write() {
+    let mut cluster = Cluster::lan(3).registry().keep_events(true).start();
+    for ttl in [ms(999), Duration::MAX] {
+        let error = set_with_ttl(&mut cluster, 0, ttl).unwrap_err().to_string();
+        assert_eq!(error, "the TTL of the property must be between 1 second and 365 days");
+    }
+    for _ in 0..3 {
+        set_with_ttl(&mut cluster, 0, secs(10)).unwrap();
+        assert_eq!(readers(cluster.run(ms(9800))), 3);
+    }
+    assert_eq!(readers(cluster.run(ms(400))), 0);
+    assert!(loads_by_events(&cluster, 1).is_empty());
+
+    set_with_ttl(&mut cluster, 0, secs(10)).unwrap();
+    set(&mut cluster, 0, "load", Some("1")).unwrap();
+    assert_eq!(readers(cluster.run(secs(60))), 3, "a write without a TTL ends the TTL");
+}
+
+#[test]
+fn a_property_expires_on_time_despite_crashes_and_restarts() {
+    for owner_returns in [false, true] {
+        let plan = Cluster::lan(4).registry().configure(|host, config| config.registry.durable = host == 0);
+        let mut cluster = plan.start();
+        set_with_ttl(&mut cluster, 0, secs(100)).unwrap();
+        cluster.run(secs(1)).crash(0).crash(3).run(secs(59)).restart(3);
+        if owner_returns {
+            cluster.restart(0);
+        }
+        assert_eq!(readers(cluster.run(secs(39))), 3 + usize::from(owner_returns));
+        assert_eq!(readers(cluster.run(secs(2))), 0);
+        assert_eq!(readers(cluster.crash(0).restart(0).run(secs(5))), 0);
+    }
+}
+
+#[test]
+fn a_member_that_was_only_cut_off_gets_its_renewed_property_back() {
+    let mut cluster = cluster(3);
+    set_with_ttl(&mut cluster, 0, secs(10)).unwrap();
+    cluster.run(secs(1)).partition(&[0]);
+    set_with_ttl(&mut cluster, 0, secs(1000)).unwrap();
+    assert_eq!(readers(cluster.run(secs(60))), 1);
+    cluster.heal().eventually(secs(120), |c| readers(c) == 3);
+}
+
+#[test]
+fn listings_have_exactly_the_keys_with_the_prefix() {
+    let mut cluster = cluster(2);
+    for key in ["b", "a/2", "a", "a/1", "a0", "a/3", "é"] {
+        set(&mut cluster, 0, key, Some("old")).unwrap();
+        set(&mut cluster, 0, key, Some(key).filter(|key| *key != "a/3")).unwrap();
+    }
+    set(&mut cluster, 1, "a/9", Some("")).unwrap();
+    let reader = node(cluster.run(secs(1)), 1);
+    for (prefix, keys) in [("", "a a/1 a/2 a0 b é"), ("a/", "a/1 a/2"), ("é", "é"), ("a/11", ""), ("c", "")]
+    {
+        assert!(
+            reader.list_properties("n0", prefix).eq(keys.split_whitespace().map(|key| (key, key))),
+            "{prefix}"
+        );
+    }
+    assert_eq!(reader.list_properties("unknown", "").count(), 0);
+}
+
+#[test]
+fn all_members_see_a_quick_restart_once() {
+    for (durable, is_announced) in [(false, false), (true, false), (true, true)] {
+        let plan = Cluster::lan(12).registry().configure(|host, config| {
+            (config.registry.enabled, config.registry.durable) = (host < 11, durable && host < 11);
+        });
+        let mut cluster = plan.keep_events(true).start();
+        let before = node(cluster.run(secs(60)), 1).generation("n0").unwrap();
+        if is_announced {
+            cluster.ask(0, Command::AnnounceRestart).unwrap();
+        }
+        cluster.crash(0).run(ms(300)).restart(0).run(secs(1));
+        let after = node(&cluster, 0).generation("n0").unwrap();
+        assert!(after > before && (1..11).all(|host| node(&cluster, host).generation("n0") == Some(after)));
+        cluster.run(secs(60));
+        for host in 1..11 {
+            let restarts = cluster.host(host).events().iter().filter_map(|(_, event)| match event {
+                Event::Restarted { member, generation, .. } => Some((&**member, *generation)),
+                Event::Members(_) => panic!("{event:?}"),
+                _ => None,
+            });
+            assert!(restarts.eq([("n0", after)]));
+        }
+        assert_eq!((node(&cluster, 0).generation("n11"), node(&cluster, 11).generation("n0")), (None, None));
+    }
 }

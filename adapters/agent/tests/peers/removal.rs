@@ -73,3 +73,26 @@ fn a_living_member_that_serf_has_pruned_comes_back() {
     all[0].wait_for("EventMemberReap (forced): goes", 1);
     all_alive(&all.each_ref());
 }
+
+/// Serf agents must ignore the extension of the push/pull, in both directions.
+#[test]
+fn a_newcomer_learns_of_an_earlier_failure_next_to_serf() {
+    if !serf_is_here() {
+        return;
+    }
+    let mut all = four_and(Serf);
+    all[4].kill();
+    four_see(&all, Some("failed"));
+    let [ours, theirs] = [Agent::start(Tidings, "t3", &[]), Agent::start(Serf, "s3", &[])];
+    ours.join(&all[0]);
+    ours.join(&all[2]);
+    theirs.join(&ours);
+    assert_eq!(ours.statuses()["goes"], "failed");
+    assert!(!ours.printed().contains(": goes "), "{}", ours.printed());
+    assert!(!theirs.statuses().contains_key("goes"));
+    for serf in [&all[0], &theirs] {
+        assert!(!serf.printed().contains("[ERR] serf"), "{}", serf.printed());
+    }
+    ours.stdout_of(Tidings, &["force-leave", "-prune", "goes"]);
+    all_alive(&[&all[0], &all[1], &all[2], &all[3], &ours, &theirs]);
+}

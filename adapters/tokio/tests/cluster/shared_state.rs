@@ -1,0 +1,156 @@
+//! Property watches and requests through the handle, in paused time.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_lite::future::poll_once;
+use tidings_core::{CommandError, Config, Event, Node, Output, RequestError, Time};
+use tidings_tokio::memory::Network;
+use tidings_tokio::{Error, Handle, MemberRequest, Options, mpsc, node};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn start(network: &Network, n: u8, edit: impl FnOnce(&mut Config, &mut Options)) -> Handle {
+    let (mut config, mut options) = (Config::lan(format!("n{n}"), ([0; 4], 7946).into()), Options::default());
+    edit(&mut config, &mut options);
+    let (member, _, task) = node(config, options, network.host([10, 0, 0, n])).unwrap();
+    tokio::spawn(task);
+    if n > 1 {
+        member.join(vec!["10.0.0.1".into()], false).await.unwrap();
+    }
+    member
+}
+
+fn with_registry(config: &mut Config, _: &mut Options) {
+    config.registry.enabled = true;
+}
+
+fn with_handler(_: &mut Config, options: &mut Options) {
+    let (sender, mut requests) = mpsc::channel::<MemberRequest>(256);
+    options.requests = Some(sender);
+    tokio::spawn(async move {
+        while let Some(MemberRequest { body, mut reply, .. }) = requests.recv().await {
+            match &body[..] {
+                b"hang" => reply.withdrawn().await,
+                b"drop" => drop(reply),
+                b"refuse" => reply.refuse("no"),
+                b"huge" => reply.answer(vec![0; (16 << 20) + 1]),
+                _ => reply.answer(body),
+            }
+        }
+    });
+}
+
+async fn failure(from: &Handle, to: &str, body: &'static str) -> RequestError {
+    match from.request(to, body, SECOND).await {
+        Err(Error::Command(CommandError::Request(error))) => error,
+        other => panic!("{to} {body}: {other:?}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn watches_converge_however_slowly_they_are_read() {
+    let network = Network::new();
+    let a = start(&network, 1, with_registry).await;
+    for n in 0..5000 {
+        a.set_property(format!("k/{n}"), "1").await.unwrap();
+    }
+    assert!(!a.is_synced(), "it has met nobody");
+    let b = start(&network, 2, with_registry).await;
+    let readers = [Duration::ZERO, 50 * SECOND].map(|pause| {
+        let (mut watch, mut copy) = (b.watch_properties("k/"), BTreeMap::new());
+        tokio::spawn(async move {
+            while let Some(changes) = watch.next().await {
+                for change in changes {
+                    let old = match &change.value {
+                        Some(value) => copy.insert(change.key.to_string(), value.to_string()),
+                        None => copy.remove(&*change.key),
+                    };
+                    assert_ne!(old.as_deref(), change.value.as_deref());
+                }
+                sleep(pause).await;
+            }
+            Vec::from_iter(copy)
+        })
+    });
+    b.synced().await.unwrap();
+    a.synced().await.unwrap();
+    assert_eq!(b.list_properties("n1", "k/").len(), 5000);
+    assert_eq!(b.generation("n1"), Some(a.config().registry.generation));
+    assert_eq!(b.watch_properties("k/499").next().await.unwrap().len(), 11);
+
+    let mut unrelated = b.watch_properties("x");
+    assert_eq!(unrelated.next().await, Some(vec![]));
+    for n in 0..700 {
+        a.delete_property(format!("k/{n}")).await.unwrap();
+        a.set_property(format!("k/{}", n + 1000), "2").await.unwrap();
+        a.set_property_with_ttl(format!("k/{}", n + 2000), "3", SECOND).await.unwrap();
+    }
+    a.set_property("other", "1").await.unwrap();
+    sleep(70 * SECOND).await;
+    assert_eq!(poll_once(unrelated.next()).await, None);
+    b.shutdown().await.unwrap();
+    assert_eq!(a.list_properties("n1", "k/").len(), 3600);
+    for reader in readers {
+        assert!(reader.await.unwrap() == a.list_properties("n1", "k/"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn local_and_remote_requests_fail_alike() {
+    let network = Network::new();
+    let [a, _b] = [start(&network, 1, with_handler).await, start(&network, 2, with_handler).await];
+    for to in ["n1", "n2"] {
+        let begun = Instant::now();
+        assert!(failure(&a, to, "hang").await.may_have_executed());
+        assert_eq!(begun.elapsed().as_secs(), 1);
+        assert!(failure(&a, to, "drop").await.may_have_executed());
+        assert!(failure(&a, to, "huge").await.to_string().contains("more than 16777216 bytes"));
+        assert!(!failure(&a, to, "refuse").await.may_have_executed());
+        assert_eq!(a.request(to, vec![7; 1 << 20], SECOND).await.unwrap(), vec![7; 1 << 20]);
+    }
+    let off = start(&network, 3, with_registry).await;
+    assert!(failure(&a, "n3", "").await.to_string().contains("set `requests.enabled` on that member"));
+    assert_eq!(failure(&off, "n1", "").await, RequestError::Off);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_reuse_connections_and_idle_ones_use_up_no_limit() {
+    let network = Network::new();
+    let a = start(&network, 1, |config, _| {
+        (config.requests.enabled, config.requests.open_max, config.push_pull.interval) = (true, 4, None);
+    })
+    .await;
+    let [b, _c] = [start(&network, 2, with_handler).await, start(&network, 3, with_handler).await];
+    sleep(10 * SECOND).await;
+    let before = a.metrics().await.unwrap().streams_dialled;
+    let mut callers = JoinSet::new();
+    for (caller, a) in vec![a.clone(); 4].into_iter().enumerate() {
+        callers.spawn(async move {
+            for body in (0..750).map(|n| format!("{caller} {n}")) {
+                assert_eq!(a.request("n2", body.clone(), SECOND).await.unwrap(), body);
+            }
+        });
+    }
+    callers.join_all().await;
+    assert_eq!(a.metrics().await.unwrap().streams_dialled - before, 4);
+    assert_eq!(a.request("n3", "x", SECOND).await.unwrap(), "x");
+
+    b.shutdown().await.unwrap();
+    let _b = start(&network, 2, with_handler).await;
+    assert_eq!(a.request("n2", "x", SECOND).await.unwrap(), "x");
+}
+
+#[test]
+fn a_node_reports_an_address_that_peers_cannot_reach() {
+    for (addr, reports) in [("0.0.0.0:7946", 1), ("[::]:7946", 1), ("10.0.0.1:0", 1), ("10.0.0.1:7946", 0)] {
+        let mut node = Node::new(Config::lan("a", addr.parse().unwrap()), [1; 32], Time::ZERO).unwrap();
+        let outputs = std::iter::from_fn(|| node.poll_output());
+        assert_eq!(
+            outputs.filter(|it| matches!(it, Output::Event(Event::UnreachableAddress { .. }))).count(),
+            reports
+        );
+    }
+}
