@@ -8,3 +8,5 @@ mod fairness;
 mod honest;
 #[cfg(feature = "rt")]
 mod lifecycle;
+#[cfg(feature = "rt")]
+mod tls;

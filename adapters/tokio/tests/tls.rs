@@ -1,0 +1,193 @@
+//! Tests of the `tls` example's transport on the loopback interface.
+
+mod support;
+#[path = "../examples/tls/transport/mod.rs"]
+mod transport;
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use tidings_core::{Config, Status};
+use tidings_test_support::loopback::own_port;
+use tokio::io::AsyncReadExt as _;
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
+
+use self::support::{Ca, DATAGRAMS, LOCALHOST, Member, STREAM, accept, config, soon, until, until_closed};
+
+/// No other test can take the member's port while the member is down.
+fn with_reserved_port(mut config: Config) -> Config {
+    config.advertise = own_port(Ipv4Addr::LOCALHOST);
+    config
+}
+
+fn with_short_timeout(mut config: Config) -> Config {
+    config.stream.timeout = Duration::from_secs(2);
+    config
+}
+
+/// Adds a member to the cluster, and replaces it with a socket that never responds.
+async fn add_frozen_member(ca: &Ca, seed: &Member) -> TcpListener {
+    let member = ca.start(with_reserved_port(config("frozen")));
+    member.join(seed.addr()).await.unwrap();
+    seed.until_status("frozen", Status::Alive).await;
+    member.node.shutdown().await.unwrap();
+    TcpListener::bind(member.addr()).await.unwrap()
+}
+
+#[tokio::test]
+async fn members_exchange_events_and_properties_without_udp() {
+    let ca = Ca::new("cluster");
+    let [mut a, b, mut c] = ["a", "b", "c"].map(|name| ca.start(with_reserved_port(config(name))));
+    let udp = UdpSocket::bind(a.addr()).await.expect("the member has no UDP socket");
+    // Larger than a datagram, and than the buffer of a pipe.
+    let large = "x".repeat(100_000);
+    a.node.set_property("large", &large).await.unwrap();
+    b.join(a.addr()).await.unwrap();
+    c.join(a.addr()).await.unwrap();
+    b.until_status("c", Status::Alive).await;
+
+    b.send_event(&mut c, "deploy").await;
+    c.send_event(&mut a, "done").await;
+    b.node.set_property("load", "0.7").await.unwrap();
+    for member in [&a, &b, &c] {
+        until(|| member.node.property("a", "large").as_ref() == Some(&large)).await;
+        until(|| member.node.property("b", "load").as_deref() == Some("0.7")).await;
+    }
+    assert!(udp.try_recv_from(&mut [0; 2048]).is_err());
+}
+
+#[tokio::test]
+async fn a_crashed_member_is_detected_and_reconnects_after_a_restart() {
+    let ca = Ca::new("cluster");
+    let mut a = ca.start(config("a"));
+    // Detection is faster when three members find the port closed.
+    let witnesses = ["c", "d"].map(|name| ca.start(config(name)));
+    for witness in &witnesses {
+        witness.join(a.addr()).await.unwrap();
+    }
+    let config = with_reserved_port(config("b"));
+    for run in ["first", "second"] {
+        let mut b = ca.start(config.clone());
+        b.join(a.addr()).await.unwrap();
+        a.until_status("b", Status::Alive).await;
+        a.send_event(&mut b, &format!("{run} from a")).await;
+        b.send_event(&mut a, &format!("{run} from b")).await;
+        // A shutdown without a leave looks like a crash.
+        b.node.shutdown().await.unwrap();
+        a.until_status("b", Status::Failed).await;
+    }
+}
+
+#[tokio::test]
+async fn a_client_without_a_certificate_is_rejected() {
+    let ca = Ca::new("cluster");
+    let mut a = ca.start(config("a"));
+    ca.connect(&a, None, STREAM, LOCALHOST).await.unwrap_err();
+    a.until_error("no certificates").await;
+}
+
+#[tokio::test]
+async fn a_certificate_from_another_ca_is_rejected_in_both_directions() {
+    let ca = Ca::new("cluster");
+    let mut a = ca.start(config("a"));
+    let outsider = ca.start_as(config("outsider"), Ca::new("other").issue(LOCALHOST)).unwrap();
+    outsider.join(a.addr()).await.unwrap_err();
+    a.until_error("UnknownIssuer").await;
+    let error = a.join(outsider.addr()).await.unwrap_err().to_string();
+    assert!(error.to_lowercase().contains("unknownissuer"), "{error}");
+    assert_eq!((a.node.view().len(), outsider.node.view().len()), (1, 1));
+}
+
+#[tokio::test]
+async fn a_client_can_claim_only_an_address_in_its_certificate() {
+    let ca = Ca::new("cluster");
+    let mut a = ca.start(config("a"));
+    for kind in [STREAM, DATAGRAMS] {
+        ca.connect(&a, Some(ca.issue(LOCALHOST)), kind, LOCALHOST).await.unwrap();
+        ca.connect(&a, Some(ca.issue(LOCALHOST)), kind, "127.0.0.2").await.unwrap_err();
+        a.until_error("does not cover 127.0.0.2").await;
+    }
+}
+
+#[tokio::test]
+async fn a_server_with_a_certificate_for_another_address_is_rejected() {
+    let ca = Ca::new("cluster");
+    let a = ca.start(config("a"));
+    let server = TcpListener::bind((LOCALHOST, 0)).await.unwrap();
+    let mock = async { accept(&server, ca.issue("127.0.0.2")).await.unwrap_err() };
+    let (joined, _) = tokio::join!(a.join(server.local_addr().unwrap()), mock);
+    let error = joined.unwrap_err().to_string();
+    assert!(error.contains("not valid for name"), "{error}");
+}
+
+#[tokio::test]
+async fn a_member_does_not_start_with_a_certificate_for_another_address() {
+    let ca = Ca::new("cluster");
+    let error = ca.start_as(config("a"), ca.issue("127.0.0.2")).err().unwrap().to_string();
+    assert!(error.contains("does not cover 127.0.0.1"), "{error}");
+}
+
+#[tokio::test]
+async fn a_silent_client_times_out() {
+    let mut a = Ca::new("cluster").start(with_short_timeout(config("a")));
+    until_closed(&mut TcpStream::connect(a.addr()).await.unwrap()).await;
+    a.until_error("timed out").await;
+}
+
+/// One test covers both limits, so that their sockets are not open at the same time.
+#[cfg_attr(target_os = "macos", ignore = "needs more than the default limit of 256 open files")]
+#[tokio::test]
+async fn clients_that_reach_the_connection_limits_do_not_lock_out_members() {
+    let ca = Ca::new("cluster");
+    let mut a = ca.start(config("a"));
+    let mut silent = Vec::new();
+    for _ in 0..=128 {
+        silent.push(TcpStream::connect(a.addr()).await.unwrap());
+    }
+    until_closed(&mut silent[0]).await;
+    let b = ca.start(config("b"));
+    b.join(a.addr()).await.unwrap();
+    drop(silent);
+
+    let mut idle = Vec::new();
+    for _ in 0..=64 {
+        idle.push(ca.connect(&a, Some(ca.issue("127.0.0.2")), DATAGRAMS, "127.0.0.2").await);
+    }
+    a.until_error("too many inbound connections").await;
+    b.join(a.addr()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_full_queue_for_one_peer_does_not_block_the_others() {
+    let ca = Ca::new("cluster");
+    let [a, mut b] = ["a", "b"].map(|name| ca.start(config(name)));
+    b.join(a.addr()).await.unwrap();
+    let _frozen = add_frozen_member(&ca, &a).await;
+    soon(async {
+        while a.node.socket_metrics().send_errors < 10 {
+            a.send_event(&mut b, "fill").await;
+        }
+    })
+    .await;
+    a.send_event(&mut b, "last").await;
+}
+
+#[tokio::test]
+async fn a_datagram_connection_is_reused_until_acknowledgments_are_overdue() {
+    let ca = Ca::new("cluster");
+    let a = ca.start(with_short_timeout(config("a")));
+    let frozen = add_frozen_member(&ca, &a).await;
+    let next_connection = async || loop {
+        a.node.user_event("traffic", "", false).await.unwrap();
+        if let Ok((DATAGRAMS, connection)) = accept(&frozen, ca.issue(LOCALHOST)).await {
+            return connection;
+        }
+    };
+    let mut connection = soon(next_connection()).await;
+    for _ in 0..2 {
+        let length = soon(connection.read_u16()).await.unwrap();
+        connection.read_exact(&mut vec![0; length.into()]).await.unwrap();
+    }
+    until_closed(&mut connection).await;
+    soon(next_connection()).await;
+}
