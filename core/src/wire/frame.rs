@@ -198,8 +198,8 @@ pub fn close(
     out: &mut BytesMut,
 ) {
     // Streams are compressed even if that makes them longer, as in memberlist.
-    let compress = config.packet.compression;
-    seal_message(message, side == Side::Dialled, compress, config, keyring, nonce, out);
+    let compressed = config.packet.compression.then(|| compressed(message));
+    seal_message(message, side == Side::Dialled, compressed, config, keyring, nonce, out);
 }
 
 /// As [`close`], for a message of a registry stream: compressed only where that saves bytes, and
@@ -215,10 +215,9 @@ pub fn close_registry(
     let mut plain = Vec::with_capacity(message.len() + REGISTRY_HEADER_MAX);
     encode_registry(message, &mut plain);
     let packet = &config.packet;
-    let compress = packet.compression
-        && message.len() >= packet.compression_min
-        && compress::prepare(&plain, &mut Vec::new()) < plain.len();
-    seal_message(&plain, first, compress, config, keyring, nonce, out);
+    let is_worth_trying = packet.compression && message.len() >= packet.compression_min;
+    let compressed = is_worth_trying.then(|| compressed(&plain)).filter(|(_, len)| *len < plain.len());
+    seal_message(&plain, first, compressed, config, keyring, nonce, out);
 }
 
 /// As [`close_registry`], for a message about a request: never compressed, as applications do that better.
@@ -232,14 +231,21 @@ pub(crate) fn close_request(
 ) {
     let mut plain = Vec::with_capacity(message.len() + REGISTRY_HEADER_MAX);
     encode_registry(message, &mut plain);
-    seal_message(&plain, first, false, config, keyring, nonce, out);
+    seal_message(&plain, first, None, config, keyring, nonce, out);
 }
 
-/// Appends a message, labelled, compressed and encrypted.
+/// The compressed form of a message, and its size with the wrapper.
+fn compressed(message: &[u8]) -> (Vec<u8>, usize) {
+    let mut bytes = Vec::new();
+    let len = compress::prepare(message, &mut bytes);
+    (bytes, len)
+}
+
+/// Appends a message or its compressed form, labelled and encrypted.
 fn seal_message(
     message: &[u8],
     labelled: bool,
-    compress: bool,
+    compressed: Option<(Vec<u8>, usize)>,
     config: &Config,
     keyring: &Keyring,
     nonce: impl FnOnce() -> [u8; NONCE],
@@ -249,14 +255,10 @@ fn seal_message(
     if labelled {
         label::encode(&security.label, out);
     }
-    let mut compressed = Vec::new();
-    let len = if compress { compress::prepare(message, &mut compressed) } else { message.len() };
-    let write = |out: &mut BytesMut| {
-        if compress {
-            compress::encode(&compressed, out);
-        } else {
-            out.extend_from_slice(message);
-        }
+    let len = compressed.as_ref().map_or(message.len(), |(_, len)| *len);
+    let write = |out: &mut BytesMut| match &compressed {
+        Some((bytes, _)) => compress::encode(bytes, out),
+        None => out.extend_from_slice(message),
     };
     out.reserve(STREAM_SEAL_HEADER + SEAL_OVERHEAD + len);
     if security.verify_outgoing && !keyring.is_empty() {
