@@ -1,6 +1,6 @@
 //! Membership and failure detection: SWIM with Lifeguard.
 //!
-//! The node passes this layer decoded messages (from `../datagram.rs` and `../exchange.rs`) and expired timers. This
+//! The node passes this layer decoded messages and expired timers. This
 //! layer reports membership changes to the Serf layer.
 
 // | source | contents |

@@ -7,7 +7,7 @@ use tidings_core::actor::{
     Actor, Bytes, CallId, Context, RESPONSE_MAX, RequestError, RequestId, Time, Token,
 };
 use tidings_core::requests::REQUEST_MAX;
-use tidings_sim::{ActorRider, Cluster};
+use tidings_sim::{ActorRider, Cluster, Latency};
 
 use crate::protocol::{ms, secs};
 
@@ -143,4 +143,17 @@ fn by_default_an_actor_rejects_requests() {
     cluster.call(0, ());
     cluster.run(secs(1));
     assert_eq!(cluster.actor(0).0.iter().map(kind).collect::<Vec<_>>(), ["Refused"]);
+}
+
+#[test]
+fn a_request_on_a_reused_connection_takes_one_round_trip() {
+    let mut cluster = Cluster::lan(2).latency(Latency::Constant(ms(50))).actors(|_| Peer::default()).start();
+    let millis = [5, 0, 1, 5].map(|pause| {
+        let sent = cluster.run(secs(pause)).now();
+        cluster.call(0, ("n1", "1000".into(), secs(1)));
+        let (at, outcome) = cluster.run(secs(1)).actor(0).outcomes.last().unwrap();
+        assert_eq!(kind(outcome), "1000 bytes");
+        at.since(sent).as_millis()
+    });
+    assert_eq!(millis, [300, 100, 100, 300]);
 }

@@ -34,7 +34,10 @@ impl Writes {
             return;
         };
         let key = key_of(cx.name, cx.name, Kind::Service, id);
-        if let Some(stamp) = issued.last(&key) {
+        // Deregistering a service that was lost with the disk writes nothing, and does not confirm the lost version.
+        if let Some(stamp) = issued.last(&key)
+            && (matches!(command, RegistryCommand::Register { .. }) || issued.deleted_since(&key, stamp))
+        {
             self.open.insert(token, (key, stamp));
         }
     }
