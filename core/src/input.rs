@@ -32,14 +32,13 @@ pub enum Input<'a> {
         /// What happened on the stream.
         event: StreamEvent<'a>,
     },
-    /// Whether the gossip socket is blocked for sending.
+    /// Sending on the gossip socket has become blocked (`true`) or works again (`false`).
     ///
-    /// During a stall the current probe and gossip pause, as with blocking sockets; suspicion timers keep running,
-    /// since other members rely on them. When the stall ends, all paused work is due at once. Output during a stall
-    /// (acks, the ping of one more probe) may be queued or dropped. Repeating the same value is harmless.
+    /// While sending is blocked, the node pauses gossip and its current probe, and afterward it resumes them at once.
+    /// Suspicion timers keep running. The node may still output acks and one more ping, which the driver may queue or
+    /// drop. Repeating the same value is harmless.
     ///
-    /// The simulator sends it for members whose I/O is blocked, which is how the Lifeguard paper
-    /// made its slow members. A driver with a non-blocking socket never needs it.
+    /// The simulator uses this input to model slow members. A driver with a non-blocking socket never needs it.
     Stalled(bool),
     /// A command from the application. The reply comes back as [`Output::Reply`](crate::Output::Reply) with the same
     /// token.
@@ -56,7 +55,8 @@ pub enum Input<'a> {
         /// The resolved addresses, or an error message.
         result: Result<Vec<SocketAddr>, String>,
     },
-    /// The bytes of an [`Output::Persist`](crate::Output::Persist) are durable, or could not be written.
+    /// The driver has finished the write that an [`Output::Persist`](crate::Output::Persist) requested, or the write
+    /// failed.
     Persisted {
         /// The ID from the corresponding [`Persist`](crate::Persist) request.
         id: PersistId,
@@ -143,11 +143,12 @@ pub enum StreamEvent<'a> {
     Closed,
     /// Connecting, reading or writing failed. The text goes into error messages.
     ///
-    /// For drivers that predate [`Refused`](Self::Refused), a text that ends in `refused` or contains
-    /// `Connection refused` counts as that event.
+    /// For compatibility with older drivers, the node treats this event as [`Refused`](Self::Refused) if the text ends
+    /// in `refused` or contains `Connection refused`.
     Failed(&'a str),
-    /// Connecting failed because the peer's port is closed, which `std::io::ErrorKind::ConnectionRefused` reports. Fast
-    /// failure detection takes this as evidence of a crash. The text only goes into error messages.
+    /// Connecting failed because the peer's port is closed, which `std::io::ErrorKind::ConnectionRefused` reports. The
+    /// node can use this as evidence that the peer has crashed, to detect the failure sooner. The text only goes into
+    /// error messages.
     Refused(&'a str),
 }
 

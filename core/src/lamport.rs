@@ -14,11 +14,12 @@ impl LamportTime {
     /// The latest time that a clock ever accepts: three quarters of the `u64` range. This leaves a clock that was
     /// pushed to [`LamportTime::LAST_AT_ONCE`] ample room to keep counting.
     ///
-    /// Messages with a later time must be rejected. Otherwise, a forged leave with the maximum time could never be
-    /// refuted, and Serf's clock would wrap to zero.
+    /// Messages with a later time must be rejected. Otherwise, a forged leave message with the maximum time could never
+    /// be overridden by a newer message, and the clocks of members that run HashiCorp Serf would wrap to zero.
     pub const LAST_CREDIBLE: LamportTime = LamportTime(3 << 62);
 
-    /// Returns whether a clock may ever accept this time; see [`LamportTime::LAST_CREDIBLE`].
+    /// Returns whether this time is at most [`LamportTime::LAST_CREDIBLE`]. Clocks reject later times to avoid
+    /// overflow.
     #[must_use]
     pub const fn is_credible(self) -> bool {
         self.0 <= Self::LAST_CREDIBLE.0
@@ -65,7 +66,8 @@ impl LamportClock {
         LamportTime(self.now)
     }
 
-    /// Advances the clock past `time`. If this returns `false`, the message that carries the time must be refused.
+    /// Advances the clock past `time`, the timestamp of a received message. Returns `false` if `time` is implausibly
+    /// far ahead, in which case the caller must reject the message.
     ///
     /// The clock accepts any time up to [`LamportTime::LAST_AT_ONCE`]. Beyond that, it accepts only times slightly
     /// ahead of its own, so that one forged message cannot push it far ahead of other members' clocks. Each rejected
@@ -93,8 +95,8 @@ impl LamportClock {
         if reach > LamportTime::LAST_AT_ONCE.0 { reach } else { LamportTime::LAST_AT_ONCE.0 }
     }
 
-    /// Advances the clock past a time saved before a restart. Unlike [`witness`](Self::witness), this accepts any
-    /// [credible](LamportTime::is_credible) time.
+    /// Advances the clock past a time saved before a restart. Unlike [`witness`](Self::witness), this allows a jump of
+    /// any size. Times after [`LamportTime::LAST_CREDIBLE`] are ignored.
     pub const fn resume(&mut self, time: LamportTime) {
         if time.0 >= self.now && time.is_credible() {
             self.now = time.0 + 1;

@@ -28,7 +28,7 @@ pub struct Metrics {
     pub suspect_in: u64,
     /// Number of SWIM `dead` messages processed, including outdated ones.
     pub dead_in: u64,
-    /// Number of probes started.
+    /// Number of probes (pings that test whether a member is alive) that this node started.
     pub probes: u64,
     /// Number of probes without an ack.
     pub probes_failed: u64,
@@ -38,20 +38,25 @@ pub struct Metrics {
     pub refutations: u64,
     /// Number of gossip packets sent.
     pub gossip_packets: u64,
-    /// Number of updates sent by [ring gossip](crate::config::Gossip::rings), counting each copy.
+    /// Number of updates (gossiped messages, such as membership changes) that this node sent by [ring
+    /// gossip](crate::config::Gossip::rings), which picks recipients from hash rings instead of at random. An update
+    /// counts once per recipient.
     pub updates_told: u64,
-    /// Number of new updates received by datagram while [ring gossip](crate::config::Gossip::rings) is on.
+    /// Number of gossip updates, such as membership changes, that arrived by datagram and were new to this node.
+    /// Counted only while [`Gossip::rings`](crate::config::Gossip::rings) is enabled.
     pub news: u64,
-    /// Total age on arrival of the updates counted in [`news`](Self::news), in milliseconds, excluding network transit
-    /// time.
+    /// Total time in milliseconds that new gossip updates spent waiting at other members before they reached this node.
+    /// Excludes network transit time. Divide by [`news`](Self::news) for the mean per update.
     pub news_millis: u64,
-    /// Total number of hops traveled by the updates counted in [`news`](Self::news).
+    /// Total number of member-to-member hops that new gossip updates took to reach this node. Divide by
+    /// [`news`](Self::news) for the mean per update.
     pub news_hops: u64,
-    /// Number of gossip digests (lists of recent update IDs) sent as separate packets.
+    /// Number of packets sent just to carry a digest: a list of recent gossip update IDs, from which the recipient can
+    /// tell which updates it missed.
     pub digests: u64,
-    /// Number of missed updates that this node asked peers to resend, including retries.
+    /// Number of missed gossip updates that this node asked peers to resend, including retries.
     pub updates_missed: u64,
-    /// Number of updates resent to peers that had missed them.
+    /// Number of gossip updates resent to peers that had missed them.
     pub updates_given: u64,
     /// Number of completed push/pull state syncs.
     pub push_pulls: u64,
@@ -63,7 +68,7 @@ pub struct Metrics {
     pub members_failed: u64,
     /// Number of times a member's tags or address changed.
     pub members_updated: u64,
-    /// Number of members that were reaped.
+    /// Number of members that were reaped: removed from the member list after they had failed or left.
     pub members_reaped: u64,
     /// Number of times a member came back within 60 s of failing.
     pub members_flapped: u64,
@@ -81,15 +86,16 @@ pub struct Metrics {
     pub query_duplicate_responses: u64,
     /// Number of user events and queries dropped because they were too old to check for duplicates.
     pub too_old: u64,
-    /// Number of broadcasts dropped because a queue was full, while there were other members to send them to.
+    /// Number of messages dropped because a send queue was full, or because they were too large for gossip and could
+    /// not be transferred over TCP. Gossip queue overflows do not count while no other member is alive.
     pub broadcasts_dropped: u64,
-    /// Number of registry syncs (anti-entropy sessions) that this node started.
+    /// Number of times this node started comparing its service registry with a peer's to repair differences.
     pub registry_syncs: u64,
-    /// Number of network coordinates from peers that were rejected.
+    /// Number of network coordinates (used to estimate round-trip times) from peers that were rejected as invalid.
     pub coordinates_rejected: u64,
 }
 
-/// The current state of a node, as in Serf's `info`.
+/// A node's current member counts, Lamport clocks and queue depths, like those that `serf info` prints.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
@@ -117,6 +123,7 @@ pub struct Stats {
     pub query_queue: usize,
     /// Whether the node has at least one gossip encryption key.
     pub encrypted: bool,
-    /// Number of times this node's network coordinate was reset, or `None` if coordinates are disabled.
+    /// Number of times this node's network coordinate (used to estimate round-trip times) became invalid and was reset,
+    /// or `None` if coordinates are disabled.
     pub coordinate_resets: Option<u64>,
 }

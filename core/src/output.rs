@@ -43,14 +43,14 @@ pub enum Output {
     Event(Event),
     /// Look up a host name and hand back [`Input::Resolved`](crate::Input::Resolved).
     ///
-    /// The node waits for [`Stream::timeout`](crate::config::Stream::timeout). A driver may give its own meaning to
-    /// names of the form `KIND=VALUE`, for which the node waits at least a minute.
+    /// The lookup times out after [`Stream::timeout`](crate::config::Stream::timeout). A driver may resolve names of
+    /// the form `KIND=VALUE` by a discovery method other than DNS. For those names, the timeout is at least a minute.
     Resolve {
         /// The ID to pass back in `Input::Resolved`.
         id: ResolveId,
         /// The host name, never an address literal.
         host: String,
-        /// The port to put into the addresses found.
+        /// The port to combine with each resolved IP address.
         port: u16,
     },
     /// Write to stable storage and, if the request has an ID, hand back
@@ -64,8 +64,9 @@ pub enum Output {
         /// and timeout.
         spec: Arc<CheckSpec>,
     },
-    /// Progress of a request to or from another member. The driver must pass these outputs to a single consumer, in
-    /// order and without delay.
+    /// Progress of an application-level request between this node and another member (see
+    /// [`RequestCommand`](crate::RequestCommand)). The driver must pass these outputs to a single consumer, in order
+    /// and without delay.
     Request {
         /// The request's ID.
         id: RequestId,
@@ -100,7 +101,7 @@ pub enum StreamAction {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Persist {
-    /// Append lines to the snapshot.
+    /// Append lines to the snapshot file, which saves the known members and Lamport clocks across restarts.
     Append {
         /// Complete lines, each ending in `\n`.
         lines: Bytes,
@@ -108,20 +109,23 @@ pub enum Persist {
         /// lines.
         flush: bool,
     },
-    /// Replace the snapshot (atomically, by a temporary file and a rename).
+    /// Replace the snapshot file, which saves the known members and Lamport clocks across restarts. Do so atomically,
+    /// by writing a temporary file and renaming it.
     Replace {
         /// The new content, in lines that end in `\n`.
         lines: Bytes,
     },
-    /// Append lines to the snapshot that record delivered user events. The node delivers the events once the lines are
-    /// reported durable. Only used with [`events.order_within`](crate::config::Events::order_within).
+    /// Append lines to the snapshot file to record the user events that the node is about to deliver. The node delivers
+    /// them only after the driver confirms the write, so that a restart cannot deliver them twice. Only used with
+    /// [`events.order_within`](crate::config::Events::order_within).
     Events {
         /// The ID to pass back in [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
         /// Complete lines, each ending in `\n`.
         lines: Bytes,
     },
-    /// Append to the log of registrations, or replace it. Confirm the write only once it is durable.
+    /// Append to the log file that saves this node's service and check registrations, or replace it. Confirm the write
+    /// only once it is durable.
     Registry {
         /// The ID to pass back in [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
@@ -130,11 +134,12 @@ pub enum Persist {
         /// Whether to replace the log atomically instead of appending to it.
         replace: bool,
     },
-    /// Replace the keyring file. The node waits for the result before it responds to the key operation.
+    /// Replace the file that stores the gossip encryption keys. The node waits for the result before it responds to the
+    /// request that changed the keys.
     Keyring {
         /// The ID to pass back in [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
-        /// The keys, primary first.
+        /// All gossip encryption keys. The first is the primary key, which encrypts outgoing messages.
         keys: Box<[Bytes]>,
     },
 }

@@ -21,7 +21,7 @@ pub use self::member_report::{
 pub struct Evidence {
     /// The name of the node that collected the reports.
     pub asker: String,
-    /// The collecting node's probe timeout. An ack that takes longer counts as late.
+    /// The probe timeout of the node that collected the reports. A ping whose ack takes longer counts as answered late.
     pub patience: Duration,
     /// All members that the collecting node knows, including itself, sorted by name.
     pub members: Vec<KnownMember>,

@@ -72,8 +72,9 @@ impl Node {
         Self::restore(config, seed, now, &Restored::default())
     }
 
-    /// Creates a node from a snapshot. Its clocks start after the recorded ones, so it does not mistake old events for
-    /// new ones. To rejoin the cluster, pass [`Command::Rejoin`] with the snapshot's members.
+    /// Creates a node from the state that an earlier run saved in its snapshot file. Its Lamport clocks start after the
+    /// recorded ones, so it does not mistake old events for new ones. To rejoin the cluster, pass [`Command::Rejoin`]
+    /// with the snapshot's members.
     ///
     /// # Errors
     /// Fails if `config` does not pass [`Config::validate`].
@@ -209,7 +210,8 @@ impl Node {
         self.swim.members.view()
     }
 
-    /// Returns whether `view` is still the current [`view`](Self::view). Copies nothing.
+    /// Returns whether `view` is still up to date, meaning that the member list has not changed since [`Node::view`]
+    /// returned it.
     #[must_use]
     pub fn shows(&self, view: &View) -> bool {
         self.swim.members.view().same(view)
@@ -219,8 +221,8 @@ impl Node {
     /// the fraction of probes acknowledged in the last five probe intervals. Returns 1 if there were no probes, for
     /// example after the process was frozen.
     ///
-    /// The estimate drops within seconds of a partition, long before the member list changes. It is not a substitute
-    /// for a lease (`core/docs/actor-reference.md#leases`).
+    /// The estimate drops within seconds of a partition, long before the member list changes. Do not rely on it for
+    /// mutual exclusion, which needs a lease (`core/docs/actor-reference.md#leases`).
     #[must_use]
     pub fn reachable_members(&self, now: Time) -> usize {
         let others = self.swim.members.with_status(Status::Alive).saturating_sub(1);
@@ -237,7 +239,7 @@ impl Node {
         Some(self.cx.now.since(self.swim.members.departed(name)?.crashed_at?))
     }
 
-    /// Returns the Lamport times of the member, event and query clocks.
+    /// Returns the Lamport times of this node's three clocks, in order: joins and leaves, user events, and queries.
     #[must_use]
     pub const fn clocks(&self) -> [u64; 3] {
         let clocks = &self.serf.clocks;

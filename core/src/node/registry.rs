@@ -74,8 +74,9 @@ impl Node {
         self.is_synced()
     }
 
-    /// Returns whether this node has received all of another member's properties and services at least once. Until then,
-    /// a missing property may just not have arrived yet. [`Event::Synced`](crate::Event::Synced) reports the change.
+    /// Returns whether this node has completed its first registry sync, in which it fetches all the properties and
+    /// services that one peer knows of. Until then, a missing property may just not have arrived yet.
+    /// [`Event::Synced`](crate::Event::Synced) reports the change.
     ///
     /// A node that has never met another member is not synced. A node without a registry always is, and so is a node that
     /// has joined a cluster in which no other member has a registry.

@@ -1,8 +1,8 @@
 //! The catalog: the view of the registry in which clients look up nodes, instances and checks. An *instance* is one
 //! registration of a service on a node. An *external node* runs no agent; the agent that registered it is its *owner*.
 //!
-//! [`Catalog::update`] applies a node's current members and records, at a cost proportional to the changes, and returns
-//! those. It decides what is visible:
+//! [`Catalog::update`] brings the catalog up to date with the member list and the registry's records, and returns what
+//! changed. Its cost is proportional to the changes. It decides what is visible:
 //!
 //! - Every member is a node until it leaves, and so is every external node that has an owner or awaits adoption.
 //!   If two agents claim one external node, the later claim is shown, the same on all agents.
@@ -35,13 +35,14 @@ use addresses::AddressIndex;
 use index::{HasSortKey, Sorted, find};
 pub use update::Changes;
 
-/// A service instance or health check in the catalog, with the indexes at which it was created and last changed.
+/// A service instance or health check in the catalog, with the catalog indexes (version numbers) at which it was
+/// created and last changed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CatalogEntry {
     record: Record,
-    /// The [index](Catalog::index) at which the record was created.
+    /// The [catalog index](Catalog::index) (version number) at which the record was created.
     pub created: u64,
-    /// The catalog index of the record's last change.
+    /// The [catalog index](Catalog::index) (version number) of the record's last change.
     pub modified: u64,
 }
 
@@ -74,13 +75,15 @@ pub struct Node {
     shown: bool,
     /// The address under which look-ups find the node.
     indexed_addr: Option<IpAddr>,
-    /// The [index](Catalog::index) at which the node was created.
+    /// The [catalog index](Catalog::index) (version number) at which the node was created.
     pub created: u64,
-    /// The catalog index of the last change of the node's address, metadata or membership.
+    /// The [catalog index](Catalog::index) (version number) of the last change of the node's address, metadata or
+    /// membership.
     pub modified: u64,
-    /// The catalog index at which the node's membership status last changed.
+    /// The [catalog index](Catalog::index) (version number) at which the node's membership status last changed.
     pub status_modified: u64,
-    /// The catalog index of the last change of the node, or of an instance or check on it.
+    /// The [catalog index](Catalog::index) (version number) of the last change of the node, or of an instance or check
+    /// on it.
     pub touched: u64,
 }
 
@@ -149,13 +152,14 @@ impl Node {
         Some(&found.0)
     }
 
-    /// Iterates over the node-level checks, then the checks of the node's service instances. Omits `serfHealth`.
+    /// Iterates over the node-level checks, then the checks of the node's service instances. Omits the built-in
+    /// liveness check, `serfHealth`.
     pub fn checks(&self) -> impl Iterator<Item = &CatalogEntry> {
         self.claims.first().into_iter().flat_map(|claim| claim.checks.keys()).map(|it| &it.0)
     }
 
     /// Iterates over the checks of the given service instance. An empty `service_id` selects the node-level checks,
-    /// except `serfHealth`.
+    /// except the built-in liveness check `serfHealth`.
     pub fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a CatalogEntry> {
         let all = self.claims.first().map_or(&NO_ENTRIES, |claim| &claim.checks);
         let checks = all
@@ -164,7 +168,7 @@ impl Node {
         checks.take_while(move |shown| shown.sort_key()[1] == service_id)
     }
 
-    /// Returns the worst status among the node-level checks, including `serfHealth`.
+    /// Returns the worst status among the node-level checks, including the built-in liveness check, `serfHealth`.
     #[must_use]
     pub fn health(&self) -> Health {
         let checks = self.checks_of("").filter_map(|shown| shown.record.check());
@@ -188,7 +192,7 @@ impl Claim {
 pub struct Instance<'a> {
     /// The node that the instance runs on.
     pub node: &'a Node,
-    /// The instance's record, and when it changed.
+    /// The instance's catalog entry, with its ID and the catalog versions at which it was created and last changed.
     pub shown: &'a CatalogEntry,
     /// The instance's service name, address, port and other registered details.
     pub service: &'a Service,
@@ -201,14 +205,15 @@ impl<'a> Instance<'a> {
         Some(Instance { node, shown, service: shown.record.service()? })
     }
 
-    /// Iterates over the checks that affect this instance: the node-level checks except `serfHealth`, then the
-    /// instance's checks.
+    /// Iterates over the checks that affect this instance: the node-level checks except the built-in liveness check
+    /// `serfHealth`, then the instance's checks.
     pub fn checks(&self) -> impl Iterator<Item = &'a CatalogEntry> + use<'a> {
         let node = self.node;
         node.checks_of("").chain(node.checks_of(self.shown.id()))
     }
 
-    /// Returns the worst status among the instance's checks and the node-level checks, including `serfHealth`.
+    /// Returns the worst status among the instance's checks and the node-level checks, including the built-in liveness
+    /// check, `serfHealth`.
     #[must_use]
     pub fn health(&self) -> Health {
         let own = self.node.checks_of(self.shown.id()).filter_map(|shown| shown.record.check());
@@ -240,8 +245,8 @@ struct ServiceIndex {
 
 impl Value for ServiceIndex {}
 
-/// An index of the nodes, instances and checks that an agent knows. A clone takes constant time, so it can serve as a
-/// snapshot.
+/// A searchable view of the nodes, service instances and health checks that an agent knows. A clone takes constant
+/// time, so it can serve as a snapshot.
 #[derive(Clone, Debug)]
 pub struct Catalog {
     view: View,
@@ -255,7 +260,7 @@ pub struct Catalog {
     /// Every check shown, by its status.
     by_health: [Set<Sorted<Arc<Entry>>>; 3],
     addresses: AddressIndex,
-    /// The index at which a service last lost its last instance.
+    /// The [catalog index](Catalog::index) (version number) at which a service last lost its last instance.
     removed: u64,
     nodes_modified: u64,
     services_modified: u64,
@@ -263,8 +268,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Creates an empty catalog whose index starts at `start`. Pass the wall-clock time in milliseconds, so that the
-    /// index grows across restarts and is similar at all agents.
+    /// Creates an empty catalog whose [index](Self::index) (version number) starts at `start`. Pass the wall-clock time
+    /// in milliseconds, so that the index grows across restarts and is similar at all agents.
     #[must_use]
     pub fn new(start: u64) -> Self {
         let index = start.max(1);
@@ -299,33 +304,34 @@ impl Catalog {
         record.check()
     }
 
-    /// Returns the index at which a node was last added, removed or changed.
+    /// Returns the [catalog index](Self::index) (version number) at which a node was last added, removed or changed.
     #[must_use]
     pub const fn nodes_index(&self) -> u64 {
         self.nodes_modified
     }
 
-    /// Returns the index at which an instance was last added, removed or changed.
+    /// Returns the [catalog index](Self::index) (version number) at which an instance was last added, removed or
+    /// changed.
     #[must_use]
     pub const fn services_index(&self) -> u64 {
         self.services_modified
     }
 
-    /// Returns the index at which a check was last added, removed or changed.
+    /// Returns the [catalog index](Self::index) (version number) at which a check was last added, removed or changed.
     #[must_use]
     pub const fn checks_index(&self) -> u64 {
         self.checks_modified
     }
 
-    /// Returns the index at which this service's instances, or their nodes or checks, last changed. For a service
-    /// without instances, returns the index at which any service was last removed.
+    /// Returns the [catalog index](Self::index) (version number) at which this service's instances, or their nodes or
+    /// checks, last changed. For a service without instances, returns the index at which any service was last removed.
     #[must_use]
     pub fn service_index(&self, name: &str) -> u64 {
         self.services.get(&*lower(name)).map_or(self.removed, |named| named.modified)
     }
 
-    /// Returns the index at which the named node, or an instance or check on it, last changed. For an unknown node,
-    /// returns [`nodes_index`](Self::nodes_index).
+    /// Returns the [catalog index](Self::index) (version number) at which the named node, or an instance or check on
+    /// it, last changed. For an unknown node, returns [`nodes_index`](Self::nodes_index).
     #[must_use]
     pub fn node_index(&self, name: &str) -> u64 {
         self.node(name).map_or(self.nodes_modified, |node| node.touched)
@@ -374,7 +380,7 @@ impl Catalog {
         all
     }
 
-    /// Iterates over all checks with this status, sorted by node. Omits `serfHealth` checks.
+    /// Iterates over all checks with this status, sorted by node. Omits the built-in liveness check, `serfHealth`.
     pub fn checks_with_status(&self, health: Health) -> impl Iterator<Item = (&Node, &CatalogEntry)> {
         self.by_health[health as usize].keys().filter_map(|Sorted(entry)| {
             let node = self.node(&entry.key.node)?;

@@ -79,7 +79,8 @@ pub struct Check {
     pub service_tags: Box<[Text]>,
     /// The check's type: `ttl`, `http`, `tcp`, `udp`, `script`, `grpc`, `alias`, `maintenance`, or empty.
     pub kind: Text,
-    /// How an external monitoring program should run the check, if the catalog write specified that.
+    /// Instructions for an external monitoring program that runs the check, if they were registered with it. Tidings
+    /// only stores them.
     pub definition: Option<Box<Definition>>,
 }
 
@@ -234,7 +235,8 @@ pub enum Action {
         /// The ID of the service instance to mirror. Empty means the node itself.
         service: String,
     },
-    /// An [`Http`](Self::Http) or [`Grpc`](Self::Grpc) action with further options.
+    /// An [`Http`](Self::Http) or [`Grpc`](Self::Grpc) action with a custom TLS server name or with HTTP redirects
+    /// disabled.
     Tuned {
         /// The `Http` or `Grpc` action that the options apply to.
         action: Box<Action>,
@@ -257,8 +259,8 @@ pub enum Action {
         /// Accept any TLS certificate.
         tls_skip_verify: bool,
     },
-    /// Wraps another action so that the check turns to warning before it turns critical. The core applies the
-    /// threshold, and the driver only runs the inner action.
+    /// Wraps another action so that the check turns to warning before it turns critical. The node counts the failures,
+    /// and the driver only runs the inner action.
     WarnFirst {
         /// The probe that the driver runs.
         action: Box<Action>,

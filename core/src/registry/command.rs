@@ -34,8 +34,8 @@ pub enum RegistryCommand {
     Deregister(Text),
     /// Remove a check. It is not an error if there is none with this ID.
     DeregisterCheck(Text),
-    /// Register or remove a service instance with a [reserved](crate::config::Registry::reserved) ID, which other
-    /// commands cannot change.
+    /// Register or remove a service instance that the agent itself provides, such as a gateway. Only this command may
+    /// use the [reserved](crate::config::Registry::reserved) service IDs and names.
     Announce {
         /// The instance's ID.
         id: Text,
@@ -60,12 +60,12 @@ pub enum RegistryCommand {
     },
     /// Set the ID, metadata and other details that the catalog shows for this node.
     DescribeNode(NodeInfo),
-    /// Register a node, service instance or checks directly in the catalog. If the node is an agent, the write is
-    /// forwarded to that agent. For an external node, the write is forwarded to the owning agent; if there is no live
-    /// owner, this agent becomes the owner.
+    /// Register a node, service instance or checks directly in the catalog. If the node runs an agent, the write is
+    /// forwarded to that agent. Otherwise, it is forwarded to the agent that owns the node's records; if there is no
+    /// live owner, this agent becomes the owner.
     Write(Write),
-    /// Remove a node, service instance or check from the catalog. This is forwarded like a write, since only the owner
-    /// of a record removes it.
+    /// Remove a node, service instance or check from the catalog. The command is forwarded to the agent that owns the
+    /// node's records, since only that agent may remove them.
     Erase(Erase),
     /// Executes a registration on behalf of a configuration file, and records that no client made it.
     #[doc(hidden)]
@@ -124,14 +124,14 @@ pub enum RegistryError {
     /// The registry is disabled on this node.
     #[error("the registry is disabled: `registry.enabled` is not set")]
     Off,
-    /// A check belongs to an instance that is not registered here.
+    /// The check being registered refers to a service instance that is not registered. Contains the instance's ID.
     #[error("ServiceID \"{0}\" does not exist")]
     NoService(String),
     /// Maintenance was requested for an instance that is not registered here.
     #[error("No service registered with ID \"{0}\"")]
     UnknownService(String),
-    /// A status was reported for a check that is not registered on this agent. The message ends like that of
-    /// [`NotTtl`](Self::NotTtl), because clients match on that text.
+    /// A status was reported for a check that is not registered on this agent. Contains the check's ID. The error
+    /// message ends in "does not have associated TTL", because Consul clients look for that text.
     #[error(
         "Unknown check ID \"{0}\". Ensure that the check ID is passed, not the check name: CheckID \"{0}\" does not \
          have associated TTL"
@@ -159,7 +159,7 @@ pub enum RegistryError {
     /// The check's status cannot be set, because its agent determines the status by running the check.
     #[error("check \"{0}\" is run by its agent, so its status cannot be set")]
     Probed(String),
-    /// The external node is unknown, and the write has no address.
+    /// The write would add a new external node (one that runs no agent), but gives no address for it.
     #[error("Must provide address if SkipNodeUpdate is not set")]
     NoAddress,
     /// The service ID or name is reserved for the agent itself.

@@ -7,7 +7,7 @@
 //!
 //! # How changes spread
 //! A change is gossiped to the members that have a registry. Anti-entropy repairs whatever gossip misses: members
-//! compare digests of all their records, and exchange those that differ (`sketch`).
+//! compare digests of all their records, and exchange the records that differ.
 
 // | file | purpose |
 // |---|---|

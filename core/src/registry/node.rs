@@ -17,13 +17,17 @@ pub struct NodeInfo {
     pub meta: Meta,
     /// The name of the datacenter.
     pub datacenter: Text,
-    /// For an external node, the Lamport time at which the agent claimed ownership. If two agents claim the node, the
-    /// later claim wins. A tie goes to the agent whose name sorts last.
+    /// For an external node, the Lamport time at which the registering agent claimed ownership, the sole right to write
+    /// the node's records. If two agents claim the node, the later claim wins. A tie goes to the agent whose name sorts
+    /// last.
     pub claimed: LamportTime,
-    /// For an agent, the oldest [generation](crate::registry::record::Stamp::generation) whose records are still valid.
+    /// For an agent, the cutoff for records left from its earlier runs. Members discard the agent's records whose
+    /// [generation](crate::registry::record::Stamp::generation) (a number that increases with each restart) is below
+    /// this value.
     ///
-    /// For an external node, a flag: 1 if the owner took the node over from a departed agent and no client has written
-    /// to it since, and otherwise 0.
+    /// For an external node, the field is a flag instead. It is 1 if the agent that registered the node is gone,
+    /// another agent has taken over the node's records, and no client has written to the node since. Otherwise, it is
+    /// 0.
     pub floor: u64,
     /// Whether the agent serves the cluster's DNS interface on its gossip IP address.
     pub answers_dns: bool,

@@ -19,7 +19,7 @@ use crate::trie;
 pub struct Stamp {
     /// The owner's [generation](crate::config::Registry::generation), which increases with each restart.
     pub generation: u64,
-    /// A counter that increases with each write within a generation.
+    /// A counter that increases with each write during one run of the owning agent.
     pub version: u64,
 }
 
@@ -59,7 +59,8 @@ impl Kind {
 pub struct Key {
     /// The name of the agent that owns the record. Only that agent writes the record.
     pub owner: Arc<str>,
-    /// The name of the node that the record belongs to: either the owner or an external node.
+    /// The name of the node that the record belongs to: either the owning agent's own node, or an external node (one
+    /// that runs no agent) registered through that agent.
     pub node: Arc<str>,
     /// What the record describes.
     pub kind: Kind,
@@ -250,8 +251,8 @@ impl Record {
     /// Returns when a service instance was first registered, in microseconds since the Unix epoch. The time is the same
     /// on every node, and survives updates to the instance and restarts of a durable registry.
     ///
-    /// For other records, and for instances written or forwarded by older releases, returns the time at which the owner
-    /// started.
+    /// For other records, and for instances written or forwarded by older Tidings releases, returns the start time of
+    /// the agent that wrote the record.
     #[must_use]
     pub fn registered_at(&self) -> u64 {
         self.entry.registered_at.map_or(self.stamp().generation.saturating_mul(1000), NonZeroU64::get)
@@ -268,7 +269,7 @@ impl Record {
         &self.entry.body
     }
 
-    /// Returns a hash of the record's key, stamp and content. The hash is the same on every node.
+    /// Returns a hash of the record's key, version and content. The hash is the same on every node.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.entry.digest

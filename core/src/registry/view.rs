@@ -26,7 +26,7 @@ impl RegistryView {
     }
 
     /// Returns the value of a member's [property](crate::Command::SetProperty), or `None` if it is not set. A failed
-    /// member's properties remain until the member is reaped.
+    /// member's properties remain until the member is removed from the member list.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&str> {
         properties::value(self.find(properties::record_key(member, key))?).map(|value| &**value)
@@ -95,8 +95,9 @@ impl RegistryView {
         self.records.same(&other.records)
     }
 
-    /// Returns all records. The records of an external node whose owner has just departed also appear under a
-    /// placeholder owner, until another member has adopted the node.
+    /// Returns all records. Those of an external node (one that runs no agent) can appear twice: when the agent that
+    /// registered the node departs, copies are kept with a placeholder as [`Key::owner`] until another agent takes them
+    /// over.
     #[must_use]
     pub const fn records(&self) -> &Trie<Record> {
         &self.records

@@ -22,7 +22,7 @@ use crate::view::View;
 pub struct Changes {
     /// Names of the nodes that were added, removed or changed, including changes to their instances or checks.
     pub nodes: BTreeSet<Text>,
-    /// Lower-case names of the services whose lookup result changed.
+    /// Lower-case names of the services for which an instance, its node or its checks changed.
     pub services: BTreeSet<Text>,
     /// Whether any node was added, removed or changed.
     pub any_node: bool,

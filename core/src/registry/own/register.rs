@@ -15,7 +15,8 @@ use crate::registry::table::Table;
 
 /// The ID of the critical check that is registered while a node is in maintenance mode.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
-/// The prefix of the ID of an instance's maintenance check; the instance's ID follows.
+/// The ID prefix of the critical check that is registered while a service instance is in maintenance mode. The full
+/// check ID is this prefix followed by the instance's ID.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 const DEFAULT_SERVICE_REASON: &str =
