@@ -6,8 +6,8 @@ use core::time::Duration;
 
 /// A point in time, in nanoseconds since an origin the caller picks.
 ///
-/// The core compares moments and adds to them; it never reads a clock.
-/// Arithmetic saturates, so no input can make it wrap.
+/// This crate never reads a clock: the caller passes in the current time. Arithmetic saturates, so no input can make it
+/// wrap.
 ///
 /// ```
 /// use core::time::Duration;

@@ -14,9 +14,9 @@ use crate::wire::member::{Incarnation, State, Status};
 /// A protocol decision that a node made, and its cause. Emitted if [`Config::trace`](crate::Config::trace) is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trace {
-    /// The input or deadline that was being handled.
+    /// The input or timer that the node was handling when it made the decision.
     pub cause: Cause,
-    /// What the node decided then.
+    /// What the node decided.
     pub decision: Decision,
 }
 
@@ -44,9 +44,11 @@ pub enum ProbeResult {
     AckedByStream,
     /// No ack came in time.
     Failed {
-        /// Number of members that relayed the probe and sent a nack (negative ack) in time.
+        /// Number of members that pinged the target for this node, and reported in time that they got no ack either.
+        /// Such a report is called a nack.
         nacks: u8,
-        /// Number of nacks expected: one from each relaying member that supports them.
+        /// Number of members that were asked to ping the target for this node and to send a nack (negative ack) if it
+        /// did not respond.
         expected: u8,
     },
 }
@@ -55,34 +57,34 @@ pub enum ProbeResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Decision {
-    /// A probe begins: the target is pinged.
+    /// This node started a probe: it pinged `target` to check that the member is alive.
     ProbeStarted {
         /// The name of the member being probed.
         target: Arc<str>,
         /// The probe's sequence number.
         seq: u32,
     },
-    /// The target's ack is late: indirect probes and a ping over TCP start.
+    /// `target` did not acknowledge a ping in time, so this node asks other members to ping it, and also tries TCP.
     ProbeLate {
         /// The name of the member being probed.
         target: Arc<str>,
         /// The probe's sequence number.
         seq: u32,
     },
-    /// The next probe is in addition to the round-robin schedule. Its target is this node's neighbor on the hash ring,
-    /// or a suspect whose failure needs confirming.
+    /// This node is starting a probe outside its round-robin schedule, to detect a failure sooner. The target is a
+    /// suspected member, or this node's neighbor on a hash ring of member names.
     ExtraProbe {
         /// The name of the member being probed.
         target: Arc<str>,
     },
-    /// The target's TCP port is closed: the probe ends early.
+    /// The probed member's host refused a TCP connection. This suggests a crash, so this node ends the probe early.
     ProbeRefused {
         /// The name of the member being probed.
         target: Arc<str>,
         /// The probe's sequence number.
         seq: u32,
     },
-    /// A probe is over.
+    /// This node finished probing `target`, with or without a response.
     ProbeEnded {
         /// The name of the member being probed.
         target: Arc<str>,
@@ -104,7 +106,7 @@ pub enum Decision {
         /// The name of the member that reported the new state.
         from: Arc<str>,
     },
-    /// The Serf layer's status of a member changed.
+    /// A member's [`Status`], which is what the application sees, changed on this node.
     Status {
         /// The member's name.
         member: Arc<str>,
@@ -133,7 +135,8 @@ pub enum Decision {
         /// The name of the member that found the port closed.
         from: Arc<str>,
     },
-    /// A suspicion's timeout was extended because fast failure detection no longer applies.
+    /// This node gave a suspected member more time to prove that it is alive. This happens if the member is restarting,
+    /// if this node stalled, or if [fast failure detection](crate::config::Suspicion::fast) is no longer in effect.
     SuspicionExtended {
         /// The suspected member.
         member: Arc<str>,
@@ -147,30 +150,33 @@ pub enum Decision {
         /// Number of members that confirmed the suspicion, not counting the one that raised it.
         confirmations: u32,
     },
-    /// A node at a new address may take over a member's name, because the member's old address does not respond.
+    /// A node at a new address claimed an existing member's name. This node pinged the member's old address and got no
+    /// response, so it accepts the new address.
     Silent {
         /// The member name being taken over.
         member: Arc<str>,
-        /// The address that does not answer.
+        /// The member's old address, which did not respond.
         addr: SocketAddr,
     },
-    /// This node refuted a claim about itself.
+    /// This node received a message that called it suspect, dead or left, or that had incorrect details about it. It
+    /// refuted the claim by announcing that it is alive, with a higher incarnation number.
     Refuted {
-        /// The name of the member that made the claim, or this node's name if the claim was an `alive` message.
+        /// The name of the member that made the claim about this node. An `alive` message does not name its author, so
+        /// in that case this is the local node's name.
         from: Arc<str>,
         /// The state that this node was claimed to be in. [`State::Alive`] means an `alive` message with incorrect
         /// details.
         accusation: State,
-        /// The incarnation of the claim.
+        /// The incarnation number that the refuted message gave for this node.
         accused: Incarnation,
         /// The new, higher incarnation number that this node announced.
         incarnation: Incarnation,
     },
-    /// The local health score changed; 0 is best.
+    /// This node's score for its own health changed. 0 is healthy, and a higher score makes the node probe more slowly.
     Awareness {
-        /// The score before.
+        /// The previous health score.
         before: u32,
-        /// The score now, below [`Awareness::max`](crate::config::Awareness::max).
+        /// The new health score, which is always less than [`Awareness::max`](crate::config::Awareness::max).
         after: u32,
     },
     /// A message was removed from the gossip queue.
@@ -182,31 +188,33 @@ pub enum Decision {
         /// Whether the message was superseded or evicted before it reached its retransmit limit.
         dropped: bool,
     },
-    /// SWIM has forgotten a member that died or left long ago.
+    /// This node's failure detector (SWIM) stopped tracking a member that died or left a while ago.
     Forgotten {
-        /// The member forgotten.
+        /// The name of the member that is no longer tracked.
         member: Arc<str>,
     },
-    /// This node wrote a registry record, and gossips it.
+    /// This node wrote or deleted a record in the service registry, and gossips the change.
     RecordWritten {
-        /// The record's key.
+        /// The key that identifies the record in the service registry.
         key: Box<Key>,
         /// The record's new version.
         stamp: Stamp,
         /// The digest of the record's content, or `None` if the record was deleted.
         digest: Option<u64>,
     },
-    /// A gossip key operation arrived. The node responds without involving the application.
+    /// This node received a request to list or change its gossip encryption keys. The node responds without involving
+    /// the application.
     KeyQuery {
         /// The operation: `install-key`, `use-key`, `remove-key` or `list-keys`.
         operation: &'static str,
     },
-    /// A requested key change failed, or could not be persisted.
+    /// This node received a request to change its gossip encryption keys, but could not apply or save the change.
     KeyQueryFailed {
-        /// The error in the response.
+        /// The error message that this node sent back to the requester.
         reason: Arc<str>,
     },
-    /// A firewall rejects connections to the suspect, so its closed port no longer counts as evidence.
+    /// This node concluded that a firewall rejects TCP connections to a suspected member. It therefore stops treating
+    /// refused connections as evidence that the member has crashed.
     Firewalled {
         /// The suspected member.
         member: Arc<str>,

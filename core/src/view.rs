@@ -12,8 +12,8 @@ use crate::trie::{self, Pool, Trie};
 
 /// An immutable snapshot of a node's member list. Cloning takes constant time.
 ///
-/// Members with [`Status::None`], such as pruned members, are tracked only for the protocol's own use. They are visible
-/// only through [`View::all`].
+/// Members with [`Status::None`], such as those removed from the list, are tracked only for the protocol's own use.
+/// They are visible only through [`View::all`].
 #[derive(Clone, Debug, Default)]
 pub struct View {
     members: Trie<Member>,
@@ -100,8 +100,9 @@ impl View {
         core::iter::from_fn(move || members.pop().map(|ranked| ranked.member))
     }
 
-    /// Returns the member that owns a key: the first one in [`ranked`](Self::ranked) that has not left and that `filter`
-    /// accepts. Members that can reach each other come to agree on the owner, whenever they joined.
+    /// Picks the member responsible for `key`, an application-defined value such as a shard name. This *owner* is the
+    /// first member in [`ranked`](Self::ranked) that has not left and that `filter` accepts. Members that can reach
+    /// each other eventually agree on the owner, regardless of when they joined.
     ///
     /// A failed member keeps its keys, because it may only be cut off. To hand its keys to the other members,
     /// [remove](crate::Command::Remove) it. Tidings does not move any data when a key gets a new owner.

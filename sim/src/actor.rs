@@ -16,7 +16,8 @@ use crate::net::HostId;
 use crate::rider::{Rider, RiderInput, RiderOutput};
 use crate::timeline::{ActorStep, Timeline, shorten};
 
-/// A [`Rider`] that runs an [`Actor`] on a simulated host. Created by [`Plan::actors`].
+/// Runs an [`Actor`] on a simulated host by adapting it to [`Rider`], the simulator's interface for application code
+/// that runs next to a node. Created by [`Plan::actors`].
 pub struct ActorRider<A: Actor> {
     runner: ActorRunner<A>,
     /// Calls that the process has not handled yet, oldest first.
@@ -175,8 +176,8 @@ impl Plan<()> {
     /// Runs an actor on each host. Also enables the service registry and requests between members.
     ///
     /// `make` is called each time a host's process starts. The actor's storage is on the host's [`Disk`](crate::Disk):
-    /// a write takes a millisecond, a power loss tears a write in progress, and a full disk ends the process.
-    /// [The front page](crate#your-own-service) has an example.
+    /// a write takes a millisecond, a power loss can leave a write incomplete, and a full disk ends the process. [The
+    /// crate documentation](crate#your-own-service) has an example.
     ///
     /// # Panics
     /// If the plan already has an [invariant](Plan::invariant).

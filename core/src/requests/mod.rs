@@ -63,20 +63,21 @@ impl RequestId {
     }
 }
 
-/// A command to send, respond to or cancel a request, passed as [`Command::Request`](crate::Command::Request). Except
-/// for [`Ask`](Self::Ask) and [`Send`](Self::Send), the reply is [`Reply::Done`](crate::Reply::Done), even if the
-/// request has already ended.
+/// A command to send, respond to or cancel a request, passed as [`Command::Request`](crate::Command::Request). The
+/// local node replies to [`Ask`](Self::Ask) and [`Send`](Self::Send) with the new request's ID. It replies to the other
+/// commands with [`Reply::Done`](crate::Reply::Done), even if the request has already ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestCommand {
-    /// Send a request to another member. [`Reply::Asked`](crate::Reply::Asked) follows at once, then the answer or an
-    /// error as [`Output::Request`](crate::Output::Request).
+    /// Send a request to another member. The local node immediately returns the request's ID in
+    /// [`Reply::Asked`](crate::Reply::Asked). The member's response, or an error, arrives later as
+    /// [`Output::Request`](crate::Output::Request).
     Ask {
         /// The name of the member that the request is addressed to.
         member: String,
-        /// The request, at most [`REQUEST_MAX`] bytes.
+        /// The request body, at most 1.5 MiB.
         body: Bytes,
-        /// How long the member has to accept the request, capped at [`SILENCE_MAX`]. The response may take longer.
+        /// How long the member has to accept the request, capped at 6 seconds. The response may take longer.
         within: Duration,
     },
     /// Send a request like [`Ask`](Self::Ask), but with a timeout that also covers the response. A node can send a
@@ -85,9 +86,9 @@ pub enum RequestCommand {
     Send {
         /// The name of the member that the request is addressed to.
         member: String,
-        /// The request, at most [`REQUEST_MAX`] bytes.
+        /// The request body, at most 1.5 MiB.
         body: Bytes,
-        /// Maximum time to wait for the whole response, capped at [`REQUEST_TIME_MAX`].
+        /// Maximum time to wait for the whole response, capped at 15 minutes.
         timeout: Duration,
     },
     /// Acknowledge a [`RequestEvent::Part`], which lets the peer send another. This provides flow control: only a few
@@ -107,8 +108,8 @@ pub enum RequestCommand {
         /// The reason for the rejection, which is reported to the sender.
         reason: String,
     },
-    /// Abandon a request. An outgoing one is cancelled; the client of an incoming one learns that no answer will come,
-    /// but not whether it was executed.
+    /// Abandon a request. If this node sent the request, the request is canceled. If this node received it, the sender
+    /// is told that no response will come, but not whether the request was executed.
     Drop(RequestId),
     /// As [`Ask`](Self::Ask), but the member may [upgrade](Self::Upgrade) the request to a channel.
     #[doc(hidden)]

@@ -14,15 +14,15 @@ impl Node {
         layers.chain(self.requests.iter().flat_map(|requests| requests.holdings(config)))
     }
 
-    /// Returns whether [ring gossip](crate::config::Gossip::rings) remembers the update with this ID as received or
-    /// obsolete. Intended for simulators.
+    /// Returns whether this node remembers the gossip update `id` as already received or superseded. Only updates
+    /// spread by [ring gossip](crate::config::Gossip::rings) have such IDs. Intended for simulators.
     #[must_use]
     pub fn knows_update(&self, id: u64) -> bool {
         self.swim.rings.knows(id)
     }
 
     /// Returns when the oldest buffered intent (join or leave announcement) about an unknown member arrived, or `None`
-    /// if there is none. Intents are dropped at the first reap after
+    /// if there is none. A periodic cleanup drops intents older than
     /// [`recent_intent_timeout`](crate::config::Members::recent_intent_timeout).
     #[must_use]
     pub fn oldest_intent(&self) -> Option<Time> {

@@ -22,8 +22,8 @@ use crate::trie::Pool;
 /// Distinct configurations that are cached. The oldest is evicted.
 const SETTINGS_MAX: usize = 8;
 
-/// Memory, buffers, settings and encoded states that several nodes in one process share; see
-/// [`Node::handle_input_with`] and [`Node::share_settings`].
+/// Lets many nodes in one process, as in a simulation, save memory by sharing identical member lists, configurations
+/// and buffers. See [`Node::handle_input_with`] and [`Node::share_settings`].
 #[derive(Clone, Debug, Default)]
 pub struct ViewPool(Option<Box<Shared>>);
 
@@ -47,7 +47,8 @@ impl ViewPool {
         ViewPool(None)
     }
 
-    /// Returns the number of trie nodes pooled for member lists and registries, including those no longer in use.
+    /// Returns the number of pieces of member lists and service registries ([`Trie`](crate::Trie) nodes) in the pool,
+    /// including those no longer in use.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |shared| {
@@ -56,7 +57,7 @@ impl ViewPool {
         })
     }
 
-    /// Returns whether the pool holds no trie nodes.
+    /// Returns whether the pool holds no pieces of member lists or service registries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

@@ -71,7 +71,8 @@ pub trait Record: Clone + PartialEq {
     }
 }
 
-/// A set of records ordered by (hash, key). An empty trie allocates no memory.
+/// A copy-on-write set of records, such as cluster members, ordered by the hash of each record's key and then by the
+/// key. An empty trie allocates no memory.
 pub struct Trie<R> {
     root: Subtree<R>,
 }
@@ -89,13 +90,14 @@ impl<R: Record> Trie<R> {
         self.root.sum.count as usize
     }
 
-    /// Returns the number of [live](Record::live) records.
+    /// Returns the number of records that their type defines as *live*. A member is live if it is alive or suspect.
     #[must_use]
     pub const fn live(&self) -> usize {
         self.root.sum.live as usize
     }
 
-    /// Returns the number of [marked](Record::marked) records.
+    /// Returns the number of records that their type defines as *marked*. A member is marked if it is alive or suspect,
+    /// and runs a service registry.
     #[must_use]
     pub const fn marked(&self) -> usize {
         self.root.sum.marked as usize
@@ -107,7 +109,8 @@ impl<R: Record> Trie<R> {
         self.len() == 0
     }
 
-    /// Returns the wrapping sum of all records' digests. Tries with equal records have equal digests.
+    /// Returns a digest of the trie's contents: the wrapping sum of a hash of each record. Tries with equal records
+    /// have equal digests.
     #[must_use]
     pub const fn digest(&self) -> u64 {
         self.root.sum.digest
@@ -119,7 +122,8 @@ impl<R: Record> Trie<R> {
         self.root.node.same(&other.root.node)
     }
 
-    /// Returns the record with this key, or `None` if there is none. `hash` must be the key's [hash](Record::hash).
+    /// Returns the record with this key, or `None` if there is none. `hash` must be the key's seeded hash, as returned
+    /// by the record's `hash` method.
     #[must_use]
     pub fn get(&self, hash: u64, key: &R::Key) -> Option<&R> {
         self.get_by(hash, |it| it.cmp(key))

@@ -14,13 +14,14 @@ impl<R: Record> Trie<R> {
         self.root.nth(rank, |sum| sum.count, |_| true)
     }
 
-    /// Like [`nth`](Self::nth), but counts only [live](Record::live) records.
+    /// Like [`nth`](Self::nth), but counts only [live](Self::live) records, such as members that are alive or suspect.
     #[must_use]
     pub fn nth_live(&self, rank: usize) -> Option<&R> {
         self.root.nth(rank, |sum| sum.live, R::live)
     }
 
-    /// Like [`nth`](Self::nth), but counts only [marked](Record::marked) records.
+    /// Like [`nth`](Self::nth), but counts only [marked](Self::marked) records, such as live members that run a service
+    /// registry.
     #[must_use]
     pub fn nth_marked(&self, rank: usize) -> Option<&R> {
         self.root.nth(rank, |sum| sum.marked, R::marked)
@@ -49,23 +50,25 @@ impl<R: Record> Trie<R> {
         }
     }
 
-    /// Starts a walk. Returns the live record at position `rank` in the order of `hash XOR mask`,
-    /// or `None` if `rank` is out of range. With a uniformly random rank below [`Trie::live`], every live record is
-    /// equally likely to start the walk.
+    /// Starts a walk, which visits records in a shuffled order: sorted by their key's hash XOR a random `mask`. Returns
+    /// the [live](Self::live) record at position `rank` in that order, or `None` if `rank` is out of range. Continue
+    /// with [`walk_next`](Self::walk_next). A uniformly random `rank` makes every live record equally likely to be
+    /// first.
     #[must_use]
     pub fn walk_first(&self, mask: u64, rank: usize) -> Option<&R> {
         self.root.walk_nth::<true>(0, mask, rank)
     }
 
-    /// Continues a walk by returning the record after a key, in the order of `hash XOR mask` and
-    /// then key. The key need not be present. `None` ends the pass. Start the next pass with `walk_first(mask, 0)`,
-    /// using any mask.
+    /// Returns the next record in the shuffled order that `mask` selects (see [`walk_first`](Self::walk_first)).
+    /// `after_hash` and `after_key` identify the previous record, which may since have been removed. Returns `None`
+    /// after the last record. To start over, call `walk_first(mask, 0)` with any mask.
     #[must_use]
     pub fn walk_next(&self, mask: u64, after_hash: u64, after_key: &R::Key) -> Option<&R> {
         self.root.walk_after::<false>(0, mask, after_hash, after_key)
     }
 
-    /// Like [`Trie::walk_next`], but returns only live records. Subtrees without live records are skipped.
+    /// Like [`Trie::walk_next`], but returns only [live](Self::live) records, such as members that are alive or
+    /// suspect.
     #[must_use]
     pub fn walk_next_live(&self, mask: u64, after_hash: u64, after_key: &R::Key) -> Option<&R> {
         self.root.walk_after::<true>(0, mask, after_hash, after_key)

@@ -26,7 +26,8 @@ pub enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Status {
-    /// The member is not listed, because it was pruned or has not been announced yet.
+    /// The member is hidden from the application, because it was removed from the member list or its join has not been
+    /// reported yet.
     None = 0,
     /// The member is considered to be running.
     Alive = 1,

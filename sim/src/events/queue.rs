@@ -89,10 +89,9 @@ impl<T> Level<T> {
 
 /// A priority queue of events, ordered by time, then by the order in which they were pushed.
 ///
-/// Push and pop take a constant number of moves, however many events are pending. An event starts in an
-/// unsorted bucket at the level that matches how far in the future it is. It moves down as its time
-/// approaches, and is only sorted against the few events in its lowest-level bucket. An event must not
-/// be scheduled earlier than the last popped event.
+/// The queue is a hierarchical timing wheel: events are grouped into buckets by time, and only the earliest bucket is
+/// sorted. Push and pop therefore stay fast however many events are pending. To keep popped times in order, do not
+/// schedule an event earlier than the last one popped.
 ///
 /// ```
 /// let mut queue = tidings_sim::Queue::new();

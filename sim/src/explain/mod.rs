@@ -84,8 +84,9 @@ pub fn explain(
     explain_with(script, seed, at, member, about, |plan| plan)
 }
 
-/// Like [`explain`], but with actors or riders, which `prepare` adds as in [`Script::start_with`]. A violation of one
-/// of their invariants ends the run.
+/// Like [`explain`], but also runs your application code (an actor or a [`Rider`]) on the simulated
+/// hosts. `prepare` adds that code and its invariants, as in [`Script::start_with`]. The run ends early if one of those
+/// invariants is violated.
 ///
 /// # Errors
 /// Fails if either member does not exist, if both names are the same, or if `member` is not running at that time.

@@ -26,7 +26,8 @@ pub struct Core {
     pub others: Fate,
 }
 
-/// The permanent fault of the hosts outside the [`Core`], the part of the cluster that recovers.
+/// What happens to the hosts that never recover in a simulation. When a script's faults end, only a chosen group of
+/// hosts, the [`Core`], recovers. All other hosts get this permanent fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {

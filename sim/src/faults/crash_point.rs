@@ -9,11 +9,12 @@ use crate::net::HostId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CrashPoint {
-    /// The process has begun to send its full state, as in a join.
+    /// The process has begun to send its whole member list to a peer (a push/pull), as it does when joining.
     State,
     /// The process has just refuted a claim that it is suspect or dead.
     Refutation,
-    /// The process has sent its leave intent, but not yet the message that it has left.
+    /// The process is halfway through a graceful leave: it has announced that it will leave, but not yet that it has
+    /// left.
     Leave,
     /// The process is receiving a user event. This simulates an event that crashes or hangs its receivers.
     Event,

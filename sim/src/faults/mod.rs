@@ -161,14 +161,15 @@ pub enum FaultKind {
         links: LinkPick,
     },
     /// Datagrams that carry a message of the type named by `message` are lost: `ping`, `indirect-ping`, `ack`, `nack`,
-    /// `suspect`, `alive`, `dead`, `compound`, `user`, `compress` or `digest`. `gossip` selects packets that are not
-    /// part of a probe.
+    /// `suspect`, `alive`, `dead`, `compound`, `user`, `compress` or `digest`. `message` can also be `gossip`, which
+    /// drops the datagrams that are not part of a failure detection probe.
     DropType {
         message: String,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// The `nth` datagram, counting from 1, is lost.
+    /// The `nth` datagram sent over `links` during the fault is lost, counting from 1.
+    /// Protocol and application datagrams are counted separately.
     DropNth {
         nth: u64,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -216,8 +217,8 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// The traffic of `members` is held back as in [`Clog`](Self::Clog), starting with one member after another. The
-    /// members are then released one by one in random order. `over` is the duration of the whole sequence.
+    /// One by one, the hosts in `members` have their traffic held back as in [`Clog`](Self::Clog). The members are then
+    /// released one by one in random order. `over` is the duration of the whole sequence.
     SwizzleClog {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -266,7 +267,8 @@ pub enum FaultKind {
     },
     /// Processes freeze: nothing runs, timers fire late, and received datagrams wait in the socket buffer.
     Freeze { members: Pick },
-    /// Processes cannot send or receive, while their timers run (the Lifeguard paper's anomaly).
+    /// Processes cannot send or receive, but their timers keep firing. This is how the Lifeguard paper models slow
+    /// members.
     BlockIo { members: Pick },
     /// Processes repeatedly freeze for `on`, then run for `off`.
     Pauses {
@@ -342,8 +344,9 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Processes crash. When the fault ends, they restart without state and join no member, as a seed host does. With
-    /// `retry`, they try to join a nonexistent seed at that interval.
+    /// Processes crash. When the fault ends, they restart without state and do not rejoin, like a cluster's first node
+    /// that waits for others to join it. If `retry` is set, they try at that interval to join an address where no node
+    /// runs.
     RestartAlone {
         members: Pick,
         #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]

@@ -52,11 +52,11 @@ pub struct Coordinate {
     pub height: f64,
 }
 
-/// Why a coordinate was rejected. Nothing changed.
+/// Why a network coordinate received from another node was rejected. The local coordinate is left unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BadCoordinate {
-    /// The payload of the ack has an unknown version.
+    /// The coordinate was encoded with this format version, which is not supported.
     #[error("unsupported coordinate version {0}, expected 1")]
     Version(u8),
     /// The payload cannot be decoded.
@@ -65,7 +65,7 @@ pub enum BadCoordinate {
     /// The coordinate has this number of dimensions instead of [`DIMENSIONS`].
     #[error("coordinate has {0} dimensions, expected 8")]
     Dimensions(usize),
-    /// A component is NaN, infinite, or negative where it must not be.
+    /// A number in the coordinate is NaN or infinite, or its `error` or `height` is negative.
     #[error("coordinate is not valid")]
     Invalid,
     /// The measured round-trip time is longer than the limit of 10 s.

@@ -85,7 +85,8 @@ impl Client {
     }
 
     /// Updates the local coordinate from a measured round-trip time `rtt` to `node`, whose coordinate is `other`.
-    /// `random` must return uniform values in `[0, 1)`, and is called only to separate identical positions.
+    /// `random` must return uniform values in `[0, 1)`, and is called only to pick a direction to move in when two
+    /// positions coincide.
     ///
     /// # Errors
     /// Fails without changing anything if `other` is invalid or `rtt` is longer than 10 s.

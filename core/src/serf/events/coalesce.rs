@@ -155,7 +155,8 @@ impl UserCoalescer {
         UserCoalescer { window: Window::new(rule), pending: BTreeMap::new(), bytes: 0 }
     }
 
-    /// Adds an event, or returns it for immediate delivery if it must not be coalesced.
+    /// Adds an event to the current batch and returns `None`. An event that cannot be batched, such as one without the
+    /// `coalesce` flag, is returned for immediate delivery.
     pub fn handle(&mut self, now: Time, event: UserEvent) -> Option<UserEvent> {
         if !event.coalesce {
             return Some(event);

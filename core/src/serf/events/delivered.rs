@@ -41,10 +41,11 @@ pub struct DeliveredEvents {
 pub type Told = DeliveredEvents;
 
 impl DeliveredEvents {
-    /// Reads the delivered events from a snapshot file. Unless `rejoin` is set, a `leave` line discards all earlier
-    /// lines. Unrelated lines and an incomplete last line are skipped.
+    /// Reads the delivered events from a snapshot file. If the file records that this node left the cluster, the events
+    /// before that point are discarded unless `rejoin` is set. Unrelated lines and an incomplete last line are skipped.
     ///
-    /// If the file has only an event clock, as Serf's snapshots do, all events up to that time count as delivered.
+    /// If the file records only the Lamport time of the latest event, as Serf's snapshots do, all events up to that
+    /// time count as delivered.
     #[must_use]
     pub fn read(file: &[u8], rejoin: bool) -> DeliveredEvents {
         let mut delivered = DeliveredEvents::default();

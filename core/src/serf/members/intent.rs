@@ -70,8 +70,8 @@ impl RecentIntents {
         true
     }
 
-    /// Returns the buffered intent for `name`, if any. As in Serf, an intent stays until it expires, so it also applies
-    /// to a member that is reaped and appears again.
+    /// Returns the buffered intent for `name`, if any. Reading an intent does not remove it: as in Serf, it stays until
+    /// it expires.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<Intent> {
         self.by_name.get(name).copied()

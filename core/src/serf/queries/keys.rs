@@ -1,4 +1,5 @@
-//! Cluster-wide key operations: one node's response, and the summary of all responses (`core/docs/serf.md#keys`).
+//! Cluster-wide operations on gossip encryption keys: one node's response, and the summary of all responses
+//! (`core/docs/serf.md#keys`).
 //!
 //! The keyring itself is part of packet encryption.
 
@@ -25,22 +26,22 @@ const KEYS_MAX: usize = 1024;
 /// The error for a gossip key operation on a node without encryption. The messages match Serf's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NoKeyring {
-    /// The node was asked to install, use or remove a key.
+    /// The node was asked to install, use or remove a gossip key.
     #[error("No keyring to modify (encryption not enabled)")]
     Modify,
-    /// The node was asked to list its keys.
+    /// The node was asked to list its gossip keys.
     #[error("Keyring is empty (encryption not enabled)")]
     List,
 }
 
-/// A node's response to a request to list its keys.
+/// A node's response to a request to list its gossip keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyListing {
     /// The gossip keys in base64, primary key first. The list may be truncated to fit the response.
     pub keys: Vec<String>,
-    /// The primary key in base64.
+    /// The gossip key that the node encrypts with, in base64.
     pub primary: String,
-    /// A note if keys were left out; otherwise empty.
+    /// A note saying that `keys` was truncated to fit the response, or empty if the list is complete.
     pub message: String,
 }
 
@@ -82,7 +83,7 @@ pub struct KeyAnswer<'a, K> {
     pub message: &'a str,
     /// The member's gossip keys in base64. Empty unless the operation lists keys.
     pub keys: K,
-    /// The member's primary key in base64. Empty unless the operation lists keys.
+    /// The gossip key that the member encrypts with, in base64. Empty unless the operation lists keys.
     pub primary: &'a str,
 }
 

@@ -30,8 +30,8 @@ pub struct Restored {
     pub ignored: usize,
     /// Size of the snapshot file in bytes.
     pub size: u64,
-    /// The saved log of service and check registrations, or empty if there is none. The driver sets this field;
-    /// [`read`](Self::read) leaves it empty.
+    /// The saved log of service and check registrations, or empty if there is none. The caller loads the log into this
+    /// field; [`read`](Self::read) leaves it empty.
     pub registrations: Bytes,
     /// Whether the last line was incomplete and was dropped. If so, the file must be rewritten before anything is
     /// appended.
@@ -39,8 +39,8 @@ pub struct Restored {
 }
 
 impl Restored {
-    /// Parses a snapshot file, keeping at most `members_max` members. Unless `rejoin` is set, a `leave` line discards
-    /// all earlier lines.
+    /// Parses a snapshot file, keeping at most `members_max` members. If the file records that this node left the
+    /// cluster, everything before that point is discarded unless `rejoin` is set.
     ///
     /// Never fails: unrecognized lines are counted and skipped.
     #[must_use]

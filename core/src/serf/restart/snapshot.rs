@@ -58,7 +58,8 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Creates a writer that appends to the file that `restored` was read from, and records at most `members_max`
-    /// members. With `rejoin`, the members are kept after this node leaves.
+    /// members. If `rejoin` is set, the file keeps its member list when this node leaves the cluster, so that the node
+    /// can rejoin after a restart.
     #[must_use]
     pub fn new(restored: &Restored, rejoin: bool, members_max: usize, now: Time) -> Self {
         Snapshot {
@@ -175,7 +176,8 @@ impl Snapshot {
         Some(lines.into())
     }
 
-    /// Records the Lamport time of a received query. Call this for internal queries too.
+    /// Records the Lamport time of a received query. Call this for every query, including those that the application
+    /// never sees, such as gossip key operations.
     pub fn query(&mut self, now: Time, ltime: LamportTime) {
         if !self.left && ltime > self.query_clock {
             self.query_clock = ltime;
@@ -216,8 +218,8 @@ impl Snapshot {
         self.clock_due
     }
 
-    /// Records `clock` if the write scheduled by [`observe_clock`](Self::observe_clock) is due. Late and extra calls
-    /// are harmless.
+    /// Records `clock`, the current Lamport time for joins and leaves, if the write scheduled by
+    /// [`observe_clock`](Self::observe_clock) is due. Late and extra calls are harmless.
     pub fn handle_timeout(&mut self, now: Time, clock: LamportTime) {
         if self.clock_due.is_some_and(|due| due <= now) {
             self.write_clock(now, clock);
@@ -243,8 +245,8 @@ impl Snapshot {
         Some(Persist::Append { lines: lines.into(), flush })
     }
 
-    /// Returns the whole snapshot in compacted form. The result never has a `leave` line. Instead, it lists no members
-    /// after a leave, unless `rejoin` was set.
+    /// Returns contents to replace the snapshot file with: the current state, without its history. If this node has
+    /// left the cluster, the result does not record the leave itself, and lists members only if `rejoin` was set.
     #[must_use]
     pub fn compact(&self) -> Bytes {
         let mut lines = String::new();

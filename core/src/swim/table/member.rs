@@ -14,8 +14,8 @@ use crate::trie::Record;
 
 pub use crate::wire::member::{Incarnation, State, Status, Versions};
 
-/// The name, address, tags and protocol versions that a member advertises. An identity is immutable, so views can share
-/// it.
+/// The name, address, tags and protocol versions that a member advertises. An identity is immutable, so copies of the
+/// member list can share it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
     /// Cached hash of the other fields, so that a change of state need not rehash them.
@@ -69,13 +69,14 @@ impl Identity {
         Tags::decode(&self.meta)
     }
 
-    /// Returns whether the member advertises a compatible service registry.
+    /// Returns whether the member advertises that it runs a service registry compatible with this node's.
     #[must_use]
     pub const fn keeps_registry(&self) -> bool {
         self.registry
     }
 
-    /// Returns whether the member takes part in [ring gossip](crate::config::Gossip::rings).
+    /// Returns whether the member takes part in [ring gossip](crate::config::Gossip::rings), which sends updates to
+    /// neighbors on hash rings instead of to random members.
     #[must_use]
     pub const fn on_rings(&self) -> bool {
         self.rings
@@ -87,8 +88,9 @@ impl Identity {
         self.registry && takes_requests(&self.meta)
     }
 
-    /// Returns whether the member is known not to run a registry. If its tags leave no room to advertise a registry,
-    /// both this method and [`keeps_registry`](Self::keeps_registry) return `false`.
+    /// Returns whether the member is known not to run a service registry. Members advertise a registry with a flag
+    /// after their tags in `meta`. If the tags leave no room for the flag, the answer is unknown, and both this method
+    /// and [`keeps_registry`](Self::keeps_registry) return `false`.
     #[must_use]
     pub fn lacks_registry(&self) -> bool {
         !self.registry && is_without(&self.meta)
