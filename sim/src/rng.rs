@@ -2,27 +2,28 @@
 
 use std::time::Duration;
 
-/// What an RNG stream is for. Streams of different purposes are independent.
+/// What the simulator uses a stream of random numbers ([`SeededRng`]) for. Streams of different purposes are
+/// independent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u64)]
 pub enum Purpose {
-    /// A node's seed, indexed by host and restart count.
+    /// Seeding each node's own random number generator. Every start of every host gets a different seed.
     Node = 1,
-    /// Message latency, indexed by sender.
+    /// Choosing the network delay of each message. Each sending host has a separate stream.
     Latency = 2,
-    /// A fault's random choices, indexed by fault.
+    /// Making an injected fault's random choices, such as which packets to drop. Each fault has a separate stream.
     Fault = 3,
-    /// A workload's random choices, indexed by scheduled task.
+    /// Making a workload's random choices, such as which member sends an event. Each task has a separate stream.
     Work = 4,
-    /// Generating a random script.
+    /// Generating the faults, workloads and settings that a script's `[random]` section asks for.
     Script = 5,
-    /// The order of events that are scheduled for the same time.
+    /// Shuffling simulation events that are scheduled for the same time.
     Ties = 6,
-    /// The hash seed that all nodes use for their member lists.
+    /// Seeding the hash function that nodes use to store their member lists. All nodes share this seed.
     Views = 7,
-    /// Choosing the members whose settings differ from the rest.
+    /// Making random setup choices, such as which members get the settings of a script's `[[variant]]` section.
     Settings = 8,
-    /// Results of health probes, indexed by host.
+    /// Choosing which simulated health probes fail or hang. Each host has a separate stream.
     Checks = 9,
 }
 
@@ -57,7 +58,8 @@ const fn scramble(z: u64) -> u64 {
 }
 
 impl SeededRng {
-    /// Creates the stream for a seed, a purpose and an index within that purpose, such as a host ID.
+    /// Creates a stream from the run's `seed`. `index` distinguishes streams with the same `purpose`: for example, pass
+    /// a host ID to give each host a separate stream.
     #[must_use]
     pub const fn of(seed: u64, purpose: Purpose, index: u64) -> Self {
         let key = scramble(seed.wrapping_add(GOLDEN));

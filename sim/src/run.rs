@@ -1,4 +1,5 @@
-//! Runs a script: injects its faults, waits for the cluster to recover, and then checks that the members agree.
+//! Runs a script: injects its faults, waits for the cluster to recover, and then checks that the hosts' member lists
+//! agree.
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -39,7 +40,7 @@ pub struct Outcome {
     /// One-line descriptions of the last packets that involve the members named in the violation. Empty if the run
     /// passed.
     pub packets: Vec<String>,
-    /// A hash of the nodes' outputs. Identical runs have the same digest.
+    /// A hash of everything that the nodes output, such as packets and events. Identical runs have the same digest.
     pub digest: Digest,
     /// Virtual time that passed.
     pub virtual_time: Duration,
@@ -50,10 +51,10 @@ pub struct Outcome {
     /// Growth of the process's memory, in bytes. Meaningful only if nothing else runs in the process. `None` on systems
     /// other than Linux.
     pub memory: Option<u64>,
-    /// Time from the end of the last fault until all hosts first agreed. `None` if the script has no faults or the run
-    /// violated an invariant.
+    /// Time from the end of the last fault until the hosts first agreed on the member list and the service registry.
+    /// `None` if the script has no faults or the run violated an invariant.
     pub healed_after: Option<Duration>,
-    /// Number of inputs that nodes handled.
+    /// Total number of inputs, such as datagrams, timeouts and commands, that the nodes handled.
     pub events: u64,
     /// Number of datagrams that hosts sent.
     pub datagrams: u64,
@@ -115,18 +116,19 @@ impl Outcome {
     }
 }
 
-/// Runs a script, with its random parts drawn from the seed. After a violation, runs the script a second
-/// time to record the packets.
+/// Runs a script and returns the outcome. `seed` determines all random choices. If an invariant is violated, repeats
+/// the run to capture the packets that led up to the violation, in [`Outcome::packets`].
 #[must_use]
 pub fn run(script: &Script, seed: u64) -> Outcome {
     run_watched(script, seed, |_| {}, |_| {})
 }
 
-/// Like [`run`], but with actors or riders. `prepare` adds them and their [invariants](Plan::invariant) to the plan, as
-/// in [`Script::start_with`], and must do the same on every call.
+/// Like [`run`], but also runs your application code, as an actor or a [`Rider`], on each host. `prepare` adds that
+/// code and its [invariants](Plan::invariant) to the cluster's [`Plan`]. A failed run is repeated, so `prepare` must
+/// build the same plan on every call.
 ///
-/// As in any run, the cluster must agree after the last fault. However, it is not required to become quiet while the
-/// actors or riders keep issuing commands.
+/// The members must still agree on the member list after the last fault. The final check that the cluster becomes idle
+/// is waived if your code keeps sending commands to the nodes.
 #[must_use]
 pub fn run_with<R: Rider>(script: &Script, seed: u64, prepare: impl Fn(Plan) -> Plan<R>) -> Outcome {
     let mut outcome = run_prepared(script, seed, &prepare, |_| {}, |_| {});

@@ -3,14 +3,15 @@
 //! The following steps repeat until none makes progress:
 //!
 //! * End the fault phase at the violation.
-//! * Drop faults, work and variants, in large chunks first.
-//! * Drop the core, zones, delays, the join storm and individual settings.
-//! * Use fewer members and fewer kinds of forgery.
-//! * Shorten faults and reduce their targets.
+//! * Drop faults, workloads and per-member settings, in large chunks first.
+//! * Drop partial recovery ([`Script::core`]), zones, delays, the initial joins and individual settings.
+//! * Use fewer members and fewer kinds of forged packets.
+//! * Shorten faults and apply them to fewer hosts.
 //! * Repeat work fewer times.
 //! * Move everything earlier, and round the times.
 //!
-//! The quiet phase is never shortened, because slow convergence would then violate L2.
+//! The time allowed for recovery, [`Script::quiet`], is never shortened, because a correct cluster could then fail the
+//! convergence check.
 
 mod parts;
 
@@ -44,7 +45,7 @@ pub fn shrink(script: &Script, seed: u64, runs_max: u32) -> Option<Shrunk> {
 }
 
 /// Like [`shrink`], but for your own invariants. `before` gets each run's cluster before the first event, to attach
-/// watchers, and must do the same on every call.
+/// watchers, and must attach the same ones on every call.
 ///
 /// ```
 /// use tidings_core::Status;
@@ -83,9 +84,10 @@ pub fn shrink_watched(
     shrink_with(script, seed, runs_max, |script| run_once(script, seed, &before, |_| {}).violation)
 }
 
-/// Like [`shrink`], but for any kind of run, such as one with actors. `run` runs a script with this seed and returns
-/// the violation, if any. It must return the same result for the same script. Use [`Script::start_with`] or
-/// [`run_with`](crate::run::run_with) to implement it; see `examples/lease.rs` for an example.
+/// Like [`shrink`], but for any kind of run, such as one with actors. Your `run` closure receives each candidate
+/// script, runs it with `seed`, and returns the violation, if any. It must return the same result for the same script.
+/// Use [`Script::start_with`] or [`run_with`](crate::run::run_with) to implement it; see `examples/lease.rs` for an
+/// example.
 #[must_use]
 pub fn shrink_with(
     script: &Script,

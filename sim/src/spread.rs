@@ -32,9 +32,11 @@ pub struct Spread {
     pub every: Duration,
     /// The fraction of members that crash after the events.
     pub crash: f64,
-    /// Whether members gossip on [rings](tidings_core::config::Gossip::rings).
+    /// Whether members use [ring gossip](tidings_core::config::Gossip::rings), which sends updates to neighbors on hash
+    /// rings of member names instead of to random members.
     pub rings: bool,
-    /// The fraction of members that have ring gossip turned off even if `rings` is `true`.
+    /// The fraction of members that gossip to random members even if [`rings`](Self::rings) is `true`. Use it to
+    /// simulate a partly upgraded cluster.
     pub old: f64,
 }
 
@@ -43,23 +45,27 @@ pub struct Spread {
 pub struct Spreading {
     /// Mean number of copies of each event that a member received.
     pub copies: f64,
-    /// Datagrams received per member and event, beyond the traffic of a quiet cluster.
+    /// Mean number of datagrams that a member received for each user event, after subtracting the traffic of an idle
+    /// cluster.
     pub packets: f64,
-    /// Bytes on the wire received per member and event, beyond the traffic of a quiet cluster.
+    /// Mean number of bytes, including packet headers, that a member received for each user event, after subtracting
+    /// the traffic of an idle cluster.
     pub bytes: f64,
-    /// Time for an event to reach 50%, 99% and all of the members.
+    /// The median, 99th percentile and maximum time from sending a user event to its delivery at a member.
     pub reached: [Duration; 3],
-    /// Number of deliveries that took more than two seconds or never happened, and the number of expected deliveries.
+    /// A pair `(late, total)`. `total` counts one expected delivery of each user event to each member. `late` counts
+    /// those that took more than two seconds or never happened.
     pub late: (usize, usize),
     /// Number of members that crashed.
     pub crashed: usize,
-    /// Time from the crashes until the first one was detected.
+    /// Time from the crashes, which all happen at once, until any member first marked a crashed member as failed.
     pub noticed: Duration,
     /// Time from the first member detecting a crash until all members knew of it. The maximum over all crashes.
     pub known: Duration,
-    /// Datagrams received per member and crash, beyond the traffic of a quiet cluster.
+    /// Mean number of datagrams that a surviving member received for each member that crashed, after subtracting the
+    /// traffic of an idle cluster.
     pub crash_packets: f64,
-    /// Seconds of wall time per virtual second during the crash phase.
+    /// Real seconds that the simulator needed for each simulated second while the cluster was detecting the crashes.
     pub crash_time: f64,
 }
 

@@ -50,7 +50,7 @@ pub struct Figure {
     pub name: &'static str,
     /// The unit of the mean and the quantiles.
     pub unit: &'static str,
-    /// Number of samples. Depending on the figure, a sample is a crash, an event or a run.
+    /// Number of samples. Depending on the metric, there is one sample per crash, per user event or per run.
     pub samples: usize,
     /// The mean of the samples, with its 95% confidence interval.
     pub mean: Bounded,

@@ -29,7 +29,7 @@ pub enum Observation<'a> {
         /// The cause of the loss.
         why: LostTo,
     },
-    /// A fault begins or ends. Always reported at host 0, whichever hosts the fault affects.
+    /// A fault begins or ends. The watcher's `host` argument is always 0, whichever hosts the fault affects.
     Fault {
         /// `true` if the fault begins, `false` if it ends.
         begins: bool,
@@ -47,7 +47,7 @@ pub struct Violation {
     pub invariant: String,
     /// The virtual time at which the violation happened.
     pub at: Time,
-    /// The members involved, the offender first.
+    /// The names of the members involved, starting with the member that violated the invariant.
     pub members: Vec<String>,
     /// What is wrong, in a sentence.
     pub what: String,

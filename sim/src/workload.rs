@@ -28,8 +28,8 @@ pub struct Work {
     /// How many times the task runs. Default: 1.
     #[serde(default = "once", skip_serializing_if = "is_once")]
     pub times: u32,
-    /// The ID of the random number stream for the task's random choices. Default: derived from the task's kind and
-    /// `at`.
+    /// The ID of the random number stream for the task's random choices, such as which members perform it. Set it to
+    /// keep the same choices when you change `at`. Default: derived from the task's kind and `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
     /// The task to perform (`do` in scripts).
@@ -64,8 +64,8 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "is_default")]
         bytes: usize,
     },
-    /// Each selected member sends a query named `name` to all members, or to those in `to`. `relay` is the number of
-    /// other members that also relay each response.
+    /// Each selected member sends a query named `name` to all members, or to those in `to`. Each response is sent
+    /// directly and also through `relay` other members, in case the direct copy is lost.
     Query {
         #[serde(default = "one")]
         members: Pick,

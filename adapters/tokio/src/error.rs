@@ -27,7 +27,7 @@ pub enum SpawnError {
         /// The OS error.
         error: io::Error,
     },
-    /// The sockets could not be set up.
+    /// A socket setup step other than binding failed, such as registering a socket with the async runtime.
     #[error("cannot set up the sockets: {0}")]
     Socket(io::Error),
     /// The node listens on a wildcard address such as `0.0.0.0`, and found no IP address on this host to advertise to
@@ -80,8 +80,8 @@ pub enum Error {
     /// The node has stopped because its task panicked. This indicates a bug in Tidings or in your actor.
     #[error("the node's task panicked: {0}")]
     Panicked(String),
-    /// The node has stopped because a write to the actor's storage failed. Data that the actor had already acknowledged
-    /// is on disk.
+    /// The node has stopped because a write to the actor's storage failed. Everything that the actor persisted before
+    /// its last delivered reply is on disk.
     #[error("the actor's storage failed, and the node has stopped: {0}")]
     Storage(String),
 }

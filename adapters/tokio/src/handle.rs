@@ -126,8 +126,8 @@ impl Handle {
         self.done(Command::ForceLeave { node: node.into(), prune }).await
     }
 
-    /// Marks a member as left throughout the cluster, and returns a report of how the other members see it afterward.
-    /// If `prune` is true, also deletes the member from every member list.
+    /// Marks a member as left throughout the cluster, and returns a report of the status that the other members then
+    /// have for the removed member. If `prune` is true, also deletes the member from every member list.
     ///
     /// The call usually takes a second or two. If the member has just crashed, the call waits until the failure is
     /// detected. A member that is still alive refutes the removal and stays in the cluster.
@@ -243,7 +243,7 @@ impl Handle {
         self.done(Command::UpdateTags { delete, set, replace }).await
     }
 
-    /// Changes or lists the encryption keys of all members.
+    /// Changes or lists the gossip encryption keys of all members.
     ///
     /// # Errors
     /// [`CommandError::Keys`] if the operation did not succeed on every member. The error contains the report.

@@ -28,8 +28,9 @@ pub struct Options {
     /// Set a seed to make tests repeatable. A node with both a fixed seed and gossip keys fails to start, because
     /// encryption nonces are derived from the seed.
     pub seed: Option<[u8; 32]>,
-    /// State from the snapshot of an earlier run, so that old events are not delivered again; default: empty. To rejoin
-    /// the cluster, call [`Handle::rejoin`](crate::Handle::rejoin).
+    /// The state that the node saved through [`persist`](Self::persist) before it restarted, which keeps it from
+    /// delivering old events again. The default is empty. Restoring does not rejoin the cluster; for that, call
+    /// [`Handle::rejoin`](crate::Handle::rejoin).
     pub restored: Restored,
     /// Maximum number of unread events that a subscriber can have before it loses the oldest ones. The default is 1024.
     /// All subscribers share one buffer, whose size is rounded up to a power of two.

@@ -12,13 +12,14 @@ pub struct PersistRequest {
     /// The write operation to perform, with its data.
     pub persist: Persist,
     /// Number of requests that were dropped just before this one because the channel was full. If it is not zero, the
-    /// saved snapshot may lack records until the next [`Persist::Replace`].
+    /// saved snapshot may lack records until the next [`Persist::Replace`] rewrites it in full.
     pub lost: u64,
     /// The handle for reporting the result of the write, or `None` if the node does not need the result.
     pub reply: Option<PersistReply>,
 }
 
-/// Reports the result of a write to the node. Dropping it unused reports a failure.
+/// Tells the node whether your application saved the data of a [`PersistRequest`]. Dropping it unused reports a
+/// failure.
 #[derive(Debug)]
 pub struct PersistReply {
     id: PersistId,
@@ -26,7 +27,8 @@ pub struct PersistReply {
 }
 
 impl PersistReply {
-    /// Reports whether the write succeeded. An error message is passed on to the caller that requested the change.
+    /// Reports whether the write succeeded. If a command caused the write, such as installing a gossip key, the
+    /// command's caller receives the error message.
     pub fn done(mut self, result: Result<(), String>) {
         self.report(result);
     }

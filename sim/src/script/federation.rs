@@ -151,7 +151,7 @@ impl FederationScript {
     /// Parses and validates a script.
     ///
     /// # Errors
-    /// Returns a message with the line, the key and the allowed values.
+    /// If the script is invalid, returns a message with the line number, the offending TOML key and its allowed values.
     pub fn parse(text: &str) -> Result<FederationScript, String> {
         let text = &normalized(text);
         let script: FederationScript = toml::from_str(text).map_err(|error| unread(text, &error))?;

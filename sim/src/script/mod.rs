@@ -114,19 +114,19 @@ pub struct Script {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Random {
-    /// Minimum cluster size. Each seed picks a size between this value and the script's `members`, log-uniformly.
+    /// Minimum cluster size. Each run picks a size between this value and the script's `members`, log-uniformly.
     /// Default: the size is always `members`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members_min: Option<usize>,
     /// Maximum number of random faults per run. Every run gets at least one, unless this is 0 (the default).
     #[serde(default, skip_serializing_if = "is_default")]
     pub faults: usize,
-    /// The groups that faults are drawn from. Default: all. Each seed omits some groups, since faults can mask each
-    /// other.
+    /// The categories of faults to choose from. Default: all. Each run uses a random subset of these categories,
+    /// because one kind of fault can hide the effects of another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<Group>>,
-    /// Faults that are never generated: names of faults, such as `power-loss`, and of restart modes, such as `never`.
-    /// `lost-disk` stands for every fault after which a disk is empty or outdated.
+    /// The faults to leave out. Each entry names a fault, such as `power-loss`, or a way for a crashed host to restart,
+    /// such as `never` (it stays down). The entry `lost-disk` excludes all faults that leave a disk empty or outdated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exclude: Vec<String>,
     /// Number of random application tasks to schedule, such as user events, queries and leaves. Default: 0.
@@ -135,7 +135,8 @@ pub struct Random {
     /// Number of random service registry tasks to schedule, such as registrations. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub registry: usize,
-    /// The chance, 0.0 to 1.0, that only part of the cluster is healed at the end.
+    /// The chance, 0.0 to 1.0, that only some hosts recover when the faults end, while the others stay down or cut off.
+    /// See [`Script::core`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub core: f64,
     /// The chance, 0.0 to 1.0, that members have different but compatible settings.
@@ -145,7 +146,8 @@ pub struct Random {
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: f64,
     /// The chance, 0.0 to 1.0, of adding one of these scenarios to the other faults: a firewall that rejects
-    /// connections, a seed that restarts without state, or an address that another cluster takes over.
+    /// connections, a seed host (one that others join through) that restarts without its saved state, or an address
+    /// that another cluster takes over.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accidents: f64,
     /// The chance, 0.0 to 1.0, of [replacing](crate::FaultKind::Replace) one to three members, one after another, in
@@ -154,7 +156,7 @@ pub struct Random {
     pub replacements: f64,
 }
 
-/// Members whose settings differ from the rest.
+/// A script's `[[variant]]` section, which gives some members different settings from the rest of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Variant {
@@ -162,7 +164,8 @@ pub struct Variant {
     pub members: Pick,
     /// The settings that override the script's `config` on the selected members.
     pub config: Settings,
-    /// The number of the RNG stream that picks the members. Default: the variant's index in the script.
+    /// The ID of the random number stream used if `members` is a random selection. Change it to draw the members again
+    /// without changing the run's seed. Default: this variant's index in [`Script::variant`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
 }

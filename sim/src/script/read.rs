@@ -12,7 +12,7 @@ impl Script {
     /// Parses and validates a script.
     ///
     /// # Errors
-    /// Returns a message with the line, the key and the allowed values.
+    /// If the script is invalid, returns a message with the line number, the offending TOML key and its allowed values.
     pub fn parse(text: &str) -> Result<Script, String> {
         let text = &normalized(text);
         let mut script: Script = toml::from_str(text).map_err(|error| unread(text, &error))?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidings_core::Config;
 
-/// Overrides of a node's configuration. Unset fields keep the values of the LAN profile.
+/// Overrides of a node's configuration. Unset fields keep the defaults of [`Config::lan`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(missing_docs, reason = "the names are those of the core's configuration")]

@@ -46,8 +46,9 @@ impl Script {
         self.start_planned(seed, |plan| plan)
     }
 
-    /// Like [`start`](Self::start), but with actors or riders. `prepare` receives the script's plan and adds them, with
-    /// their configuration and invariants. [`Script::random`] is expanded for the seed.
+    /// Like [`start`](Self::start), but also runs your application code, as an actor or a [`Rider`], on each host.
+    /// `prepare` adds that code, its configuration and its invariants to the cluster's [`Plan`]. Unlike `start`, this
+    /// method also generates the faults, workloads and settings that [`Script::random`] asks for.
     ///
     /// ```
     /// use tidings_sim::Script;

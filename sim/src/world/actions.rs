@@ -23,7 +23,7 @@ use crate::watch::Observation;
 use crate::workload::{Action, LEAVE_TIME, Work};
 
 impl Core {
-    /// Returns the IDs of the hosts in the core, and the IDs of all other hosts.
+    /// Returns two lists of host IDs: the hosts that this `Core` selects to recover, and all other hosts.
     #[must_use]
     pub fn split<R: Rider>(&self, world: &World<R>) -> (Vec<HostId>, Vec<HostId>) {
         self.among(world.hosts.len(), world.net(), world.seed)
@@ -289,7 +289,7 @@ impl<R: Rider> World<R> {
         self.command(host, command)
     }
 
-    /// Sets the error rates of health probes.
+    /// Sets the probabilities that a simulated health probe hangs, or fails although the service is healthy.
     pub const fn set_check_luck(&mut self, luck: CheckLuck) {
         self.check_luck = luck;
     }

@@ -35,7 +35,7 @@ impl<R: Rider> World<R> {
         self.net().addresses.get(&addr).copied().or_else(by_ip)
     }
 
-    /// Returns the reply to a command, or `None` if there is none yet.
+    /// Returns `host`'s reply to the [command](Self::command) that returned `token`, or `None` if there is none yet.
     #[must_use]
     pub fn reply(&self, host: HostId, token: Token) -> Option<&Result<Reply, CommandError>> {
         self.hosts[host].replies.get(&token).map(|(_, result)| result)
@@ -98,11 +98,11 @@ impl<R: Rider> World<R> {
         self.agreement_with(hosts, equal)
     }
 
-    /// Like [`agreement_among`](Self::agreement_among), but for runs with forged messages, where
-    /// incarnations and tags may differ.
+    /// Like [`agreement_among`](Self::agreement_among), but ignores differences in members' tags and incarnations (the
+    /// version numbers of their entries). Use it for runs with forged messages.
     ///
-    /// Such differences can be permanent: neither of two claims with the same incarnation wins, and a claim with the
-    /// maximum incarnation cannot be superseded.
+    /// Forgery can make such differences permanent, because only a higher incarnation replaces an entry, and a forged
+    /// entry may have the same incarnation as the real one or the highest possible one.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -153,8 +153,8 @@ impl<R: Rider> World<R> {
         Ok(())
     }
 
-    /// Lists how running hosts differ from the largest group that agrees. Each item names the hosts that share a
-    /// differing view, the member in question, and both entries for that member.
+    /// Compares each running host's member list with the most common member list, and returns one item per differing
+    /// entry. Hosts whose lists agree with each other are reported together.
     #[must_use]
     pub fn differences(&self) -> Vec<Disagreement> {
         let mut groups: Vec<(View, Vec<HostId>)> = Vec::new();
@@ -187,7 +187,8 @@ impl<R: Rider> World<R> {
         hosts.iter().map(|host| self.hosts[*host].name()).collect::<Vec<_>>().join(", ")
     }
 
-    /// Returns the times at which host `at` delivered this kind of event about host `of`.
+    /// Returns the times at which the application on host `at` received a membership event of this `kind` about host
+    /// `of`.
     #[must_use]
     pub fn heard(&self, at: HostId, kind: MemberEventKind, of: HostId) -> Vec<Time> {
         let name = &self.hosts[of].config.name;
@@ -211,8 +212,8 @@ impl<R: Rider> World<R> {
     }
 
     /// Formats the hosts' member lists as a text grid, with a row per host (at most 60) and a column per member (at
-    /// most 100). The symbols are `A` alive, `s` suspect, `l` leaving, `L` left, `F` failed, `-` no status and `.`
-    /// unknown.
+    /// most 100). The symbols are `A` alive, `s` suspect, `l` leaving, `L` left, `F` failed, `-` listed with
+    /// [`Status::None`], and `.` not in the host's list.
     #[must_use]
     pub fn picture(&self) -> String {
         let mut text = String::new();
@@ -239,7 +240,8 @@ impl<R: Rider> World<R> {
 /// A disagreement between two hosts, or one host's wrong view of another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disagreement {
-    /// The name of the host that differs, or the names of all hosts that share its view.
+    /// The name of the host whose member list is wrong or differs from the others. In the results of
+    /// [`World::differences`], this is a comma-separated list if several hosts have that same member list.
     pub at: String,
     /// The name of the member that the hosts disagree about.
     pub about: String,

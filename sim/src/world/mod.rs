@@ -41,7 +41,7 @@ use crate::workload::Jobs;
 /// Counters of the work simulated so far. Returned by [`World::tally`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Number of inputs that nodes have handled.
+    /// Total number of inputs, such as datagrams, timeouts and commands, that the nodes have handled.
     pub inputs: u64,
 }
 
@@ -79,7 +79,7 @@ pub struct World<R: Rider = ()> {
     pub(crate) timeline: Option<Box<TimelineRecorder>>,
 }
 
-/// How a process starts.
+/// The state that a host's node starts with, passed to [`World::start`].
 #[derive(Clone, Copy, Debug)]
 pub enum Start<'a> {
     /// The node starts without knowing any other member.
@@ -91,8 +91,8 @@ pub enum Start<'a> {
 }
 
 impl<R: Rider> World<R> {
-    /// Creates a simulation without any hosts. `make_rider` creates the [`Rider`] for each host; pass `|_| ()` if you
-    /// need none.
+    /// Creates a simulation without any hosts. `make_rider` creates each host's [`Rider`], the application code that
+    /// runs alongside the node; pass `|_| ()` if you need none.
     #[must_use]
     pub fn new(seed: u64, make_rider: impl Fn(HostId) -> R + 'static) -> Self {
         World {
@@ -144,7 +144,7 @@ impl<R: Rider> World<R> {
         self.digest
     }
 
-    /// Returns the run's counters so far.
+    /// Returns counters of the work simulated so far, such as the number of inputs that nodes have handled.
     #[must_use]
     pub const fn tally(&self) -> Tally {
         self.tally
@@ -166,7 +166,8 @@ impl<R: Rider> World<R> {
         self.keep_events = keep;
     }
 
-    /// Sets whether applications answer each query at once with their host's name; default: `true`.
+    /// Sets whether every host automatically responds to each query that it receives, with its name as the payload.
+    /// Default: `true`.
     pub const fn answer_queries(&mut self, answer: bool) {
         self.answer_queries = answer;
     }
@@ -176,7 +177,7 @@ impl<R: Rider> World<R> {
         self.schedule.shuffle(Ties::new(SeededRng::of(self.seed, Purpose::Ties, 0)));
     }
 
-    /// Returns the violations that watchers have found.
+    /// Returns the invariant violations found so far by the observers added with [`watch`](Self::watch).
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
@@ -285,7 +286,7 @@ impl<R: Rider> World<R> {
     }
 
     /// Kills a host's process, if it is running. If `powered` is `true`, the machine stays up and resets the process's
-    /// streams. Otherwise, the machine stops responding, as in a power loss.
+    /// TCP connections. Otherwise, the machine stops responding, as in a power loss.
     pub fn stop(&mut self, host: HostId, powered: bool) {
         if self.hosts[host].node.is_none() {
             return;
@@ -299,7 +300,8 @@ impl<R: Rider> World<R> {
         self.carrier().drop_streams(host, powered);
     }
 
-    /// Sends a command to a host's node, which handles it as soon as it can. The token identifies the reply.
+    /// Sends a command to a host's node, which handles it as soon as it can. Returns a token for looking up the
+    /// [reply](Self::reply).
     pub fn command(&mut self, host: HostId, command: Command) -> Token {
         let token = self.token();
         self.deliver(host, HostInput::Command { token, command: Box::new(command) });
@@ -311,7 +313,7 @@ impl<R: Rider> World<R> {
         Token(self.tokens)
     }
 
-    /// Delivers a datagram to a host immediately, from any source address.
+    /// Delivers a datagram to a host immediately, as if sent by `from`, which need not be a host's address.
     pub fn inject(&mut self, from: SocketAddr, host: HostId, payload: &[u8]) {
         self.deliver(host, HostInput::Datagram { from, payload: Bytes::copy_from_slice(payload) });
     }

@@ -17,8 +17,8 @@ use crate::rider::Rider;
 const OUTSIDE: u64 = u64::MAX;
 
 impl<R: Rider> World<R> {
-    /// Opens a stream from outside the cluster to a host. Returns the stream's ID, to pass to
-    /// [`stream_event`](Self::stream_event).
+    /// Opens a stream (a simulated TCP connection) to `host` from the address `from`, outside the cluster. Returns the
+    /// stream's ID, to pass to [`stream_event`](Self::stream_event).
     ///
     /// ```
     /// use tidings_core::StreamEvent;
@@ -38,7 +38,8 @@ impl<R: Rider> World<R> {
         id
     }
 
-    /// Delivers an event on a stream from [`open_stream`](Self::open_stream), unless the host has closed it.
+    /// Delivers `event`, such as incoming data, to `host` on a connection opened with
+    /// [`open_stream`](Self::open_stream). Does nothing if the host has closed the connection.
     pub fn stream_event(&mut self, host: HostId, id: StreamId, event: StreamEvent<'_>) {
         let event = match event {
             StreamEvent::Accepted { from } => StreamInput::Accepted(from),
@@ -55,14 +56,14 @@ impl<R: Rider> World<R> {
 }
 
 impl<R: Rider> World<R> {
-    /// Makes `name` resolve to these addresses from now on.
+    /// Makes simulated DNS lookups of `name` return these addresses from now on.
     pub fn name_resolves_to(&mut self, name: &str, addresses: &[IpAddr]) {
         self.traffic.net.names.insert(name.to_owned(), addresses.to_vec());
     }
 }
 
 impl<R> Host<R> {
-    /// Returns the streams that the host's node has open, or is opening.
+    /// Returns the IDs of the simulated TCP connections that the host's node has open, or is opening.
     pub fn streams(&self) -> impl Iterator<Item = StreamId> {
         self.streams.keys().filter_map(|name| match name {
             StreamName::Node(id) => Some(*id),

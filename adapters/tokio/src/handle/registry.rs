@@ -141,8 +141,8 @@ impl Handle {
         }
     }
 
-    /// Returns a number that increases each time the member restarts. See
-    /// [`Node::generation`](tidings_core::Node::generation).
+    /// Returns a number that increases each time the member restarts, or `None` if this node has no registry data from
+    /// that member. See [`Node::generation`](tidings_core::Node::generation).
     #[must_use]
     pub fn generation(&self, member: &str) -> Option<u64> {
         let views = self.shared.views.load();

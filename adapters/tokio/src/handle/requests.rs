@@ -14,9 +14,9 @@ use crate::requests::MemberAnswer;
 impl Handle {
     /// Sends a request of up to 1.5 MiB to a member, which may be this one, and returns its response of up to 16 MiB.
     ///
-    /// The member receives the request in its actor, or through [`Options::requests`](crate::Options::requests). Either one
-    /// turns requests on. A member that only sends requests sets
-    /// [`requests.enabled`](tidings_core::config::Requests::enabled) instead.
+    /// The member receives the request in its actor, or through [`Options::requests`](crate::Options::requests). Both
+    /// members need [`requests.enabled`](tidings_core::config::Requests::enabled). It is set automatically on a node
+    /// with an actor or `Options::requests`; on other nodes, set it yourself.
     ///
     /// `timeout` covers the whole exchange, and is limited to 15 minutes. A connection stays open for 3 seconds after a
     /// response, and the next request on it takes one round trip.

@@ -16,7 +16,7 @@ use crate::runtime::Stream;
 /// Unread bytes in one direction; beyond, the writer waits.
 const BUFFER_MAX: usize = 64 << 10;
 
-/// One end of an in-memory connection. Implements [`Stream`], [`AsyncRead`] and [`AsyncWrite`].
+/// One end of an in-memory connection. Implements [`Stream`] and tokio's `AsyncRead` and `AsyncWrite`.
 ///
 /// Use a pipe to adapt a tokio stream, such as a TLS or QUIC stream, to a [`Runtime`](crate::runtime::Runtime). Give
 /// one end to the node, and connect the other end to your stream with `tokio::io::copy_bidirectional`.
