@@ -18,7 +18,7 @@ use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::{RequestCommand, RequestError, RequestId};
 use crate::wire::member::Status;
 
-/// Ties a [`Reply`] to its [`Command`]; chosen by the caller, opaque to the core.
+/// An ID that you choose for a [`Command`]. The node returns it with the [`Reply`], so that you can match the two.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
@@ -33,7 +33,7 @@ pub enum Command {
     Join {
         /// Addresses of existing members. The node tries all of them.
         addresses: Vec<String>,
-        /// Deliver user events that are older than this join.
+        /// Whether this node also delivers recent user events that were sent before it joined.
         replay: bool,
     },
     /// Keep trying to join through these seed addresses, which replace any earlier ones. The node replies immediately.
@@ -53,8 +53,9 @@ pub enum Command {
         /// Whether to also erase the member from every member list, instead of listing it as left.
         prune: bool,
     },
-    /// Remove a member from the cluster and wait for confirmation. The node replies with [`Reply::Removed`] when all
-    /// members agree, or after 40 s. A member that is still alive refutes the removal and stays.
+    /// Mark a member as having left, and wait for the other members to confirm the removal. The node replies with
+    /// [`Reply::Removed`] when all have confirmed the outcome, or after 40 s. If the member to remove is still running,
+    /// it announces that it is alive and stays in the cluster.
     ///
     /// It is an error if no member knows the name.
     Remove {
@@ -97,8 +98,8 @@ pub enum Command {
         /// The response; may be empty.
         payload: Bytes,
     },
-    /// Decline to [respond](Command::Respond) to a query. The sender stops waiting for this member, unless the sender
-    /// is a Serf agent or set an explicit timeout.
+    /// Tell the sender of a query that this node will not [respond](Command::Respond), so that the query can end
+    /// sooner. A sender that runs Serf, or that set an explicit timeout, still waits for the full timeout.
     Decline {
         /// The query's ID, from [`Query::id`](crate::Query::id).
         id: QueryId,
@@ -112,37 +113,39 @@ pub enum Command {
         /// Drop every tag that is not in `set`.
         replace: bool,
     },
-    /// Advertise a new address and port, after the host's address has changed. Tidings members adopt it within seconds,
-    /// Serf members once they have declared the old address failed. The node also reconnects to some failed members at
-    /// once, even if the address is the same and was only lost for a while.
+    /// Tell the cluster that this node has a new address. Members that run Tidings switch to it within seconds. Members
+    /// that run Serf switch after they have declared this node failed at the old address.
+    ///
+    /// The node also tries to reconnect to some failed members immediately. After a network outage, you can therefore
+    /// send this command with an unchanged address to recover sooner.
     Advertise(SocketAddr),
-    /// Change or list the encryption keys of the whole cluster.
+    /// Change or list the gossip encryption keys of the whole cluster.
     Keys(KeyCommand),
-    /// Change whether this node encrypts, as a step of moving a running cluster to encryption.
+    /// Change this node's gossip encryption settings. Use this to introduce encryption without restarting the cluster.
     Encrypt(Encryption),
-    /// Change this agent's records in the registry.
+    /// Change this node's entries in the service registry, such as its services and health checks.
     Registry(Box<RegistryCommand>),
     /// Send a request to the application of another member, or answer one.
     Request(RequestCommand),
     /// Rejoin the cluster by trying the members recorded in a snapshot, one at a time, until one responds. The node
     /// replies with [`Reply::Joined`].
     ///
-    /// An address may belong to another cluster by now. So the node that answers is joined only if it is the named
-    /// member, or knows a member that this node knows.
+    /// A node of another cluster may have taken over a recorded address. This node therefore joins a peer only if the
+    /// peer has the recorded name, or if the two know a member in common.
     Rejoin {
-        /// `name/address` entries, tried in this order.
+        /// The members to try, in order, each as `node-name/host:port`.
         addresses: Vec<String>,
     },
-    /// Mark members that are in the restored snapshot but have not reappeared as failed, unless peers know that they
-    /// left. They are then treated like other failed members, but their tags are unknown.
+    /// After a restart, declare missing members failed. A member is missing if this node's snapshot lists it, it has
+    /// not reappeared, and no peer knows that it left. Such members are listed without tags.
     ///
     /// Send this command after [`Command::Rejoin`] has finished and other restarting members have had time to join. The
     /// node replies immediately.
     ReportMissing,
-    /// Set or delete a property of this member: a value that is replicated to all members with a registry. They receive
-    /// [`Event::Property`](crate::Event::Property), and read it with
-    /// [`RegistryView::property`](crate::registry::RegistryView::property). The reply is the same as for a
-    /// [`RegistryCommand`].
+    /// Set or delete a property: a key-value pair that this node publishes to all members that enable the
+    /// [registry](crate::config::Registry::enabled). Those members receive [`Event::Property`](crate::Event::Property),
+    /// and can read the value with [`RegistryView::property`](crate::registry::RegistryView::property). The node
+    /// replies with [`Reply::Done`], as for a [`RegistryCommand`].
     SetProperty {
         /// The property's key, 1 to 1,024 bytes long. Each member has its own set of keys.
         key: String,
@@ -163,9 +166,9 @@ pub enum Command {
 
 /// Addresses through which a node keeps trying to join its cluster, so that members can start in any order.
 ///
-/// Host names are resolved again in each round. Addresses of live members are skipped, so a complete cluster dials
-/// nothing. All others are tried, even after one has answered: hosts that start before their network may each have
-/// found a different part of the cluster, or only themselves.
+/// In each round of attempts, the node resolves the hostnames again and tries every address that does not belong to a
+/// known live member. It continues after the first success, because members that started while the network was down may
+/// have formed separate groups that need to be merged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Seeds {
@@ -175,10 +178,10 @@ pub struct Seeds {
     /// Time between rounds of join attempts while the node is alone, at least 100 ms. The delay starts at 1 s and
     /// doubles until it reaches this value. Once the node knows other members, it waits up to four times as long.
     pub interval: Duration,
-    /// Deliver user events from before the cluster was found.
+    /// Whether this node also delivers recent user events that were sent before it joined.
     pub replay: bool,
-    /// Whether the addresses are `name/address` entries of former members, as for [`Command::Rejoin`]. A node of
-    /// another cluster that has taken over one of them is not joined.
+    /// Whether the addresses are those of previously known members, each as `node-name/host:port`. If so, the node
+    /// checks each peer as [`Command::Rejoin`] does, to avoid joining another cluster that now uses the address.
     pub former_members: bool,
 }
 
@@ -202,7 +205,7 @@ pub struct QueryParams {
     /// Tag filters, as (tag key, regular expression) pairs. Only members that match every filter respond. Expressions
     /// use RE2 syntax and are not anchored.
     pub tags: Vec<(String, String)>,
-    /// Request an ack from every receiver.
+    /// Whether each recipient should confirm that it received the query, separately from any response.
     pub ack: bool,
     /// Number of other members that relay a copy of each response, in case the direct response is lost.
     pub relay_factor: u8,
@@ -211,7 +214,7 @@ pub struct QueryParams {
     pub timeout: Duration,
 }
 
-/// An operation on the cluster's keyring.
+/// An operation on every member's keyring, the set of keys that encrypt gossip.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyCommand {
     /// Add this gossip key to every member's keyring.
@@ -220,7 +223,7 @@ pub enum KeyCommand {
     Use(Bytes),
     /// Remove this gossip key from every member's keyring.
     Remove(Bytes),
-    /// List the keys of all members.
+    /// List the gossip keys installed on the members.
     List,
 }
 
@@ -256,15 +259,15 @@ pub enum Reply {
         /// Maximum time that the node waits for responses.
         timeout: Duration,
     },
-    /// The members' responses to a key operation.
+    /// The result of [`Command::Keys`]: the members' responses to the gossip key operation.
     Keys(Box<KeyReport>),
     /// The result of [`Command::Announce`]: which members received the event.
     Heard(Box<EventReceipts>),
     /// The result of [`Command::Examine`]: the members' diagnostic reports.
     Examined(Box<Evidence>),
-    /// The result of [`Command::Remove`]: whether the other members agree on the removal.
+    /// The result of [`Command::Remove`]: whether the other members have confirmed the removal.
     Removed(Box<RemovalReport>),
-    /// The request to the other member has started.
+    /// The node has started sending the request that you passed in [`Command::Request`]. The response arrives later.
     Asked {
         /// The request's ID, which each [`Output::Request`](crate::Output::Request) for this request carries.
         id: RequestId,
@@ -281,7 +284,7 @@ pub struct EventReceipts {
     pub have: usize,
     /// Names of the members that reported not having received the event.
     pub lack: Vec<Arc<str>>,
-    /// Members that have not responded.
+    /// Names of the members that did not respond when asked whether they had received the event.
     pub silent: Vec<Arc<str>>,
     /// Names of the members that cannot confirm receipt, such as Serf agents.
     pub cannot_say: Vec<Arc<str>>,
@@ -301,10 +304,10 @@ pub struct JoinFailure {
     pub reason: String,
 }
 
-/// The aggregated responses to a key operation.
+/// The members' combined responses to a [`KeyCommand`], which changes or lists the gossip encryption keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyReport {
-    /// Number of members alive when the query was sent.
+    /// Number of members expected to respond: those that were alive when the operation started.
     pub nodes: usize,
     /// Number of members that answered.
     pub responses: usize,
@@ -312,9 +315,9 @@ pub struct KeyReport {
     pub errors: usize,
     /// The errors and notes that members returned, as (member name, message) pairs.
     pub messages: Vec<(String, String)>,
-    /// For [`KeyCommand::List`]: each key in base64, and how many members hold it.
+    /// For [`KeyCommand::List`]: each gossip key in base64, and how many members have it installed.
     pub keys: Vec<(String, usize)>,
-    /// For [`KeyCommand::List`]: each primary key, and how many members use it.
+    /// For [`KeyCommand::List`]: each primary gossip key in base64, and how many members encrypt with it.
     pub primary_keys: Vec<(String, usize)>,
 }
 
@@ -332,10 +335,10 @@ impl KeyReport {
     }
 }
 
-/// The result of [`Command::Remove`]: how the other members now see the removed member.
+/// The result of [`Command::Remove`]: whether the live members report the expected status for the removed member.
 ///
-/// A member *agrees* if it lists the removed member as left or does not list it. With `prune`, it agrees only if it
-/// does not list the member. If the removal was refuted, it agrees if it lists the member as alive.
+/// The expected status is normally "left" or "not listed". If the command set `prune`, only "not listed" counts. If the
+/// removed member turned out to be running ([`objected`](Self::objected)), the expected status is "alive".
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemovalReport {
@@ -343,13 +346,14 @@ pub struct RemovalReport {
     pub node: String,
     /// The removed member's status on this node, or [`Status::None`] if it is not listed.
     pub status: Status,
-    /// Whether the member is still alive and has refuted its removal.
+    /// Whether the member to remove announced that it is still alive, and therefore stays in the cluster.
     pub objected: bool,
-    /// Number of members queried: all live ones, including this node.
+    /// Number of members asked for the removed member's status: all live members, including this node.
     pub asked: usize,
-    /// Number of queried members that agree on the outcome of the removal.
+    /// Number of members that reported the [expected status](RemovalReport) for the removed member.
     pub agree: usize,
-    /// Members that disagree, with the status they report: at most [`RemovalReport::NAMES_MAX`].
+    /// Members that reported an unexpected status for the removed member, as (reporter's name, reported status) pairs.
+    /// At most [`RemovalReport::NAMES_MAX`] are listed.
     pub differ: Vec<(String, Status)>,
     /// Names of the members that did not respond, at most [`RemovalReport::NAMES_MAX`].
     pub silent: Vec<String>,
@@ -359,7 +363,8 @@ impl RemovalReport {
     /// Maximum number of names in each of [`differ`](Self::differ) and [`silent`](Self::silent).
     pub const NAMES_MAX: usize = 16;
 
-    /// Returns whether all queried members agree on the outcome of the removal.
+    /// Returns whether every member that was asked reported the [expected status](RemovalReport) for the removed
+    /// member.
     #[must_use]
     pub const fn is_settled(&self) -> bool {
         self.agree == self.asked
@@ -400,14 +405,14 @@ pub enum CommandError {
     /// The node has been shut down.
     #[error("Leave called after Shutdown")]
     AfterShutdown,
-    /// This node knows no member with this name. The removal was gossiped anyway, since other members may know the
-    /// name.
+    /// This node does not know the member that you asked to remove. Contains the name. The removal was gossiped anyway,
+    /// since other members may know the name.
     #[error("No node found with name '{0}'")]
     UnknownMember(String),
-    /// Gossiping the removal timed out. The removal still applies on this node.
+    /// Gossiping a member's removal timed out. The removal still applies on this node.
     #[error("timed out broadcasting node removal")]
     RemovalTimedOut,
-    /// Too many removals are in progress. This one was not gossiped.
+    /// Too many member removals are in progress. The requested removal was not gossiped.
     #[error("too many node removals in progress; wait for some to finish")]
     TooManyRemovals,
     /// Gossiping the tag change timed out. The new tags still apply on this node.
@@ -422,7 +427,7 @@ pub enum CommandError {
     /// The query is too large once encoded. Contains the limit in bytes.
     #[error("query exceeds limit of {0} bytes")]
     QueryTooLarge(usize),
-    /// The query's name is reserved.
+    /// The query's name starts with `_serf_`, which is reserved for internal queries.
     #[error("Queries cannot contain the '_serf_' prefix")]
     ReservedQuery,
     /// The configured protocol version does not support queries.
@@ -431,13 +436,13 @@ pub enum CommandError {
     /// This node already has the [maximum number](crate::config::Queries::open_max) of queries in progress.
     #[error("too many open queries; wait for one to finish")]
     TooManyQueries,
-    /// The query is unknown or past its deadline.
+    /// This node cannot respond to the query, because its deadline has passed or its ID is unknown.
     #[error("response is past the deadline")]
     PastDeadline,
-    /// The query was answered already.
+    /// This node has already responded to the query.
     #[error("response already sent")]
     AlreadyResponded,
-    /// The answer is too large once encoded. Contains the limit in bytes.
+    /// This node's response to a query is too large once encoded. Contains the limit in bytes.
     #[error("response exceeds limit of {0} bytes")]
     ResponseTooLarge(usize),
     /// Too many large query responses are waiting to be sent.

@@ -80,7 +80,8 @@ pub struct Config {
     pub coordinates: bool,
     /// Maximum number of other members whose coordinates are cached, default 4096. Each takes about 160 bytes.
     pub coordinate_peers_max: usize,
-    /// Emit snapshot records as [`Output::Persist`](crate::Output::Persist) (default off).
+    /// Whether to emit snapshot records as [`Output::Persist`](crate::Output::Persist), default off. The snapshot saves
+    /// the known members and the Lamport clocks, so that the node can rejoin after a restart.
     pub snapshot: bool,
     /// Whether the snapshot keeps its member list after a graceful leave, so that the node can rejoin when it restarts.
     /// Default off: a node that has left restarts alone.
@@ -89,7 +90,8 @@ pub struct Config {
     pub registry: Registry,
     /// Settings for direct requests between applications on different members.
     pub requests: Requests,
-    /// Emit decisions as [`Output::Trace`](crate::Output::Trace) (default off).
+    /// Whether to report each protocol decision, such as suspecting a member, as an
+    /// [`Output::Trace`](crate::Output::Trace) for debugging, default off.
     pub trace: bool,
     /// Deliberate bugs to turn on in a test (default none).
     #[cfg(feature = "testing")]
@@ -126,9 +128,9 @@ pub struct Probe {
     /// Whether members that relay an indirect probe are asked to send a nack (negative ack) if the target does not
     /// respond, default on. Missing nacks worsen this node's local health score.
     pub nacks: bool,
-    /// How long this node waits before sending a nack when it relays an indirect probe, default 80. The value is a
-    /// percentage of `timeout`, or of `interval - timeout` if that is shorter and not zero. memberlist waits for the
-    /// full timeout, so its nacks often arrive too late.
+    /// When this node pings a target for another member, how long it waits before reporting no response with a nack
+    /// (negative ack). The value is a percentage, default 80, of `timeout`, or of `interval - timeout` if that is
+    /// shorter and not zero. memberlist waits for the full timeout, so its nacks often arrive too late.
     pub nack_percent: u32,
 }
 
@@ -160,17 +162,18 @@ pub struct Suspicion {
     pub confirmations: Option<u32>,
     /// A fixed minimum suspicion timeout to use instead of the one computed from `mult`, default `None`.
     pub fixed: Option<Duration>,
-    /// Whether to tell a suspected member about the suspicion when pinging it (Lifeguard's buddy system), default on. A
-    /// member marked as dead or left is likewise told in the ack to its ping. When off, members find out only through
-    /// gossip and push/pull.
+    /// Whether pings to a suspected member tell it that it is suspected, so that it can prove sooner that it is alive
+    /// (Lifeguard's buddy system), default on. Likewise, if a member marked as dead or left pings this node, the ack
+    /// tells the sender about that status. When off, members find out only through gossip and push/pull.
     pub buddy: bool,
-    /// Minimum time that this node waits after a stall of its process or network before it declares a member dead,
-    /// default 500 ms. The wait lets the node read pending refutations and ping its suspects again. `None` disables the
-    /// wait, as in memberlist.
+    /// Grace period after this node recovers from a process pause or network outage, during which it declares no member
+    /// dead, default 500 ms. The node uses the time to read delayed messages and to ping suspected members again.
+    /// `None` disables the grace period, as in memberlist.
     pub hearing: Option<Duration>,
     /// Whether to use fast failure detection (`core/docs/detection.md`), default on. Suspicion timeouts then do not
-    /// grow with the cluster, members probe suspects to confirm a suspicion, and each interval has a second probe. It
-    /// takes effect only while all live members enable both this setting and [`Gossip::rings`].
+    /// grow with the cluster, members probe a suspected member to confirm the suspicion, and each member sends two
+    /// probes per probe interval. Takes effect only while all live members enable both this setting and
+    /// [`Gossip::rings`].
     pub fast: bool,
     /// Suspicion timeout once three members have found the suspect's TCP port closed, default 1 s. Requires
     /// [`fast`](Self::fast). With `None`, a closed port is treated like any other failed probe.
@@ -209,7 +212,8 @@ pub struct Gossip {
     /// Maximum number of updates in one packet. `None` (default) means as many as fit.
     pub updates_per_packet: Option<usize>,
     /// How long a member that was declared dead still receives gossip, so that it can prove that it is alive, default
-    /// 30 s (GossipToTheDeadTime). The SWIM layer forgets the member after this time.
+    /// 30 s (GossipToTheDeadTime). The failure detector then forgets the member, but the member list keeps it for
+    /// [`Members::reconnect_timeout`].
     pub to_the_dead: Duration,
     /// Whether to send a new update immediately and repeat it after short, growing delays, default on. When off,
     /// updates wait for the next gossip round, as in memberlist.
@@ -219,9 +223,10 @@ pub struct Gossip {
     pub eager_gap: Duration,
     /// Piggyback updates on pings and acks, default on.
     pub piggyback: bool,
-    /// Whether to use ring gossip with the members that support it, default on. Updates then travel along hash rings of
-    /// member names instead of to random members. Each member receives three copies, and lost updates are recovered by
-    /// exchanging short digests.
+    /// Whether to use ring gossip with the members that support it, default on. Ring gossip arranges the members in
+    /// circles, ordered by hashes of their names, and forwards updates along these circles instead of to random
+    /// members. Each member receives an update three times. Members recover lost updates by exchanging lists of update
+    /// IDs.
     ///
     /// `nodes`, `retransmit_mult`, `fixed_limit`, `updates_per_packet` and `piggyback` then apply only to members
     /// without ring gossip.
@@ -298,8 +303,8 @@ pub struct Security {
     /// Networks that member addresses must belong to, as (address, prefix length) pairs. An empty list (default) allows
     /// all addresses.
     pub allowed: Vec<(IpAddr, u8)>,
-    /// Persist each keyring change (as [`Persist::Keyring`](crate::Persist::Keyring)) before confirming it, default
-    /// off.
+    /// Whether each change to the gossip keys must be saved to disk, through
+    /// [`Persist::Keyring`](crate::Persist::Keyring), before the node reports success, default off.
     pub persist_keyring: bool,
 }
 
@@ -318,13 +323,13 @@ pub struct Members {
     pub reconnect_timeout: Duration,
     /// How long a member that has left stays in the member list, default 24 h (TombstoneTimeout).
     pub tombstone_timeout: Duration,
-    /// How long to keep an intent (a join or leave announcement) about an unknown member, default 5 min
-    /// (RecentIntentTimeout).
+    /// How long to keep a join or leave announcement (an intent) that arrives before this node knows the member, so
+    /// that it can be applied later, default 5 min (RecentIntentTimeout).
     pub recent_intent_timeout: Duration,
     /// Maximum number of intents (join or leave announcements) kept about unknown members, default 4096.
     pub recent_intents_max: usize,
-    /// How long a member must have been failed before a node at another address may take its name without further
-    /// checks (DeadNodeReclaimTime). Zero (default) disables this rule.
+    /// Time after a member is declared failed until a node at any other address may take its name without being checked
+    /// for a name conflict (DeadNodeReclaimTime). With zero (default), the check is not skipped.
     pub dead_reclaim: Duration,
     /// Let the cluster vote when another node claims this node's name, default on (EnableNameConflictResolution).
     pub resolve_conflicts: bool,
@@ -357,8 +362,8 @@ impl Default for Coalesce {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Events {
-    /// Size of the deduplication buffer, as the number of recent Lamport times that it covers, default 512
-    /// (EventBuffer).
+    /// How far back the node remembers user events to detect duplicates, in ticks of the events' Lamport clock (about
+    /// one tick per event), default 512 (EventBuffer).
     pub buffer: usize,
     /// Maximum size of the deduplication buffer in bytes, default 4 MiB; the oldest events are evicted first.
     pub buffer_bytes_max: usize,
@@ -368,7 +373,8 @@ pub struct Events {
     pub size_limit: usize,
     /// How to coalesce user events that were sent with the `coalesce` flag. `None` (default) disables coalescing.
     pub coalesce: Option<Coalesce>,
-    /// Names of events that are never coalesced, default none.
+    /// Names of user events that are always delivered individually, even if [`coalesce`](Self::coalesce) is set.
+    /// Default none.
     pub told_singly: Vec<String>,
     /// Maximum time to delay a user event while an earlier one is missing. With zero (default), events are delivered as
     /// they arrive. The agent uses 1 s.
@@ -380,8 +386,9 @@ pub struct Events {
     /// The user events delivered before the last restart, read from the snapshot so that they are not delivered again.
     /// With `None` (default), the node knows only the Lamport time of the last event.
     pub told: Option<Arc<DeliveredEvents>>,
-    /// When a cluster connects to this node first, deliver the cluster's earlier events too (default off). If this node
-    /// connects first, the `replay` of its [join](crate::Command::Join) decides instead.
+    /// Whether to deliver user events sent before this node joined, in the case where another member initiates the
+    /// join, default off. When this node initiates the join, the `replay` field of
+    /// [`Command::Join`](crate::Command::Join) applies instead.
     pub replay: bool,
 }
 
@@ -389,10 +396,11 @@ pub struct Events {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Queries {
-    /// Size of the deduplication buffer, as the number of recent Lamport times that it covers, default 512
-    /// (QueryBuffer).
+    /// How far back the node remembers queries to detect duplicates, in ticks of the queries' Lamport clock (about one
+    /// tick per query), default 512 (QueryBuffer).
     pub buffer: usize,
-    /// Maximum number of queries accepted with the same Lamport time, default 64.
+    /// Maximum number of queries that this node accepts with the same Lamport time, default 64. Queries can share a
+    /// Lamport time when different members send them concurrently.
     pub per_time_max: usize,
     /// Multiplier for the default query timeout, default 16 (QueryTimeoutMult). The timeout is
     /// `timeout_mult * gossip.interval * ceil(log10(alive members + 1))`.

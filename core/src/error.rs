@@ -65,10 +65,12 @@ pub struct Refused {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// An unknown message type.
+    /// The message's type is unknown to the membership (memberlist) protocol, or is not valid where it arrived.
+    /// Contains the type byte.
     #[error("message type {0} is not supported here")]
     UnknownType(u8),
-    /// An unknown Serf message type.
+    /// The Serf layer, which handles user events and queries, does not support the message's type. Contains the type
+    /// byte.
     #[error("Serf message type {0} is not supported")]
     UnknownSerfType(u8),
     /// The message cannot be decoded as its type.
@@ -79,7 +81,7 @@ pub enum Refusal {
         /// The decoder's error.
         error: Malformed,
     },
-    /// The message's label differs from this node's [label](crate::config::Security::label).
+    /// The message's [label](crate::config::Security::label), which identifies its cluster, differs from this node's.
     #[error("its label does not match this node's cluster_name")]
     Label,
     /// The checksum does not match.
@@ -127,7 +129,7 @@ pub enum Refusal {
     /// networks](crate::config::Security::allowed).
     #[error("address {0} is not in an allowed network")]
     NotAllowed(core::net::IpAddr),
-    /// The message is meant for another node, which advertises this node's address.
+    /// The message is meant for another member that advertises the same IP address and port as this node.
     #[error(
         "it is addressed to node {node}, which advertises the same address as this node, {addr}. Unless this node was \
          renamed, give each host a unique address (-advertise)"
@@ -141,7 +143,7 @@ pub enum Refusal {
     /// The message is meant for another node, whose name is given.
     #[error("it is addressed to node {0}")]
     WrongNode(String),
-    /// The named table or buffer is full.
+    /// One of this node's internal tables or buffers is full. Contains its name.
     #[error("{0} is full")]
     Full(&'static str),
     /// A stream did not finish before its deadline.
@@ -150,7 +152,7 @@ pub enum Refusal {
     /// A stream ended in the middle of a message.
     #[error("the stream ended in the middle of a message")]
     StreamTruncated,
-    /// A peer reported an error.
+    /// The peer sent an error instead of the expected response. Contains the peer's error message.
     #[error("remote error: {0}")]
     Remote(String),
     /// Any other reason.

@@ -22,7 +22,8 @@ use crate::time::Time;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// A member joined, left, failed, was updated or was reaped. With coalescing, several members may share one event.
+    /// A member joined, left, failed, was updated or was reaped (removed from the member list). With
+    /// [coalescing](crate::config::Members::coalesce), one event may cover several members.
     Members(MemberEvent),
     /// A user event was received from another member, or sent by this node.
     User(UserEvent),
@@ -31,8 +32,9 @@ pub enum Event {
     Query(Box<Query>),
     /// A query sent by this node received an ack or a response, or has ended.
     Answer(Answer),
-    /// A query sent by this node was too large for a datagram and did not reach some members. This event is delivered
-    /// before the query ends.
+    /// A query from this node did not reach some members. The query was too large to gossip over UDP, so the node had
+    /// to send it to each recipient over TCP, and some of those sends did not complete. Emitted just before the query's
+    /// [`AnswerKind::Done`].
     Unasked {
         /// The query's ID.
         query: QueryId,
@@ -46,8 +48,9 @@ pub enum Event {
         /// The address of the other node that claims the name.
         addr: SocketAddr,
     },
-    /// Another node has the same name and won the cluster's vote on who keeps it. Shut this node down without leaving.
-    /// If it keeps running, it does not publish its services and properties while the other node holds the name.
+    /// Another node has this node's name, and the members voted to let the other node keep it. Shut this node down
+    /// without sending [`Command::Leave`](crate::Command::Leave). If this node keeps running, it does not publish its
+    /// services and properties while the other node holds the name.
     NameLost {
         /// Number of members that voted for this node.
         matching: usize,
@@ -59,7 +62,7 @@ pub enum Event {
     /// An outgoing gossip queue has reached its [warning depth](crate::config::Queues::depth_warning), and may have
     /// dropped messages.
     QueueWarning {
-        /// The queue's name: `Intent`, `Event` or `Query`, as in Serf's logs.
+        /// The queue's name, as in Serf's logs: `Intent` (join and leave announcements), `Event` or `Query`.
         queue: &'static str,
         /// Number of messages in the queue.
         depth: usize,
@@ -88,26 +91,29 @@ pub enum Event {
         /// The ID of the check that was critical.
         check: Arc<str>,
     },
-    /// This agent had another name in its last run. Its registrations move to the new name; the records under the old
-    /// one remain until that node is reaped.
+    /// This node has restarted under a new name, and has moved its saved registrations to that name. Other members keep
+    /// the old records until they remove the old name from their member lists.
     Renamed {
-        /// The name that the records on disk were written under.
+        /// This node's name before the restart.
         before: Arc<str>,
-        /// Number of records moved: instances, checks and external nodes.
+        /// Number of registrations moved to the new name: service instances, health checks and external nodes (catalog
+        /// nodes that run no agent).
         registrations: usize,
     },
     /// This agent no longer manages the records of an external node (a catalog node that runs no agent).
     NodeClaimLost {
         /// The external node's name.
         node: Arc<str>,
-        /// The new owner's name: an agent that registered the node more recently, or the node itself.
+        /// The name of the member that now manages the records: either one that registered the external node more
+        /// recently, or the external node itself, if it has become a member.
         to: Arc<str>,
     },
     /// Other members declared this node failed because it was frozen, unreachable or too slow, and may have taken over
     /// its work. Emitted once per incident, and never for failures from before a restart.
     #[non_exhaustive]
     DeclaredFailed {},
-    /// A [property](crate::Command::SetProperty) has changed. Values that were replaced quickly may be skipped.
+    /// A member's [property](crate::Command::SetProperty) (a key-value pair that it publishes) has changed. After
+    /// several quick changes, only the last value may be reported.
     #[non_exhaustive]
     Property {
         /// The name of the member that owns the property, which may be this node.
@@ -127,13 +133,14 @@ pub enum Event {
         /// The output of the probe or report that changed the status.
         output: Arc<str>,
     },
-    /// Another member has restarted, even if it was back too quickly to be declared failed. Both members need a
-    /// [registry](crate::config::Registry::enabled). Several restarts in quick succession may cause only one event.
+    /// Another member has restarted, even if it was back too quickly to be declared failed. Emitted only if both that
+    /// member and this node enable the [registry](crate::config::Registry::enabled). Several restarts in quick
+    /// succession may cause only one event.
     #[non_exhaustive]
     Restarted {
         /// The member's name.
         member: Arc<str>,
-        /// The member's new [generation](crate::Node::generation).
+        /// The member's new [generation](crate::Node::generation), a number that increases with each restart.
         generation: u64,
     },
     /// The other members' properties and services have arrived for the first time since this node started. See
@@ -164,8 +171,9 @@ pub struct SeedsTried {
     pub alone: bool,
     /// Time until the next round, before up to 12.5% of random jitter is added.
     pub next: Duration,
-    /// How many whole [intervals](crate::Seeds::interval) this node has waited since it last knew another member.
-    /// Compare a retry limit with this number, so that the quick first rounds do not use up the limit.
+    /// A retry count based on time: the total delay between rounds since this node has been alone, divided by
+    /// [`Seeds::interval`](crate::Seeds::interval) and rounded down. Use it to decide when to give up. It can be lower
+    /// than the number of rounds, because the delay starts at 1 s and doubles until it reaches that interval.
     pub retries: u64,
 }
 
@@ -174,7 +182,8 @@ pub struct SeedsTried {
 pub enum MemberEventKind {
     /// The member joined, or came back.
     Join,
-    /// The member left gracefully, or was forced to.
+    /// The member left gracefully, or was marked as left by a command such as
+    /// [`Command::ForceLeave`](crate::Command::ForceLeave).
     Leave,
     /// The member was declared failed.
     Failed,
@@ -262,7 +271,7 @@ pub struct Answer {
 /// What an [`Answer`] reports: an ack, a response or the end of the query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AnswerKind {
-    /// A member has received the query (once for each member).
+    /// A member has confirmed that it received the query. Reported at most once per member.
     Ack {
         /// The member that acknowledges.
         from: Arc<str>,

@@ -23,7 +23,7 @@ const SLACK_BYTES: usize = 64 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum PersistError {
-    /// The driver has no file for the actor.
+    /// The actor was started without a storage file.
     #[error("the actor has no storage file: set `actor_storage` in the driver's options")]
     NoStorage,
     /// The key is larger than 4 KiB, or the value is larger than 1 MiB.

@@ -17,21 +17,23 @@ pub struct Registry {
     /// A number that must increase each time the node restarts, default 0. Use the start time in milliseconds since the
     /// Unix epoch, so that TTL checks account for downtime. `tidings-tokio` replaces 0 with that time.
     pub generation: u64,
-    /// Seconds for which the host had been running when this node started. The default, `u32::MAX`, stands for unknown.
-    /// If the host has rebooted since the last run, restored checks are critical until they are probed, however short
-    /// the downtime was.
+    /// The host's uptime in seconds when this node started, or `u32::MAX` (default) if unknown. The node uses it to
+    /// detect a reboot. After a reboot, health checks restored from disk are critical until they run again, however
+    /// short the downtime was.
     pub host_uptime_secs: u32,
     /// Persist each registration (as [`Persist::Registry`](crate::Persist::Registry)) before confirming it, default
     /// off. When off, registrations are lost when the process exits.
     pub durable: bool,
     /// The ID, metadata and other details to publish about this node in the catalog, default `None`.
     pub node: Option<Box<NodeInfo>>,
-    /// Service IDs and names that only [`Announce`](crate::registry::command::RegistryCommand::Announce) may register
-    /// on this node, default none.
+    /// Service IDs and names that ordinary registrations on this node may not use, default none. Only
+    /// [`RegistryCommand::Announce`](crate::registry::command::RegistryCommand::Announce) can register them.
     pub reserved: Vec<Text>,
-    /// Maximum number of records, default 1,048,576; local registrations may exceed it.
+    /// Maximum number of records (nodes, service instances and checks) that this node stores for the whole cluster,
+    /// default 1,048,576. Registrations made on this node are accepted even above the limit.
     pub records_max: usize,
-    /// Maximum bytes of records in memory, default 512 MiB; local registrations may exceed it.
+    /// Maximum total size of the registry records in this node's memory, in bytes, default 512 MiB. Registrations made
+    /// on this node are accepted even above the limit.
     pub records_bytes_max: usize,
     /// Maximum number of records registered on this agent, default 65,536.
     pub own_records_max: usize,
@@ -42,8 +44,8 @@ pub struct Registry {
     pub tombstone_for: Duration,
     /// Store only the status of checks, not their output, default off.
     pub discard_output: bool,
-    /// Maximum delay before a check's new output is gossiped if its status has not changed, default 5 min. Only output
-    /// that changes constantly is delayed.
+    /// Maximum delay before a health check's new output is gossiped if its status has not changed, default 5 min. An
+    /// occasional change is sent immediately. If the output keeps changing, the delay grows up to this limit.
     pub output_interval: Duration,
 }
 
