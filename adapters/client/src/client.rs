@@ -86,7 +86,7 @@ impl std::fmt::Debug for Inner {
 
 impl Client {
     /// Connects to `host:port`, or to a socket file such as `unix:///run/tidings.sock`, performs the handshake, and
-    /// authenticates if a key is given.
+    /// authenticates if `auth_key` (the agent's `rpc_auth` secret) is given.
     ///
     /// Must be called inside a tokio runtime with I/O and time enabled.
     ///
@@ -116,7 +116,7 @@ impl Client {
         Ok(client)
     }
 
-    /// Sends a user event to the cluster.
+    /// Broadcasts a user event (an application-defined name and payload) to all members of the cluster.
     ///
     /// # Errors
     /// [`Error::Agent`] if the event is too large.
@@ -132,8 +132,9 @@ impl Client {
         self.inner.request(&Request::ForceLeave(ForceLeave { node: node.to_owned(), prune })).await
     }
 
-    /// Makes the agent join a cluster through the given addresses, and returns the number that it contacted
-    /// successfully. If `replay` is true, the agent also delivers user events that were sent before it joined.
+    /// Makes the agent join a cluster through the given addresses, and returns the number of addresses that the agent
+    /// contacted successfully. If `replay` is true, the agent also delivers user events that were sent before it
+    /// joined.
     ///
     /// # Errors
     /// [`Error::Agent`] if no address could be joined.
@@ -225,7 +226,8 @@ impl Client {
         self.keys(&Request::ListKeys).await
     }
 
-    /// Returns the applications registered through the agent's Blued-compatible REST API. See [`MicroApp`].
+    /// Returns the applications registered through the agent's REST API, which is compatible with Blued, a service
+    /// discovery agent based on Serf.
     ///
     /// # Errors
     /// [`Error::Agent`] if the agent's REST API (`-rest-addr`) is not enabled. [`Error::Closed`] if the agent does not
@@ -234,7 +236,8 @@ impl Client {
         self.inner.request_body(&Request::ListMicroApps).await
     }
 
-    /// Returns the addresses that the agent knows for each service that a [`MicroApp`] provides.
+    /// Returns the agent's routing table: for each service, the addresses of the applications ([`MicroApp`]) that
+    /// provide it.
     ///
     /// # Errors
     /// The same errors as [`micro_apps`](Self::micro_apps).
@@ -242,8 +245,8 @@ impl Client {
         self.inner.request_body(&Request::ListRouters).await
     }
 
-    /// Imports service addresses into the agent, typically the result of calling [`routers`](Self::routers) on another
-    /// agent.
+    /// Imports service addresses into the agent's routing table. The argument is typically the result of calling
+    /// [`routers`](Self::routers) on another agent.
     ///
     /// # Errors
     /// The same errors as [`micro_apps`](Self::micro_apps).
@@ -271,7 +274,8 @@ impl Client {
         Ok(self.inner.request_body::<CallResponse>(&request).await?.body)
     }
 
-    /// Responds to a query that was received on a stream of this connection.
+    /// Responds to a query. `id` comes from a [`StreamRecord::Query`] that this connection received through
+    /// [`stream`](Self::stream).
     ///
     /// # Errors
     /// [`Error::Agent`] if the query is unknown, has expired or already has a response, or if `payload` is too large.

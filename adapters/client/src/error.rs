@@ -30,7 +30,7 @@ pub enum Error {
     /// connection is closed.
     #[error("client closed: cannot decode data from the agent: {0}")]
     Garbled(Malformed),
-    /// The response has an unexpected type; only this request fails.
+    /// The agent's response could not be decoded as the type that the request expects. The connection is still usable.
     #[error("cannot decode the agent's response: {0}")]
     Answer(#[from] Malformed),
     /// The agent accepted the connection, but did not complete the handshake within
@@ -40,7 +40,7 @@ pub enum Error {
     /// A request was not written within [`Limits::write`](crate::Limits::write); the connection is closed.
     #[error("write tcp: i/o timeout")]
     WriteTimedOut,
-    /// The request could not be written.
+    /// An I/O error occurred while sending the request to the agent.
     #[error("write tcp: {0}")]
     Write(#[source] io::Error),
 }

@@ -18,8 +18,8 @@ use crate::view::View;
 
 /// An actor's interface to its node, timers, storage and other members.
 ///
-/// Replies, responses, requests and commands are sent in order. Each waits until all earlier storage changes are on
-/// disk.
+/// Everything that the actor sends through this context goes out in order, and only after the actor's earlier storage
+/// changes are on disk. A crash therefore cannot undo a change that the actor has already confirmed to others.
 pub struct Context<'a, A: Actor> {
     pub(super) now: Time,
     pub(super) node: &'a Node,
@@ -27,7 +27,8 @@ pub struct Context<'a, A: Actor> {
 }
 
 impl<'a, A: Actor> Context<'a, A> {
-    /// Returns the member's monotonic time. It cannot be compared with that of other members, or of earlier runs.
+    /// Returns the current time on this node's monotonic clock. Do not compare it with times from other nodes, or from
+    /// before a restart.
     #[must_use]
     pub const fn now(&self) -> Time {
         self.now
@@ -51,14 +52,15 @@ impl<'a, A: Actor> Context<'a, A> {
         self.node.members()
     }
 
-    /// Returns the value of a member's property, or `None` if it is not set or has not been replicated here yet. To set
-    /// a property of this member, pass [`Command::SetProperty`] to [`command`](Self::command).
+    /// Returns the value of a member's property (a key-value pair that the member publishes to the cluster), or `None`
+    /// if the property is not set or has not been replicated here yet. To set a property of this member, pass
+    /// [`Command::SetProperty`] to [`command`](Self::command).
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&'a str> {
         self.node.property(member, key)
     }
 
-    /// Returns the keys and values of all properties of a member, sorted by key.
+    /// Returns all of a member's properties (the key-value pairs that it publishes to the cluster), sorted by key.
     pub fn properties(&self, member: &str) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, A> {
         self.list_properties(member, "")
     }
@@ -73,13 +75,15 @@ impl<'a, A: Actor> Context<'a, A> {
         self.node.list_properties(member, prefix)
     }
 
-    /// Returns a number that increases each time the member restarts. See [`Node::generation`].
+    /// Returns a number that increases each time `member` restarts, or `None` if this node does not know the number.
+    /// See [`Node::generation`].
     #[must_use]
     pub fn generation(&self, member: &str) -> Option<u64> {
         self.node.generation(member)
     }
 
-    /// Returns whether the other members' properties have arrived since this member started. See [`Node::is_synced`].
+    /// Returns whether this node has received its initial copy of the other members' [properties](Self::property) since
+    /// it started. See [`Node::is_synced`].
     #[must_use]
     pub fn is_synced(&self) -> bool {
         self.node.is_synced()
@@ -87,20 +91,21 @@ impl<'a, A: Actor> Context<'a, A> {
 
     /// Writes a log line, such as `cx.log(format_args!("took over {key}"))`.
     ///
-    /// The simulator shows the line in its timeline. In production, the `tracing` feature of the driver reports it as
-    /// an event at the `INFO` level. Without that feature, the message is dropped before it is formatted.
+    /// The simulator shows the line in its timeline. In production, it is logged at the `INFO` level if the runtime
+    /// adapter, such as `tidings-tokio`, has its `tracing` feature enabled. Without that feature, the message is
+    /// dropped before it is formatted.
     pub fn log(&mut self, message: impl fmt::Display) {
         self.effects.tracer.log(message);
     }
 
-    /// Returns a random number derived from the node's RNG seed. Calling this does not affect the node's own random
-    /// choices.
+    /// Returns a random number derived from the node's RNG seed, so that simulations are reproducible. The actor has a
+    /// separate generator, so calling this does not change the node's protocol behavior.
     pub fn random(&mut self) -> u64 {
         self.effects.rng.get_or_insert_with(|| self.node.cx.rng.substream(Substream::Actor)).u64()
     }
 
     /// Sets `timer` to expire after the given delay, replacing any previous deadline. Timers with the same deadline
-    /// expire in the order of their numbers.
+    /// expire in ascending order of their [`Timer`] values.
     pub fn set_timer(&mut self, timer: Timer, after: Duration) {
         self.effects.timers.set(timer, self.now + after);
     }
@@ -110,37 +115,40 @@ impl<'a, A: Actor> Context<'a, A> {
         self.effects.timers.cancel(timer);
     }
 
-    /// Replies to a call. You can do so in [`Actor::on_call`] or in any later callback.
+    /// Sends `reply` to the local task whose call [`Actor::on_call`] received with this `id`. You can reply in
+    /// `on_call` or in any later callback.
     pub fn reply(&mut self, id: CallId, reply: A::CallReply) {
         self.effects.push(ActorOutput::Reply { id, reply });
     }
 
-    /// Answers a request, now or later, with at most [`RESPONSE_MAX`](super::RESPONSE_MAX) bytes. Has no effect if the
-    /// request was answered or has timed out.
+    /// Responds to the request that [`Actor::on_request`] received with this `id`, from that callback or a later one.
+    /// `body` can have at most [`RESPONSE_MAX`](super::RESPONSE_MAX) bytes. Has no effect if the request already has a
+    /// response or has timed out.
     pub fn respond(&mut self, id: RequestId, body: impl Into<Bytes>) {
         self.effects.push_command(Command::Request(RequestCommand::Answer { id, body: body.into() }), None);
     }
 
-    /// Rejects a request that the actor has not executed and never will. The sender gets
+    /// Rejects the request that [`Actor::on_request`] received with this `id`. Use this only if the actor has not
+    /// executed the request and never will, because the sender may assume that a retry is safe. The sender gets
     /// [`RequestError::Refused`](super::RequestError::Refused).
     pub fn reject(&mut self, id: RequestId, reason: &str) {
         let command = RequestCommand::Refuse { id, reason: reason.into() };
         self.effects.push_command(Command::Request(command), None);
     }
 
-    /// Sends a request of at most 1.5 MiB to the actor of a member, which may be this one. [`Actor::on_response`] gets
-    /// the outcome, with the token returned here.
+    /// Sends a request of at most 1.5 MiB to the actor that runs on `member`, which may be the local member.
+    /// [`Actor::on_response`] gets the outcome, with the token returned here.
     ///
     /// `timeout` covers the time from sending the request to receiving the whole response, and is capped at 15 minutes.
-    /// The request also fails if the member does not accept it within 6 s.
+    /// The request also fails if the receiving node does not acknowledge it within 6 s.
     pub fn request(&mut self, member: &str, body: impl Into<Bytes>, timeout: Duration) -> Token {
         let command = RequestCommand::Send { member: member.into(), body: body.into(), timeout };
         self.effects
             .push_command(Command::Request(command), Some(Callback::OnResponse { member: member.into() }))
     }
 
-    /// Sends a command to the node: a user event, a query, tags, a property, a leave. [`Actor::on_reply`] gets the
-    /// reply, with the token returned here.
+    /// Asks the local node to execute a [`Command`], for example to broadcast a user event or leave the cluster.
+    /// [`Actor::on_reply`] gets the reply, with the token returned here.
     pub fn command(&mut self, command: Command) -> Token {
         self.effects.push_command(command, Some(Callback::OnReply))
     }
@@ -152,9 +160,10 @@ impl<'a, A: Actor> Context<'a, A> {
         self.effects.storage.entries()
     }
 
-    /// Stores `value` under `key`. Changes reach the disk in order. A crash may lose the latest changes, but never one
-    /// made before a reply, response, request or command that was sent. To update several things atomically, put them
-    /// in one value.
+    /// Stores `value` under `key` in the actor's local durable storage. Changes are written to disk in order, in the
+    /// background, so a crash may lose the latest ones. Any reply, response, request or command that the actor sends
+    /// after this call is held back until the change is on disk. To update several things atomically, put them in one
+    /// value.
     ///
     /// # Errors
     /// Fails if the actor has no storage file, the entry is too large, or the storage is full. The storage is then
@@ -168,7 +177,8 @@ impl<'a, A: Actor> Context<'a, A> {
         Ok(())
     }
 
-    /// Deletes a value, if there is one, with the guarantees of [`persist`](Self::persist).
+    /// Deletes `key` from the actor's storage, if present. The deletion reaches the disk in the same way as a write
+    /// with [`persist`](Self::persist).
     pub fn delete(&mut self, key: &[u8]) {
         if self.effects.storage.delete(key) {
             self.effects

@@ -16,20 +16,21 @@ use crate::rng::Rng;
 /// The bit that marks the tokens of an actor's commands.
 const ACTOR_TOKEN: u64 = 1 << 62;
 
-/// An action that the driver must perform for an actor.
+/// An action that the driver (the code that does the node's I/O) must perform for an actor.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum ActorOutput<A: Actor> {
-    /// Pass this to the node as [`Input::Command`](crate::Input::Command).
+    /// The actor issued a command. Pass it to the node as [`Input::Command`](crate::Input::Command).
     Command {
-        /// The token to pass with the command. It is at least 2<sup>62</sup>, so the driver's own tokens must be
-        /// smaller.
+        /// The ID that matches the node's reply to this command. Actors use tokens from `1 << 62` upward, so the driver
+        /// must use smaller tokens for its own commands.
         token: Token,
         /// The command for the node to execute.
         command: Command,
     },
-    /// Write to the actor's file, and call [`ActorRunner::handle_persisted`](super::ActorRunner::handle_persisted) once
-    /// the data is durable. Only one write is outstanding at a time. If the write fails, shut down the node.
+    /// Write `bytes` to the actor's storage file, and call
+    /// [`ActorRunner::handle_persisted`](super::ActorRunner::handle_persisted) once the data is durable. Only one write
+    /// is outstanding at a time. If the write fails, shut down the node.
     Persist {
         /// The bytes to append, or the file's entire new content if `replace` is set.
         bytes: Bytes,

@@ -1,16 +1,16 @@
 //! Actors: distributed services whose code runs unchanged in the simulator and in production.
 //!
-//! An [`Actor`] is a state machine beside the [`Node`](crate::Node) of each member. It has one method for each kind of
-//! event, and acts through a [`Context`]: timers, requests to other members, commands to the node, and durable storage.
-//! `tidings-sim` runs it on many members with faults; `tidings-tokio` and `tidings-async-std` run it on a real network.
-//! The [front page](crate#a-service-on-every-member) has an example, and `core/docs/actor-reference.md` lists all rules
-//! and limits.
+//! An [`Actor`] is a state machine that runs alongside the [`Node`](crate::Node) of each member. It has one method for
+//! each kind of event, and acts through a [`Context`]: timers, requests to other members, commands to the node, and
+//! durable storage. `tidings-sim` runs it on many members with faults; `tidings-tokio` and `tidings-async-std` run it
+//! on a real network. The [front page](crate#a-service-on-every-member) has an example, and
+//! `core/docs/actor-reference.md` lists all rules and limits.
 //!
 //! An actor must be deterministic, so it must not use system clocks, threads, environment variables, global variables
 //! or randomly seeded hash maps. It runs in the node's task, so do slow work in another task and pass the result in
 //! through [`Actor::on_call`].
 //!
-//! Drivers run an actor with an [`ActorRunner`].
+//! A driver (the code that does a node's I/O, such as `tidings-tokio`) runs an actor with an [`ActorRunner`].
 
 mod context;
 mod effects;
@@ -41,14 +41,16 @@ pub use crate::requests::{RequestError, RequestId};
 #[doc(no_inline)]
 pub use crate::time::Time;
 
-/// Identifies a call to [`Actor::on_call`], so that the reply reaches the caller. The driver assigns the ID.
+/// Identifies a call to [`Actor::on_call`], so that the reply reaches the caller. Pass it to [`Context::reply`]. The
+/// code that runs the actor, such as `tidings-tokio`, assigns the ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
 /// A distributed service, written as a state machine that runs alongside the node on each member.
 ///
-/// Methods are called one at a time, in the order of the node's outputs. Only [`on_call`](Self::on_call) is required.
-/// By default, [`on_request`](Self::on_request) rejects the request and the other methods do nothing.
+/// Methods are called one at a time, and events arrive in the order in which the node produced them. Only
+/// [`on_call`](Self::on_call) is required. By default, [`on_request`](Self::on_request) rejects the request and the
+/// other methods do nothing.
 #[allow(unused_variables)]
 pub trait Actor: Sized + Send + 'static {
     /// The message type that other tasks in the program send to the actor. Use
@@ -71,8 +73,9 @@ pub trait Actor: Sized + Send + 'static {
     /// Called when a timer expires. The timer does not repeat unless it is set again.
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {}
 
-    /// Handles a request from a member, which may be this one. `from` is the sender's self-reported name. Answer now or
-    /// later with [`Context::respond`] or [`Context::reject`].
+    /// Handles a request that an actor, possibly this one, sent with [`Context::request`]. `from` is the member name
+    /// that the sender claims. Answer now or later with [`Context::respond`] or
+    /// [`Context::reject`].
     fn on_request(&mut self, cx: &mut Context<'_, Self>, id: RequestId, from: &str, body: &Bytes) {
         cx.reject(id, "its actor accepts no requests");
     }

@@ -18,8 +18,8 @@ use crate::output::Output;
 use crate::requests::{RequestCommand, RequestError, RequestEvent, RequestId};
 use crate::time::Time;
 
-/// Maximum size of a response in bytes (16 MiB). The sender of the request gets [`RequestError::AnswerLost`] for a
-/// longer one.
+/// Maximum size in bytes of an actor's response to a request (16 MiB). If a response is larger, the requesting actor
+/// gets [`RequestError::AnswerLost`] instead.
 pub const RESPONSE_MAX: usize = 16 << 20;
 
 /// Commands at one instant, and timers too. An actor in an endless loop must not keep the node from its probes.
@@ -27,13 +27,15 @@ const BURST_MAX: u32 = 256;
 /// After that many, the rest waits for so long, or for the next input.
 const BURST_PAUSE: Duration = Duration::from_millis(1);
 
-/// Runs an actor and manages its timers, requests and storage, without doing any I/O. Only drivers need it.
+/// Runs an actor and manages its timers, requests and storage, without doing any I/O. You need it only to write a
+/// driver: the code that does a node's I/O, such as `tidings-tokio`.
 ///
-/// The node must have `requests.enabled` set. Drive the runner as follows:
+/// The node's configuration must have `requests.enabled` set. Drive the runner as follows:
 ///
-/// 1. Call [`open_storage`](Self::open_storage) if there is a file, then [`start`](Self::start).
-/// 2. Pass each output of the node to [`handle_output`](Self::handle_output). When the node has no more, execute those of
-///    [`poll_output`](Self::poll_output). Repeat with the same `now` until neither has any.
+/// 1. Call [`open_storage`](Self::open_storage) if the actor has a storage file, then [`start`](Self::start).
+/// 2. Pass each output of the node to [`handle_output`](Self::handle_output). Then perform each action that
+///    [`poll_output`](Self::poll_output) returns. Repeat with the same `now` until both the node and the runner have no
+///    more outputs.
 /// 3. Call [`handle_timeout`](Self::handle_timeout) no later than [`poll_timeout`](Self::poll_timeout).
 pub struct ActorRunner<A: Actor> {
     actor: A,
@@ -79,7 +81,8 @@ impl<A: Actor> ActorRunner<A> {
     }
 
     /// Starts recording the actor's log lines, timers, writes and responses. From now on, the driver must call
-    /// [`poll_trace`](Self::poll_trace) after each input until it returns `None`.
+    /// [`poll_trace`](Self::poll_trace) repeatedly after each `start` or `handle_*` call, until `poll_trace` returns
+    /// `None`.
     pub fn enable_trace(&mut self) {
         self.enable_logs();
         self.effects.tracer.records_other_steps = true;
@@ -91,7 +94,9 @@ impl<A: Actor> ActorRunner<A> {
         self.effects.tracer.records_logs = true;
     }
 
-    /// Removes and returns the oldest trace record, if any. Unlike outputs, trace records do not wait for disk writes.
+    /// Removes and returns the oldest record of the actor's activity, if any. Recording starts with
+    /// [`enable_trace`](Self::enable_trace). Records are available immediately, even if the actor's storage changes are
+    /// not on disk yet.
     pub fn poll_trace(&mut self) -> Option<ActorTrace> {
         self.effects.tracer.poll()
     }
@@ -102,7 +107,7 @@ impl<A: Actor> ActorRunner<A> {
         &self.actor
     }
 
-    /// Starts the actor. Call it once, before any input.
+    /// Starts the actor. Call this once, before any of the `handle_*` methods.
     pub fn start(&mut self, now: Time, node: &Node) {
         self.run(now, node, A::on_start);
     }
@@ -112,7 +117,7 @@ impl<A: Actor> ActorRunner<A> {
         self.run(now, node, |actor, cx| actor.on_call(cx, id, call));
     }
 
-    /// Runs the timers that are due. Superfluous calls are harmless.
+    /// Calls [`Actor::on_timer`] for the timers that are due at `now`. It is safe to call this when none is due.
     pub fn handle_timeout(&mut self, now: Time, node: &Node) {
         self.advance(now);
         while let Some((_, timer)) = self.effects.timers.first().filter(|(at, _)| *at <= now)
@@ -205,7 +210,8 @@ impl<A: Actor> ActorRunner<A> {
         true
     }
 
-    /// Confirms that the last [`ActorOutput::Persist`] is durable, which releases the outputs that were waiting for it.
+    /// Confirms that the last [`ActorOutput::Persist`] is on disk. [`poll_output`](Self::poll_output) can then return
+    /// the replies and commands that were held back until the write finished.
     pub const fn handle_persisted(&mut self) {
         self.effects.storage.on_persisted();
     }

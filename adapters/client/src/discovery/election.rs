@@ -78,10 +78,12 @@ impl Election {
         Ok(Election { valid: Ok(()), ..Election::new(Arc::new(agent), "") })
     }
 
-    /// Sets how long the store keeps a candidate's lease without a renewal. The TTL must be between 2 s and one hour,
-    /// and defaults to 15 s. With Tidings and Consul agents, the maximum is 90 s.
+    /// Sets the TTL of the candidate's lease: how long the candidate stays in the election if its automatic renewals
+    /// stop, for example after a crash. The TTL must be between 2 s and one hour, and defaults to 15 s. With Tidings
+    /// and Consul agents, the maximum is 90 s.
     ///
-    /// After each renewal, leadership is valid for two thirds of the TTL, but for at most 40 s with an agent.
+    /// To leave a safety margin, a leader considers its leadership lost after two thirds of the TTL without a renewal.
+    /// With Tidings and Consul agents, this period is capped at 40 s.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
@@ -89,7 +91,7 @@ impl Election {
     }
 
     /// Sets the value that observers see while this candidate is the leader. To publish a host and a port, use
-    /// [`address`](Self::address) instead. A candidate cannot have both.
+    /// [`address`](Self::address) instead. Setting both a proposal and an address makes [`lead`](Self::lead) fail.
     #[must_use]
     pub fn proposal(mut self, who: impl Into<Vec<u8>>) -> Self {
         self.proposal.bytes = who.into();
@@ -121,7 +123,8 @@ impl Election {
         self
     }
 
-    /// Publishes an attribute along with the candidate's [`address`](Self::address). The last value of a key wins.
+    /// Adds a key-value attribute that observers see while this candidate leads, replacing any earlier value for `key`.
+    /// The candidate must also have an [`address`](Self::address).
     #[must_use]
     pub fn attribute(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.proposal.attributes.insert(key.into(), value.into());
@@ -311,9 +314,9 @@ impl Leadership {
         self.valid_until()
     }
 
-    /// Returns the deadline by which the leader's work must have stopped completely. The time between
-    /// [`valid_until`](Self::valid_until) and this deadline is a grace period for stopping the work. Renewals extend
-    /// the deadline, and it still applies after leadership is lost.
+    /// Returns the deadline by which the leader's work must have stopped, so that it cannot overlap with the next
+    /// leader's work. The deadline is shortly after [`valid_until`](Self::valid_until), which leaves time to clean up
+    /// after leadership expires. Each lease renewal extends the deadline, and losing leadership does not reset it.
     #[must_use]
     pub fn end_by(&self) -> std::time::Instant {
         let end_by = self.state.borrow().end_by;

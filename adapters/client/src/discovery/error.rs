@@ -11,7 +11,8 @@ pub enum Error {
     /// The input is invalid, and nothing was sent. The text names the problem and the valid values.
     #[error("{0}")]
     Invalid(String),
-    /// The store does not answer, or is temporarily unavailable. A retry may succeed.
+    /// The store (the discovery backend, such as an agent or etcd) does not respond, or is temporarily unavailable. A
+    /// retry may succeed.
     #[error("{store} is unavailable: {reason}")]
     Unreachable {
         /// The store's URL or description, without credentials.

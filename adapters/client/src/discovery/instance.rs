@@ -24,8 +24,8 @@ pub(super) const DEFAULT_DEREGISTER_AFTER: Duration = Duration::from_secs(60);
 pub struct Instance {
     /// The service's name.
     pub service: String,
-    /// The instance's ID, which is unique within the service. With Tidings and Consul agents, instances on different
-    /// nodes can have the same ID.
+    /// The instance's ID. With Tidings and Consul agents, it is unique among the service's instances on one
+    /// [`node`](Self::node). With other backends, it is unique among all of the service's instances.
     pub id: String,
     /// The name of the node whose agent the instance is registered with, or `None` for stores without nodes, such as
     /// etcd. The name changes if the instance registers with another agent.
@@ -41,16 +41,18 @@ pub struct Instance {
     /// The worst status among the instance's health checks. Always [`Health::Passing`] if the store has no health
     /// checks.
     pub health: Health,
-    /// The instance's load balancing weights, for the passing and warning health states.
+    /// The instance's relative share of load-balanced requests: one weight applies while its health is passing, and
+    /// another while it is warning.
     pub weights: Weights,
     /// A number that orders the instances in a store by registration time. Older instances have smaller numbers.
     pub created: u64,
     /// The URL that an agent probes to check the instance's health. Used only when registering the instance.
     pub health_url: Option<String>,
-    /// The [check interval](Registration::check_interval). Used only when registering the instance with an agent.
+    /// The time between the instance's heartbeats or health probes, if set with [`Registration::check_interval`]. Used
+    /// only when registering the instance with an agent.
     pub check_interval: Option<Duration>,
-    /// The [deregistration timeout](Registration::deregister_after). Used only when registering the instance with an
-    /// agent.
+    /// How long the instance's health may stay critical before the agent removes the instance, if set with
+    /// [`Registration::deregister_after`]. Used only when registering the instance with an agent.
     pub deregister_after: Option<Duration>,
     /// A random number that distinguishes registrations with the same ID. Stores do not return it.
     pub(super) registration: u64,
@@ -154,9 +156,12 @@ impl Registration {
     ///
     /// By default, the ID is random, a heartbeat is sent every 5 s, and the TTL is 15 s.
     ///
-    /// The default host is `$EXTERNAL_IP`. If that variable is not set, an agent on this machine supplies the address
-    /// of its node, and stores other than agents use `$HOST`. In all other cases, the host is the address from which
-    /// this machine reaches the store.
+    /// Unless you call [`host`](Self::host), the instance's host is the first of these that applies:
+    ///
+    /// 1. The `EXTERNAL_IP` environment variable.
+    /// 2. The agent's node address, if the backend is a Tidings or Consul agent on this machine.
+    /// 3. The `HOST` environment variable, if the backend is not an agent.
+    /// 4. The local IP address that this machine uses to reach the backend.
     pub fn new(service: impl Into<String>, port: u16) -> Self {
         let instance = Instance::new(service, "", "", port);
         Registration { instance, timing: Timing::default(), health: None, on_disconnect: None }
@@ -222,11 +227,12 @@ impl Registration {
         self
     }
 
-    /// Sets how long an agent or an embedded member keeps the instance after its check turns critical, like Consul's
-    /// `DeregisterCriticalServiceAfter`. The timeout must be between 1 s and 30 days. The default is one minute, and
-    /// Consul raises shorter timeouts to one minute.
+    /// Sets how long the instance's health may stay critical before the instance is deregistered automatically, like
+    /// Consul's `DeregisterCriticalServiceAfter`. The timeout must be between 1 s and 30 days. The default is one
+    /// minute, and Consul raises shorter timeouts to one minute.
     ///
-    /// Other stores remove an instance as soon as its TTL expires, so [`register`](super::Discovery::register) returns
+    /// This setting requires a Tidings or Consul agent, or a Tidings node embedded in your program. Other backends
+    /// remove an instance as soon as its TTL expires, so [`register`](super::Discovery::register) returns
     /// [`Error::Unsupported`] for them.
     ///
     /// ```

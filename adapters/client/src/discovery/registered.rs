@@ -25,8 +25,9 @@ pub enum RegistrationStatus {
     Starting,
     /// The instance is registered in the store.
     Up,
-    /// The last request to the store failed, or the agent's health probes have stopped. The instance is still
-    /// registered, unless the store lost its data or another program [replaced](Error::Replaced) the instance.
+    /// The registration may be at risk: the last heartbeat or update failed, or the agent has stopped probing the
+    /// instance's health endpoint. The TTL has not expired yet, so the instance is still registered, unless the store
+    /// lost its data or another program [replaced](Error::Replaced) the instance.
     Doubtful(Arc<Error>),
     /// The registration has expired, because no request succeeded for a full TTL. The library keeps trying to register
     /// the instance again.
@@ -109,7 +110,8 @@ impl ServiceHandle {
     }
 
     /// Returns the instance that this handle registers. If you did not set a host, `host` is empty until the library
-    /// has detected it, and stays empty if the store is an agent.
+    /// has detected this machine's IP address. With a Tidings or Consul agent, the field stays empty here, but clients
+    /// that look up the instance still get an address.
     #[must_use]
     pub fn instance(&self) -> Arc<Instance> {
         located(&self.desired.borrow(), &self.progress.borrow())

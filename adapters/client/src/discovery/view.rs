@@ -130,7 +130,8 @@ impl View {
     }
 
     /// Returns the available instance that registered first, if any. Clients that see the same instances get the same
-    /// result, except for instances that registered while some agent ran an older Tidings version.
+    /// result. The exception is a cluster with older Tidings agents, which do not report registration times, so clients
+    /// of different agents may disagree.
     ///
     /// Do not use this as a lock: during a network partition, each side has its own oldest instance. Use an
     /// [election](super::Discovery::election) to guarantee a single leader.
@@ -139,7 +140,8 @@ impl View {
         self.0.online.first()
     }
 
-    /// Returns the time at which the store became unavailable, or `None` if the view is up to date.
+    /// Returns the time at which this view stopped receiving updates because the discovery backend became unavailable,
+    /// or `None` if the view is up to date.
     #[must_use]
     pub fn stale_since(&self) -> Option<std::time::Instant> {
         self.0.stale_since.map(Instant::into_std)

@@ -87,7 +87,7 @@ commands! {
     "handshake" Handshake(Handshake),
     /// Authenticate with the agent's RPC auth key.
     "auth" Auth(Auth),
-    /// Send a user event.
+    /// Broadcast a user event (an application-defined name and payload) to the cluster.
     "event" Event(Event),
     /// Mark a failed member as left.
     "force-leave" ForceLeave(ForceLeave),
@@ -107,7 +107,7 @@ commands! {
     "leave" Leave,
     /// Change the agent's tags.
     "tags" Tags(Tags),
-    /// Send a query.
+    /// Send a query to the cluster's members, and stream back their responses.
     "query" Query(Query),
     /// Respond to a query received on an event stream.
     "respond" Respond(Respond),
@@ -121,13 +121,13 @@ commands! {
     "list-keys" ListKeys,
     /// Get the agent's statistics.
     "stats" Stats,
-    /// Get a member's network coordinate.
+    /// Get a member's network coordinate, which is used to estimate round-trip times.
     "get-coordinate" GetCoordinate(GetCoordinate),
     /// List the applications registered through the agent's REST API. See [`MicroApp`](super::MicroApp).
     "list-microapps" ListMicroApps,
-    /// List the addresses of each service.
+    /// List the agent's routing table: one [`Router`] per service, with the addresses of the service's providers.
     "list-routers" ListRouters,
-    /// Import service addresses, in the format that `list-routers` returns.
+    /// Import service addresses into the agent's routing table, typically from another agent's `list-routers` response.
     "update-routers" UpdateRouters(Vec<Router>),
     /// Reload the agent's configuration.
     "reload" Reload,

@@ -32,7 +32,7 @@ messages! {
     pub struct RouterAddr {
         /// The address that the application registered.
         addr: String = "Addr" @ 1,
-        /// The name of the member that announced this address.
+        /// The name of the cluster member whose agent announced the application's address to the cluster.
         node: String = "Node" @ 0,
     }
 }

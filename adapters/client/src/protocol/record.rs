@@ -46,9 +46,9 @@ pub enum StreamRecord {
     },
     /// A custom event that a member broadcast to the cluster.
     User {
-        /// Whether a receiver may deliver only the newest of several events with this name.
+        /// Whether agents may skip this event when a newer event with the same name arrives shortly after it.
         coalesce: bool,
-        /// The event's Lamport timestamp.
+        /// The event's Lamport timestamp: a logical counter that orders user events.
         ltime: u64,
         /// The event's name.
         name: String,
@@ -59,7 +59,7 @@ pub enum StreamRecord {
     Query {
         /// The ID to pass in [`Respond`](super::Respond). It is valid only on this connection.
         id: u64,
-        /// The query's Lamport timestamp.
+        /// The query's Lamport timestamp: a logical counter that orders queries.
         ltime: u64,
         /// The query's name.
         name: String,

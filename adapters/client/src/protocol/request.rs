@@ -29,7 +29,7 @@ messages! {
 
     /// Body of `event`: send a user event.
     pub struct Event {
-        /// Whether a receiver may deliver only the newest of several events with this name.
+        /// Whether agents may skip this event when a newer event with the same name arrives shortly after it.
         coalesce: bool = "Coalesce" @ 2,
         /// Name of the event.
         name: String = "Name" @ 0,
@@ -106,7 +106,8 @@ messages! {
         /// Number of other members through which each responder sends extra copies of its response, in case of packet
         /// loss.
         relay_factor: u8 = "RelayFactor" @ 3,
-        /// Request an ack from every receiver.
+        /// Whether each node that matches the filters should acknowledge receiving the query, separately from any
+        /// response.
         request_ack: bool = "RequestAck" @ 2,
         /// How long to wait for responses, in nanoseconds. 0 selects the agent's default.
         timeout: i64 = "Timeout" @ 4,

@@ -57,7 +57,7 @@ messages! {
     pub struct CoordinateResponse {
         /// The member's network coordinate. Meaningful only if `ok` is true.
         coord: Coordinate = "Coord" @ 0,
-        /// Whether the member has a coordinate.
+        /// Whether the agent knows a network coordinate for the requested member.
         ok: bool = "Ok" @ 1,
     }
 
@@ -119,8 +119,8 @@ impl Member {
 }
 
 impl Coordinate {
-    /// Returns the estimated round-trip time between the two coordinates, or `None` if either does not have exactly 8
-    /// dimensions.
+    /// Returns the estimated round-trip time between the two coordinates, or `None` if either is unknown or invalid,
+    /// meaning that its [`vec`](Self::vec) does not have the 8 components that agents use.
     #[must_use]
     pub fn distance(&self, other: &Coordinate) -> Option<Duration> {
         Some(self.in_space()?.distance(&other.in_space()?))

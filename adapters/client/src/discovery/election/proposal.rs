@@ -48,9 +48,9 @@ impl Proposal {
 }
 
 impl Leader {
-    /// The leader as an instance, with the [address](super::Election::address) and the
-    /// [attributes](super::Election::attribute) that it published. Returns `None` if the leader published something
-    /// else, which is then available in [`proposal`](Self::proposal).
+    /// Returns the [address](super::Election::address) and [attributes](super::Election::attribute) that the leader
+    /// published, as an [`Instance`]. Returns `None` if the leader published no address. In that case, read the raw
+    /// value from [`proposal`](Self::proposal).
     ///
     /// The instance's `service` is the name of the election, its `id` is `host:port`, and `created` is the fencing
     /// token.

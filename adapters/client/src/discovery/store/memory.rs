@@ -129,7 +129,7 @@ impl Memory {
         self.set(|state| state.link = LinkState::Up);
     }
 
-    /// Expires the leases of all instances and candidates.
+    /// Expires all service registrations and election candidates immediately, as if their TTLs had run out.
     pub fn expire(&self) {
         self.set(|state| {
             state.version += 1;

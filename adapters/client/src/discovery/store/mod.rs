@@ -1,8 +1,8 @@
 //! Storage backends for service registrations and leader elections.
 //!
 //! To add a backend, implement [`Store`] and optionally [`Elections`]. Each method performs a single operation.
-//! [`Discovery`](super::Discovery) handles timers, retries and change detection, so all stores behave alike. These
-//! backends are separate from those of the agent's KV store.
+//! [`Discovery`](super::Discovery) handles timers, retries and change detection, so all stores behave alike. This
+//! module is unrelated to the agent's KV store.
 
 pub(super) mod agent;
 pub(super) mod etcd;
@@ -72,11 +72,11 @@ pub trait Store: Send + Sync + 'static {
     /// another registration, succeeds without removing anything.
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Returns all instances of a service, in any order, and the current version. An unknown service yields an empty
-    /// list.
+    /// Returns all instances of a service, in any order, and the current [`Version`] of the store's data. An unknown
+    /// service yields an empty list.
     ///
-    /// If `after` is set, first waits up to a minute for the version to differ from `after`. The call may return an
-    /// unchanged version.
+    /// If `after` is set, first waits up to a minute for the version to differ from `after`. The call may also return
+    /// when nothing has changed, for example when the wait times out.
     ///
     /// A version lower than `after` also counts as a change, because it means that the store has lost its data.
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)>;
@@ -98,22 +98,24 @@ pub trait Store: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Returns whether the store is an agent, such as a Tidings or Consul agent. The default is `false`.
+    /// Returns whether the store is an agent: a backend that runs health checks itself, as Tidings and Consul do. The
+    /// default is `false`.
     ///
-    /// An agent fills in missing hosts, and probes [`health_url`](Instance::health_url) instead of expecting
-    /// heartbeats. It must also either apply or reject the instance's [`check_interval`](Instance::check_interval) and
-    /// [`deregister_after`](Instance::deregister_after).
+    /// A store that returns `true` must supply the host of an instance that has none, and probe
+    /// [`health_url`](Instance::health_url) instead of expecting heartbeats. It must also either apply or reject the
+    /// instance's [`check_interval`](Instance::check_interval) and [`deregister_after`](Instance::deregister_after).
     fn is_agent(&self) -> bool {
         false
     }
 
-    /// Returns the store's `host:port`, or `None` (the default) if it has no network address. The library uses the
-    /// local IP address that routes to the store as the default host for instances.
+    /// Returns the store's `host:port`, or `None` (the default) if it has no network address. If a registration has no
+    /// host, the library registers the local IP address that this machine uses to reach the returned address.
     fn address(&self) -> Option<String> {
         None
     }
 
-    /// Lists all instances registered with this agent. Returns `None` (the default) if the store is not an agent.
+    /// If the store [is an agent](Self::is_agent), lists the instances registered directly with that agent, rather than
+    /// those of the whole cluster. Otherwise, returns `None` (the default).
     fn local(&self) -> Option<Boxed<'_, Vec<Instance>>> {
         None
     }
@@ -131,14 +133,16 @@ pub struct Leader {
     /// The value that the leader published with [`Election::proposal`](super::Election::proposal). If the leader
     /// published an address instead, decode this value with [`instance`](Self::instance).
     pub proposal: Vec<u8>,
-    /// The fencing token, a number that increases with each new leader.
+    /// The fencing token, a number that increases with each new leader. Compare tokens to reject writes from former
+    /// leaders.
     pub token: u64,
 }
 
 /// The operations that a [`Store`] provides to support leader elections. Each election is a queue of candidates, and
 /// the first candidate is the leader.
 pub trait Elections: Send + Sync {
-    /// Adds a candidate to the end of the election's queue, and returns the candidate's lease.
+    /// Adds a candidate to the end of the election's queue, and returns the candidate's lease. `proposal` is the value
+    /// that observers see while this candidate leads.
     ///
     /// The lease expires unless [`hold`](Self::hold) renews it within each `ttl`. If the store can revoke a lease
     /// early, [`turn`](Self::turn) must still keep the next candidate waiting until the lease would have expired.
@@ -150,8 +154,9 @@ pub trait Elections: Send + Sync {
     /// Fails with [`Error::Gone`] if the lease no longer exists.
     fn turn<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, u64>;
 
-    /// Renews a candidate's lease. The call must succeed only if a quorum of the store's servers has the lease, so a
-    /// server that is cut off from the quorum must not confirm it.
+    /// Renews the candidate's lease `seat` for another TTL. The call must fail unless a quorum of the store's servers
+    /// confirms that the lease exists. Otherwise, a leader could keep renewing at a partitioned server after it has
+    /// been replaced.
     ///
     /// Fails with [`Error::Gone`] if the lease no longer exists.
     fn hold<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
@@ -160,14 +165,14 @@ pub trait Elections: Send + Sync {
     /// the lease has already expired.
     fn resign<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Returns how long after a leader's renewal the store guarantees that no other candidate becomes the leader. The
-    /// default is `ttl`. Return less if the store can end a lease early.
+    /// Returns how long leadership is guaranteed to stay exclusive after the leader renews a lease with this `ttl`. The
+    /// default is `ttl`. Return less if the store might let another candidate lead before the full TTL has passed.
     fn safe_time(&self, ttl: Duration) -> Duration {
         ttl
     }
 
-    /// Returns the current leader, if any, and the current version. If `after` is set, first waits for a change, as
-    /// [`Store::read`] does.
+    /// Returns the current leader, if any, and the current [`Version`] of the store's data. If `after` is set, first
+    /// waits for the version to differ from `after`, as [`Store::read`] does.
     fn leader<'a>(
         &'a self,
         election: &'a str,
