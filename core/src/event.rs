@@ -32,9 +32,8 @@ pub enum Event {
     Query(Box<Query>),
     /// A query sent by this node received an ack or a response, or has ended.
     Answer(Answer),
-    /// A query from this node did not reach some members. The query was too large to gossip over UDP, so the node had
-    /// to send it to each recipient over TCP, and some of those sends did not complete. Emitted just before the query's
-    /// [`AnswerKind::Done`].
+    /// A query from this node did not reach some members. The query was too large for a UDP packet, so it was sent over
+    /// TCP, and the transfers to these members did not complete. Emitted just before the query's [`AnswerKind::Done`].
     Unasked {
         /// The query's ID.
         query: QueryId,
