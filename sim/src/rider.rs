@@ -9,18 +9,18 @@ use tidings_core::{Command, CommandError, Event, Node, Reply, StreamAction, Stre
 use crate::digest::Digest;
 use crate::timeline::ActorStep;
 
-/// An input that the simulator passes to a [`Rider`].
+/// An input that the simulator passes to a [`Rider`], your own state machine that runs alongside a node.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum RiderInput<'a> {
     /// The process has started; the node may not know any member yet.
     Started {
-        /// What earlier riders on this host stored on its disk. Empty on the first start.
+        /// The data saved on this host with [`RiderOutput::Persist`] before the restart. Empty on the first start.
         kept: &'a [u8],
     },
     /// The deadline from [`Rider::poll_timeout`] has been reached.
     Timeout,
-    /// The node delivers an event.
+    /// The local node delivered an event, such as a membership change or a user event.
     Event(&'a Event),
     /// The node replied to one of the rider's commands.
     Reply {
@@ -29,14 +29,15 @@ pub enum RiderInput<'a> {
         /// The reply, or the reason the command was rejected.
         result: &'a Result<Reply, CommandError>,
     },
-    /// An event on a request between members, either outgoing (sent by this rider) or incoming.
+    /// A request from another member arrived, or something happened to a request in progress, such as a response to one
+    /// that this rider sent.
     Request {
         /// The ID of the request.
         id: RequestId,
         /// What happened to the request.
         news: &'a RequestEvent,
     },
-    /// A write is durable, or has failed.
+    /// A disk write requested with [`RiderOutput::Persist`] is now durable, or has failed.
     Persisted {
         /// The token that was passed with the write.
         token: Token,
@@ -50,12 +51,12 @@ pub enum RiderInput<'a> {
         /// The message's bytes.
         payload: &'a [u8],
     },
-    /// Something happened on a stream between this rider and another. For an accepted stream, the reported address is
-    /// that of the connecting rider's node.
+    /// Something happened on a stream between this rider and another. If the event announces an incoming connection, it
+    /// contains the address of the connecting rider's node.
     Stream {
         /// The stream that the event belongs to.
         id: RiderStream,
-        /// The event, as a node would receive it.
+        /// What happened on the stream, such as data arriving.
         event: StreamEvent<'a>,
     },
     /// The oldest call queued by [`Cluster::call`](crate::Cluster::call) is due. Only an actor's rider
@@ -64,7 +65,8 @@ pub enum RiderInput<'a> {
     Call,
 }
 
-/// The local ID of a stream between two riders.
+/// The ID by which a [`Rider`], your own state machine on a simulated host, refers to a TCP-like connection to another
+/// rider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RiderStream {
     /// A stream opened by this rider. The rider chooses the number, and must not reuse it until a restart.
@@ -73,14 +75,14 @@ pub enum RiderStream {
     Accepted(u64),
 }
 
-/// An action that a rider requests.
+/// An action that a [`Rider`], your own state machine that runs alongside a node, asks the simulator to perform.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum RiderOutput {
     /// Send a command to the node.
     Command {
-        /// An ID that you choose, which is returned in [`RiderInput::Reply`]. It cannot collide with the tokens of the
-        /// test's commands.
+        /// An ID that you choose, which is returned in [`RiderInput::Reply`]. You do not need to avoid the tokens of
+        /// commands that the test sends directly, because the simulator keeps them apart.
         token: Token,
         /// The command for the node.
         command: Command,
@@ -93,16 +95,16 @@ pub enum RiderOutput {
         /// The bytes to send.
         payload: Bytes,
     },
-    /// Dial or use a stream to another node's rider. Data arrives complete and in order, or the stream fails.
-    /// Like a node's stream, it gets no more events once it has failed or this end has closed it.
+    /// Open, write to or close a TCP-like stream to another node's rider. Data arrives complete and in order, or the
+    /// stream fails. Once the stream has failed or this rider has closed it, this rider gets no more events for it.
     Stream {
         /// The ID of the stream. Connecting with an ID that is already in use panics.
         id: RiderStream,
         /// What to do with the stream, such as connect or send.
         action: StreamAction,
     },
-    /// Write to the host's disk. Until the write is confirmed, a power loss may leave only part of it on the disk. A
-    /// replacement is atomic.
+    /// Write to the host's disk. Until [`RiderInput::Persisted`] confirms the write, a power loss may leave only part
+    /// of the appended bytes on the disk. With `replace`, either the old or the new contents survive in full.
     Persist {
         /// An ID that you choose, which is returned in [`RiderInput::Persisted`].
         token: Token,
@@ -111,10 +113,10 @@ pub enum RiderOutput {
         /// Replace the stored bytes instead of appending.
         replace: bool,
     },
-    /// End the process, as a crash would. Only the test or a script's `start` task restarts it.
+    /// End the process, as a crash would. It stays down until the test or script restarts it.
     Stop,
-    /// Add a result that the simulator cannot see, such as a reply to the program, to the
-    /// [digest of the run](crate::World::digest).
+    /// Mix a hash of your own data, such as a result that the rider computed, into the [run's
+    /// digest](crate::World::digest). Comparing the digests of two runs then also detects differences in that data.
     Record(Digest),
     /// Add a step to the timeline. Only an actor's rider produces this output.
     #[doc(hidden)]

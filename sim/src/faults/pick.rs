@@ -12,7 +12,7 @@ use crate::util::defaults::{is_default, is_yes};
 
 /// A selection of hosts, such as the targets of a fault.
 ///
-/// As text: `"all"`, `[0, 3]`, `"random 2"`, `"share 0.5"`, `"zone 1"`.
+/// In a script, write one of `"all"`, `[0, 3]`, `"random 2"`, `"share 0.5"`, `"zone 1"`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Pick {
     /// Every host.
@@ -24,7 +24,7 @@ pub enum Pick {
     Random(usize),
     /// The given fraction of the hosts (0.0 to 1.0), chosen at random. At least one host is chosen.
     Share(f64),
-    /// The hosts in one zone.
+    /// The hosts in the [network zone](crate::Plan::zones) with this number.
     Zone(u32),
 }
 

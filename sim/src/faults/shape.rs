@@ -26,14 +26,15 @@ pub enum Shape {
     Apart(Pick),
     /// The selected members receive nothing from the rest, but can still send to them.
     OneWay(Pick),
-    /// Two random halves, and one member that can reach both.
+    /// The members are split at random into two halves that cannot reach each other, except for one member that stays
+    /// connected to both.
     Bridge,
     /// Members are arranged in a ring, and each can reach only those within a quarter of the ring in either direction.
     /// Each member therefore sees a different majority.
     Ring,
     /// One member can reach all others, and the others can reach only that member.
     Star,
-    /// Zones cannot reach each other.
+    /// Members in different [network zones](crate::Plan::zones) cannot reach each other.
     Zones,
 }
 

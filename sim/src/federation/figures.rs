@@ -12,8 +12,8 @@ pub enum Figure {
     LocalQuestion,
     /// Latency of an uncached remote query while some gateways are down, in milliseconds.
     FirstWithGatewaysDown,
-    /// Latency of a repeated remote query that requires a current response while some gateways are down, in
-    /// milliseconds.
+    /// Latency of a repeated query to another datacenter while some gateways are down, in milliseconds. The query does
+    /// not accept a stale cached response.
     LaterWithGatewaysDown,
     /// Time from a change in a remote datacenter until a blocking query returns it while some gateways are down, in
     /// milliseconds.
@@ -24,21 +24,25 @@ pub enum Figure {
     LaterQuestion,
     /// Time from a change in a remote datacenter until a blocking query returns it, in WAN round trips.
     Change,
-    /// Like [`Change`](Self::Change), for a change that follows another so closely that the next blocking query has not
-    /// reached the remote gateway yet.
+    /// Time from a change in a remote datacenter until a blocking query returns it, in WAN round trips. Covers only
+    /// changes made between two blocking queries: the previous one has returned, and the next one has not reached the
+    /// remote datacenter yet.
     CloseChange,
     /// Latency of a successful uncached remote query over a link with packet loss, in milliseconds.
     QuestionWithLoss,
     /// Time until an uncached remote query over a link with packet loss fails, in milliseconds.
     ErrorWithLoss,
-    /// Time from the start of the run until all agents of one cluster have a route to another cluster and current
-    /// cached responses from it, in seconds.
+    /// Time from the start of the run until all agents of one datacenter can query another datacenter and get
+    /// up-to-date responses, in seconds.
     KnownAfterStart,
-    /// Like `KnownAfterStart`, measured from the end of a WAN partition.
+    /// Time from the end of a WAN partition until all agents of one datacenter get up-to-date responses from the other
+    /// datacenter again, in seconds.
     KnownAfterCut,
-    /// Like `KnownAfterStart`, measured from the return of a gateway that is the only one running in its datacenter.
+    /// Recovery time after all gateways of a datacenter were down, in seconds. Measured from the restart of the first
+    /// gateway until queries between that datacenter and another get up-to-date responses again.
     KnownAfterReturn,
-    /// Time to reject a query for a datacenter that has a different WAN key, in milliseconds.
+    /// Time until a query to another datacenter fails because the two datacenters use different WAN encryption keys, in
+    /// milliseconds.
     OtherKey,
     /// Time to reject a query for a datacenter name that several clusters claim, in milliseconds.
     Disputed,

@@ -1,5 +1,6 @@
-//! Simulates several datacenters: clusters of real nodes, the WAN pool of their gateways, and a real
-//! [`Border`](tidings_core::federation::Border) at each agent. `sim/docs/simulating-datacenters.md` is the manual.
+//! Simulates several datacenters that query each other over a WAN. Each datacenter is a cluster of agents, some of
+//! which are gateways to the other datacenters. The agents run the production code for cross-datacenter queries,
+//! [`Border`](tidings_core::federation::Border). See `sim/docs/simulating-datacenters.md` for a guide.
 //!
 //! ```
 //! use tidings_sim::federation::{Figure, FederationScript, run};
@@ -19,8 +20,8 @@
 //! | file | purpose |
 //! |---|---|
 //! | `layout` | clusters, agents and their hosts, and the RTTs between clusters |
-//! | `mailbox` | the rider that connects a host to its agent |
-//! | `agent`, `gateway` | what the agent's process does with its nodes and its border |
+//! | `mailbox` | the adapter between a simulated host and its agent |
+//! | `agent`, `gateway` | what the agent's process does with its nodes and its `Border` |
 //! | `outages` | the faults of a script, and how long each link and agent has been up |
 //! | `simulation` | the event loop |
 //! | `clients`, `checks`, `figures` | the workload of queries and changes, the invariants, and the measurements |

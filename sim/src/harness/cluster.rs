@@ -108,7 +108,7 @@ impl<R: Rider> Cluster<R> {
     /// Runs the cluster for the given amount of virtual time.
     ///
     /// # Panics
-    /// If a watcher or an invariant finds a violation. The message describes it.
+    /// If a [watcher](crate::Watch) or an [invariant](Self::invariant) finds a violation. The message describes it.
     #[track_caller]
     pub fn run(&mut self, time: Duration) -> &mut Self {
         if let Err(violation) = self.try_run(time) {
@@ -117,8 +117,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Like [`run`](Self::run), but returns an invariant violation instead of panicking. The invariants of
-    /// [`Cluster::invariant`] are checked after each input of a node or a rider.
+    /// Like [`run`](Self::run), but returns an invariant violation instead of panicking.
     ///
     /// # Errors
     /// Returns the first violation.
@@ -144,8 +143,9 @@ impl<R: Rider> Cluster<R> {
         }
     }
 
-    /// Adds an invariant that is checked after each input to a node or a rider from now on. `check` returns `None` if
-    /// the invariant holds, or else a description of the violation.
+    /// Adds a condition that must always hold. From now on, it is checked each time a node or a [`Rider`] (your own
+    /// state machine on a host) handles an input, such as a packet or a timeout. `check` returns `None` if the
+    /// invariant holds, or else a description of the violation.
     pub fn invariant(
         &mut self,
         name: impl Into<String>,
@@ -217,7 +217,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Changes the configuration that a host's next process is started with.
+    /// Changes a host's configuration. The change takes effect when the host next restarts.
     pub fn reconfigure(&mut self, host: HostId, edit: impl FnOnce(&mut Config)) -> &mut Self {
         edit(Arc::make_mut(&mut self.world.host_mut(host).config));
         self
@@ -247,13 +247,14 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Schedules a fault. Its times are relative to the start of the run.
+    /// Schedules a fault. Its start time is relative to the start of the run.
     pub fn fault(&mut self, fault: Fault) -> &mut Self {
         self.world.plan(fault);
         self
     }
 
-    /// Schedules a workload job. Its times are relative to the start of the run.
+    /// Schedules application activity, such as sending user events or queries. Its start time is relative to the start
+    /// of the run.
     pub fn work(&mut self, work: Work) -> &mut Self {
         self.world.plan_work(work);
         self
@@ -350,7 +351,8 @@ impl<R: Rider> Cluster<R> {
         self.world.command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
     }
 
-    /// Crashes a host, and restarts it after `time` in the mode `comes_back`.
+    /// Crashes a host, and restarts it after `time`. `comes_back` selects how the host restarts, such as with or
+    /// without its saved state.
     pub fn crash_for(&mut self, host: HostId, time: Duration, comes_back: RestartMode) -> &mut Self {
         let members = Pick::These(vec![host]);
         self.trouble(time, FaultKind::Crash { members, comes_back, rolling: false })
@@ -360,12 +362,12 @@ impl<R: Rider> Cluster<R> {
 impl<R: Rider + Clone> Cluster<R> {
     /// Returns an independent copy of the cluster in its current state.
     ///
-    /// Given the same calls, both behave the same, byte for byte; given different ones, they show the effect
-    /// of the difference. Everything is copied: nodes, packets in flight, clocks, disks, faults, riders,
-    /// invariants and watchers. Member views, by far the largest part, are copy-on-write, so a fork costs a
-    /// few kilobytes per node.
+    /// Use it to try different faults from the same starting point: given the same calls, the copy and the original
+    /// behave identically. Everything is copied: nodes, packets in flight, clocks, disks, faults and your [`Rider`]
+    /// state machines. Member lists are copy-on-write, so a fork costs only a few kilobytes per node.
     ///
-    /// Invariants and watchers are cloned; what a closure shares through an `Rc` stays shared.
+    /// [Invariants](Self::invariant) and [watchers](crate::Watch) are cloned too. If their closures capture an `Rc`,
+    /// both clusters share its contents.
     ///
     /// ```
     /// use std::time::Duration;

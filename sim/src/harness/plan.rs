@@ -44,7 +44,7 @@ impl Cluster<()> {
         Plan::new((0..n).map(|host| Config::lan(format!("n{host}"), address(host))).collect())
     }
 
-    /// Like [`Cluster::lan`], but with the WAN profile and a latency of 20 to 80 ms between hosts.
+    /// Like [`Cluster::lan`], but with the node settings of [`Config::wan`] and a latency of 20 to 80 ms between hosts.
     pub fn wan(n: usize) -> Plan {
         let plan = Plan::new((0..n).map(|host| Config::wan(format!("n{host}"), address(host))).collect());
         let (min, max) = (Duration::from_millis(20), Duration::from_millis(80));
@@ -74,7 +74,7 @@ impl Plan<()> {
     /// starts.
     ///
     /// # Panics
-    /// If the plan has an [invariant](Plan::invariant) already.
+    /// If [`invariant`](Plan::invariant) has already been called. Call `riding` first.
     #[track_caller]
     pub fn riding<R: Rider>(self, make: impl Fn(HostId) -> R + 'static) -> Plan<R> {
         assert!(self.invariants.is_empty(), "call `invariant` after `riding` or `actors`, not before");
@@ -141,7 +141,8 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Sets whether to store every host's events for inspection. The default is on for up to 2,000 hosts.
+    /// Sets whether to store the events that each node delivers, for [`Host::events`](crate::Host::events). By default,
+    /// events are stored only if the cluster has at most 2,000 hosts.
     pub fn keep_events(mut self, keep: bool) -> Self {
         self.keep_events = Some(keep);
         self
@@ -158,14 +159,16 @@ impl<R: Rider> Plan<R> {
         self.configure(|_, config| RegistrySettings::default().apply(config))
     }
 
-    /// Runs simultaneous events in a random order derived from the seed.
+    /// Randomizes the order of things that are due at the same virtual time, such as timers and packet arrivals. The
+    /// order is determined by the seed.
     pub fn shuffle_ties(mut self) -> Self {
         self.shuffle_ties = true;
         self
     }
 
-    /// Adds an [invariant](Cluster::invariant) that is checked from the start. This lets the closure passed to
-    /// [`run_with`](crate::run::run_with) define both what runs and what must hold.
+    /// Adds a condition that must hold throughout the run. `check` returns `None` if it holds, or else a description of
+    /// the violation. Use this instead of [`Cluster::invariant`] where you only have the plan, as in
+    /// [`run_with`](crate::run::run_with).
     pub fn invariant(
         mut self,
         name: impl Into<String>,

@@ -18,11 +18,12 @@ impl<R: Rider> Cluster<R> {
     /// that the script cannot express.
     ///
     /// The script contains the cluster, every fault, and the application actions made through [`Cluster`], each with
-    /// its time. An action that followed a host's step at the same instant is moved one nanosecond later to preserve
-    /// the order. Direct calls to the [`World`] are not recorded.
+    /// its time. If a host handled an input just before an action, at the same virtual time, the action is scheduled
+    /// one nanosecond later to preserve that order. Direct calls to the [`World`] are not recorded.
     ///
-    /// Scripts have no riders or actors; [`Script::start_with`] adds them back. The members behave the same without
-    /// them, unless the list of omissions mentions the riders' commands or load.
+    /// A script cannot contain your own code ([riders](crate::Rider) or [actors](crate::Plan::actors)); supply it with
+    /// [`Script::start_with`]. Without that code, the nodes still behave as they did in the test, unless the returned
+    /// list says that it issued commands or added load.
     ///
     /// ```
     /// use std::time::Duration;

@@ -22,7 +22,8 @@ impl<C> RecordedCalls<C> {
 }
 
 impl<A: Actor<Call: Clone, CallReply: Clone>> Cluster<ActorRider<A>> {
-    /// Starts recording every [call](Self::call) and its reply, for [`history`](Self::history).
+    /// Starts recording every [call](Self::call) that the test makes to an actor, and its reply. Retrieve them with
+    /// [`history`](Self::history).
     ///
     /// # Panics
     /// If the test has already made a call, because a check of an incomplete history would give wrong results.
@@ -34,8 +35,9 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> Cluster<ActorRider<A>> {
         self
     }
 
-    /// The calls and replies so far, ready for a [linearizability check](History::check). Calls have the same numbers
-    /// as in the [timeline](Self::timeline). A call to a process that was not running is left out.
+    /// Returns the test's [calls](Self::call) to actors so far, with their replies, ready for a [linearizability
+    /// check](History::check). Calls have the same IDs as in the [timeline](Self::timeline). A call to a process that
+    /// was not running is left out.
     ///
     /// # Panics
     /// If the test did not call [`record_history`](Self::record_history).

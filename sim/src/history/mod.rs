@@ -79,7 +79,8 @@ pub trait Model: Clone + Debug + Eq + Hash {
     /// The checker also considers that it never did.
     fn step(&self, call: &Self::Call, reply: Option<&Self::Reply>) -> Option<Self>;
 
-    /// Classifies a reply. Override this method if your replies include errors, such as timeouts.
+    /// Returns whether a reply means that the call was executed, was not executed, or may have been. Override this
+    /// method if your replies include errors, such as timeouts.
     fn outcome(_reply: &Self::Reply) -> CallOutcome {
         CallOutcome::Known
     }
@@ -100,7 +101,8 @@ pub enum CallOutcome {
 
 /// The calls that clients made to a service, and the replies that they got.
 ///
-/// The order in which you record calls and replies determines which calls overlap. The times only appear in messages.
+/// The order in which you record calls and replies determines which calls overlap. The timestamps that you pass are
+/// used only in error messages.
 #[derive(Clone, Debug)]
 pub struct History<C, R> {
     operations: Vec<Operation<C, R>>,
@@ -185,11 +187,11 @@ impl<C: Debug + PartialEq, R: Debug> History<C, R> {
     /// that your test gets replies.
     ///
     /// # Errors
-    /// A violation of the invariant `linearizability` names the first call that no order explains, and lists the calls
-    /// around it.
+    /// Returns a violation named `linearizability` if no valid order of the calls produces the recorded replies. It
+    /// identifies the first call with an impossible reply, and lists the calls around it.
     ///
-    /// The search can take exponential time if many calls overlap or have unknown outcomes. After a few seconds, it gives
-    /// up with a violation of the invariant `history size`. Make fewer calls at a time, or use
+    /// The search can take exponential time if many calls overlap or have unknown outcomes. After a few seconds, it
+    /// gives up with a violation named `history size`. Make fewer calls at a time, or use
     /// [`check_by_key`](Self::check_by_key).
     pub fn check<M: Model<Call = C, Reply = R>>(&self, initial: M) -> Result<(), Violation> {
         self.check_by_key(initial, |_| ())

@@ -6,11 +6,11 @@ use tidings_core::Time;
 
 use crate::rng::SeededRng;
 
-/// A monotonic clock that may be ahead, drift, or stand still.
+/// A simulated host's local clock, which can deviate from *world time*, the simulation's true time.
 ///
-/// A host's process sees only this clock, and the world sees only world time. A clock that is set back stands still
-/// until it has caught up. This matches a monotonic clock such as Rust's `Instant`, and the core rejects time that goes
-/// backward. Only the time of day jumps back immediately.
+/// The host's process sees only this clock. Faults can make it jump, drift or stop. It has two readings: a monotonic
+/// time, like Rust's `Instant`, and a time of day. Setting the clock back makes the time of day jump back. The
+/// monotonic time cannot decrease, so it stands still for the same duration instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     /// Whether the clock was ever changed. Until then it shows world time, a fast path because every event reads it.
@@ -49,8 +49,8 @@ impl Clock {
         self.shown + self.ran(now).saturating_sub(self.behind)
     }
 
-    /// Returns whether timers fire on time: they are neither coarse nor delayed, and the clock is not standing still
-    /// after being set back.
+    /// Returns whether timers fire on time: they are neither [rounded up](Self::coarsen) nor
+    /// [delayed](Self::delay_timers), and the clock is not standing still after being set back.
     #[must_use]
     pub fn is_punctual(&self, now: Time) -> bool {
         self.grain.is_zero() && self.late.is_none() && self.behind <= self.ran(now)
@@ -75,7 +75,8 @@ impl Clock {
         Duration::from_nanos(ran as u64)
     }
 
-    /// Returns the world time at which a timer set for `local` fires; `None` if the clock is stopped.
+    /// Converts a timer's deadline on this clock, `local`, to the true simulation time at which the timer fires.
+    /// Returns `None` if the clock is stopped.
     #[must_use]
     #[inline]
     pub fn world(&self, local: Time) -> Option<Time> {

@@ -6,8 +6,9 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use tidings_core::{Persist, PersistId};
 
-/// A host's simulated disk, which holds the state that survives a restart: the membership snapshot, the gossip keys,
-/// service registrations and a rider's data.
+/// A host's simulated disk, which holds the state that survives a restart: the saved member list (the *snapshot*), the
+/// gossip encryption keys, service registrations, and any data written by your own state machine (a
+/// [`Rider`](crate::Rider)).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
     /// The snapshot as it is on the disk.
@@ -125,7 +126,8 @@ impl Disk {
         if self.full { Err("no space left on device".into()) } else { Ok(()) }
     }
 
-    /// Returns the bytes that the host's [`Rider`](crate::Rider) has written to the disk.
+    /// Returns the bytes that your own state machine on this host (its [`Rider`](crate::Rider)) has written to the
+    /// disk.
     #[must_use]
     pub fn kept_by_rider(&self) -> &[u8] {
         &self.rider.bytes
@@ -181,8 +183,8 @@ impl Disk {
         &self.keyring
     }
 
-    /// Simulates a power loss. Only the fraction `share` of the unflushed data survives, so the data may end in the
-    /// middle of a line.
+    /// Simulates a power loss. Only the fraction `share` of the unflushed data survives, so a file may end with a
+    /// partly written record.
     pub fn tear(&mut self, share: f64) {
         let loose = self.snapshot.len() - self.durable;
         let kept = (loose as f64 * share.clamp(0.0, 1.0)) as usize;
@@ -197,8 +199,8 @@ impl Disk {
         *self = Disk { full: self.full, is_other: true, ..Disk::default() };
     }
 
-    /// Saves the first half of the snapshot and of each log as a simulated outdated backup, which
-    /// [`bring_back`](Self::bring_back) restores.
+    /// Creates an outdated backup for [`bring_back`](Self::bring_back) to restore. To make the backup look old, only
+    /// the first (older) half of each append-only file is copied. Gossip keys are not backed up.
     pub fn put_aside(&mut self) {
         let half = |bytes: &[u8]| bytes[..bytes.len() / 2].to_vec();
         self.aside = Some([half(&self.snapshot), half(&self.registry.bytes), half(&self.rider.bytes)]);

@@ -334,7 +334,7 @@ impl<R> Host<R> {
     }
 
     /// Returns whether the host's clock is wrong, or has been at any point since `time`. A clock is wrong if a fault
-    /// moves it, makes it run fast or slow, or makes its timers coarse or late.
+    /// moves it, makes it run fast or slow, or makes its timers fire late.
     #[must_use]
     pub fn had_wrong_clock_since(&self, time: Time) -> bool {
         self.clock_wrong_until.is_some_and(|until| until >= time)

@@ -11,7 +11,8 @@ use crate::world::World;
 const MOMENTS: u64 = u64::MAX;
 
 impl<R: Rider> Cluster<R> {
-    /// Runs the cluster for `time`, during which every other host joins through host 0 at a random moment.
+    /// Simulates many hosts joining at once. Runs the cluster for `time`, during which each host except host 0 joins
+    /// through host 0 at a random moment.
     ///
     /// ```
     /// use std::time::Duration;
@@ -36,7 +37,8 @@ impl<R: Rider> Cluster<R> {
 }
 
 impl<R: Rider> World<R> {
-    /// Returns the number of running hosts that a node does not know yet, summed over all running nodes.
+    /// Returns how many entries are still missing from the member lists of all running nodes together. A list counts as
+    /// complete once it has as many entries as there are running hosts.
     #[must_use]
     pub fn missing(&self) -> usize {
         let living = self.living();

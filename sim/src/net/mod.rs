@@ -45,7 +45,8 @@ pub type Addresses = HashMap<SocketAddr, HostId, BuildHasherDefault<FastHasher>>
 /// A host's ID. Hosts are numbered from 0 in the order they were added.
 pub type HostId = usize;
 
-/// Returns the address of a host in clusters made by a [`Plan`](crate::Plan).
+/// Returns the simulated address that a [`Plan`](crate::Plan) assigns to a host: `10.0.0.1:7946` for host 0,
+/// `10.0.0.2:7946` for host 1, and so on.
 #[must_use]
 pub fn address(host: HostId) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::from(0x0a00_0001 + host as u32), 7946))
@@ -114,7 +115,7 @@ pub type Copies = Arrivals;
 /// The network between the hosts.
 #[derive(Clone, Debug)]
 pub struct Net {
-    /// One-way delay within a zone, or between any two hosts if there are no zones.
+    /// The default one-way delay between two hosts. [`zones`](Self::zones) can override it.
     pub latency: Latency,
     /// The one-way delay for each pair of zones, the same in both directions. Pairs that are not listed use `latency`.
     pub zones: HashMap<(u32, u32), Latency>,
@@ -216,7 +217,8 @@ impl Net {
         !self.is_spared(from, to) && self.conditions.iter().any(|(_, condition)| condition.rejects(from, to))
     }
 
-    /// Returns the ID of a fault that is holding back packets from host `from` to host `to`, if there is one.
+    /// Returns the ID of a fault that is queuing packets from host `from` to host `to` for delivery when the fault
+    /// ends, or `None` if there is no such fault.
     #[must_use]
     pub fn held_by(&self, from: HostId, to: HostId) -> Option<ConditionId> {
         if self.is_spared(from, to) {
@@ -237,8 +239,9 @@ impl Net {
         if self.looks_inside() { Contents::of(payload, config) } else { Contents::default() }
     }
 
-    /// Applies latency and link faults to a packet sent at `now`, and returns each copy that will arrive, with its
-    /// delay. An empty result means that the datagram is lost, or that the stream is reset.
+    /// Applies latency and link faults to a packet sent at `now`, and returns its deliveries, each with its delay.
+    /// There is normally one, but faults can duplicate a packet. An empty result means that the datagram is lost, or
+    /// that the stream is reset.
     pub fn carry(&mut self, now: Time, parcel: &Parcel<'_>) -> Arrivals {
         let base = self.base_delay(parcel.from, parcel.to, parcel.number);
         let mut copies: Arrivals = smallvec::smallvec![Arrival { delay: base, damage: Damage::None }];

@@ -27,7 +27,8 @@ const WITHIN: Duration = Duration::from_secs(600);
 /// The changes or faults that a [`Scenario`] applies to its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Story {
-    /// Instances are re-registered one at a time, each a second after the previous change has reached all hosts.
+    /// Service instances are updated one at a time, without faults. Each update is made one second after the previous
+    /// one has reached all hosts.
     Spread {
         /// Number of instances that are re-registered.
         changes: usize,
@@ -41,7 +42,7 @@ pub enum Story {
         /// Number of instances that change on each side during the partition.
         changes: usize,
     },
-    /// The TTLs of many instances expire at the same moment.
+    /// The TTL health checks of many service instances expire at the same moment.
     Expiry {
         /// Number of instances whose TTLs expire.
         instances: usize,
@@ -58,7 +59,7 @@ pub enum Story {
 pub struct Scenario {
     /// Number of hosts in the cluster.
     pub members: usize,
-    /// Total number of instances on all hosts.
+    /// Total number of service instances on all hosts.
     pub services: usize,
     /// The changes or faults to simulate.
     pub story: Story,
@@ -67,11 +68,12 @@ pub struct Scenario {
 /// The measurements of a scenario.
 #[derive(Clone, Debug)]
 pub struct Measured {
-    /// Time from a change, heal or restart until 50%, 99%, 99.9% and all of the hosts had the current records, as
-    /// (fraction, time) pairs. With several such events, each time is the maximum. `None` means that the fraction was
-    /// not reached within 10 minutes.
+    /// How long it took until 50%, 99%, 99.9% and all of the hosts had an up-to-date service catalog, as (fraction,
+    /// time) pairs. Timing starts when a service changes, a partition ends or hosts restart. If that happens several
+    /// times, the longest time for each fraction is reported. `None` means that the fraction was not reached within 10
+    /// minutes.
     pub known: [(f64, Option<Duration>); 4],
-    /// Total virtual time.
+    /// The simulated time that passed during the scenario.
     pub virtual_time: Duration,
     /// Wall-clock time to build the cluster.
     pub start: Duration,

@@ -62,9 +62,9 @@ impl From<Health> for Fares {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
 pub enum RegistryTask {
-    /// Each selected member registers an instance of `service`, with a different port in each repetition. `ttl` adds a
-    /// TTL check; otherwise, `probed` adds a check that probes at that interval. `deregister_after` removes the
-    /// instance once it has been critical for that long.
+    /// Each selected member registers an instance of `service`, with a different port each time the task repeats. If
+    /// `ttl` is set, the instance gets a TTL health check. Otherwise, if `probed` is set, its health is probed at that
+    /// interval. `deregister_after` removes the instance once its check has been critical for that long.
     Register {
         #[serde(default = "one")]
         members: Pick,
@@ -75,7 +75,8 @@ pub enum RegistryTask {
         probed: Option<Duration>,
         #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
         deregister_after: Option<Duration>,
-        /// Size of the instance's metadata in bytes. Above about 1,200, the record does not fit into a datagram.
+        /// Size of the instance's metadata in bytes. Above about 1,200, the registration is too large to gossip in a
+        /// single datagram.
         #[serde(default)]
         bytes: usize,
     },
@@ -112,13 +113,13 @@ pub enum RegistryTask {
         #[serde(default)]
         erase: bool,
     },
-    /// Each of the members uses the catalog API to register or deregister an instance on another member. That other
-    /// member decides whether to apply the write.
+    /// Each selected member uses the catalog API to ask another member, `about`, to register an instance of `service`,
+    /// or to deregister it if `erase` is set. The member `about` may reject the request.
     Catalog {
         #[serde(default = "one")]
         members: Pick,
-        /// The target member, which need not be running. If several are selected, the first one other than the writer
-        /// is used.
+        /// The member on which the instance is registered or deregistered. It need not be running. If this selects
+        /// several members, the first one that is not making the request is used.
         #[serde(default = "one")]
         about: Pick,
         service: String,

@@ -8,8 +8,9 @@ use crate::net::HostId;
 use crate::rider::Rider;
 
 impl<R: Rider> Cluster<R> {
-    /// Preloads every running host's registrations at all members. `what` returns the registrations for a host ID.
-    /// Nothing is gossiped, and all members share the records' memory. TTLs start now.
+    /// Registers service instances and makes them known to all running hosts instantly, without gossip, so that a test
+    /// can start with a full catalog. `what` returns the instances to register on a given host. The hosts share one
+    /// copy of the data in memory. The timers of TTL checks start now.
     ///
     /// Call this on a cluster that has just been started with [`Plan::registry`](crate::Plan::registry).
     ///

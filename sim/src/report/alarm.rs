@@ -17,17 +17,18 @@ use crate::world::World;
 /// healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
-    /// A true positive: the process was down at some time since it was probed.
+    /// A true positive: the reported member's process was down at some point between the failed probe and the report.
     True,
-    /// A fault froze, blocked or slowed the member at some time since it was probed.
+    /// The reported member was running, but a fault froze it, slowed it or blocked its I/O at some point between the
+    /// failed probe and the report.
     Anomalous,
-    /// A network fault separated the member from a member that probed it or reported it as failed.
+    /// The reported member was running, but a network fault cut it off from the reporter or from a node that probed it.
     CutOff,
-    /// A false positive: the member was healthy, but the reporting member was frozen, blocked or slow, or had a faulty
-    /// clock.
+    /// A false positive: the member reported as failed was healthy, but the reporter was frozen, blocked or slow, or
+    /// had a faulty clock.
     False,
-    /// A false positive in which both the member and the reporting member were healthy (called FP− in the Lifeguard
-    /// paper).
+    /// A false positive in which both the member reported as failed and the reporter were healthy (called FP− in the
+    /// Lifeguard paper).
     FalseByHealthy,
 }
 
@@ -58,13 +59,13 @@ impl Alarm {
 /// An event that told an application that a member had failed.
 #[derive(Clone, Debug)]
 pub struct FailureEvent {
-    /// The time of delivery.
+    /// The virtual time at which the application received the event.
     pub at: Time,
     /// The name of the member that reported the failure to its application.
     pub by: String,
     /// The member reported as failed.
     pub about: String,
-    /// The start time of the probe that led to the event.
+    /// When the unanswered probe (ping) that first made the member a suspect was sent.
     pub since: Time,
     /// Whether the member had really failed.
     pub alarm: Alarm,

@@ -17,13 +17,14 @@ use crate::world::World;
 /// How long an update is tracked: no member stores it longer.
 const FOLLOWED: Duration = Duration::from_secs(9);
 
-/// Counts of the duplicates and hops in [ring gossip](tidings_core::config::Gossip::rings), which sends each member
-/// several copies of an update.
+/// Statistics on gossiped updates: how many duplicate copies members received, and how many hops the updates took.
+/// Covers only [ring gossip](tidings_core::config::Gossip::rings), in which each member forwards updates to a few fixed
+/// neighbors.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Copies {
-    /// Number of copies that were new to their receiver.
+    /// Number of times that a member received an update that it did not have yet.
     pub news: u64,
-    /// Number of copies whose receiver already had the update.
+    /// Number of times that a member received an update that it already had.
     pub surplus: u64,
     /// A histogram: `hops[n]` is the number of updates that took `n` hops to reach their last receiver.
     pub hops: Vec<u64>,

@@ -81,9 +81,10 @@ pub struct Report {
     pub violation: Option<Violation>,
     /// A hash of the nodes' outputs. Identical runs have the same digest.
     pub digest: Digest,
-    /// Time from the last fault to convergence, if measured.
+    /// Time from the end of the last fault until all hosts first agreed on the cluster's state. `None` if the run had
+    /// no faults or violated an invariant, and in a report from [`Recorder::report`].
     pub healed_after: Option<Duration>,
-    /// Number of inputs that nodes handled.
+    /// Total number of inputs, such as packets, timeouts and commands, that the nodes handled.
     pub events: u64,
     /// A one-line summary of the simulation speed.
     pub speed: String,
@@ -92,7 +93,8 @@ pub struct Report {
 }
 
 impl Report {
-    /// Runs and records a script. `path` appears in the command that reproduces the run.
+    /// Runs a script, and returns its report and outcome. `path` is the script's file name. The file is not read: the
+    /// name is used only in the shell [`command`](Self::command) that reproduces the run.
     #[must_use]
     pub fn run(script: &Script, seed: u64, path: &str) -> (Report, Outcome) {
         let (outcome, recording) = run_recorded(script, seed);

@@ -22,7 +22,7 @@ use crate::timeline::Timeline;
 use crate::watch::Observation;
 use crate::world::World;
 
-/// Runs a script with a seed and records it.
+/// Runs a script with a seed. Returns the outcome, and measurements such as traffic and failure detection times.
 #[must_use]
 pub fn run_recorded(script: &Script, seed: u64) -> (Outcome, Recording) {
     let recorder = Recorder::new();
@@ -36,7 +36,7 @@ pub fn run_recorded(script: &Script, seed: u64) -> (Outcome, Recording) {
     (outcome, recording.expect("every run ends"))
 }
 
-/// Observes a cluster to produce a report. It does not affect the run: the digest is the same with and without it.
+/// Observes a cluster to produce a report. The cluster behaves exactly the same with and without a recorder.
 ///
 /// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)). Scripts enable tracing automatically.
 #[derive(Clone, Debug, Default)]
@@ -74,17 +74,19 @@ pub struct Recording {
     pub items: Vec<Item>,
     /// Number of updates that were not tracked because [`items`](Self::items) was full.
     pub items_left_out: u64,
-    /// The mean dissemination curve of each kind of update.
+    /// For each kind of gossiped update, the fraction of members reached over time, averaged over its updates.
     pub curves: Vec<(News, Curve)>,
-    /// Counts of the duplicates and hops in [ring gossip](tidings_core::config::Gossip::rings).
+    /// How many duplicate updates members received, and how many hops the updates took. Covers only [ring
+    /// gossip](tidings_core::config::Gossip::rings), in which each member forwards updates to a few fixed neighbors.
     pub copies: Copies,
     /// The processes that crashed, with the time it took to detect each crash.
     pub crashes: Vec<Crash>,
-    /// Failure events delivered to applications (the first 20,000).
+    /// The first 20,000 events in which a node told its application that a member had failed.
     pub failures: Vec<FailureEvent>,
-    /// Number of failure events of each kind, in the order of [`Alarm::ALL`](super::Alarm::ALL), with no limit.
+    /// Number of "member failed" events in each class (real crash, false positive and so on), in the order of
+    /// [`Alarm::ALL`](super::Alarm::ALL). Includes events beyond the 20,000 stored in [`failures`](Self::failures).
     pub failure_counts: [u64; 5],
-    /// Number of times that a member refuted a claim about itself, such as a suspicion.
+    /// Number of times that a member corrected gossip about itself, such as a suspicion that it had failed.
     pub refuted: u64,
     /// The state of each member over time, for at most 2,000 members. In clusters of more than 100 hosts, members that
     /// stayed healthy and were always considered alive are omitted.
@@ -96,7 +98,8 @@ pub struct Recording {
     pub holders_sampled: bool,
     /// The faults, in the order in which they began.
     pub faults: Vec<FaultSpan>,
-    /// What the actors did. Empty if the cluster has no actors.
+    /// A log of what the [actors](crate::Plan::actors), your application code on each host, did during the run. Empty
+    /// if the cluster has no actors.
     pub timeline: Timeline,
 }
 

@@ -37,7 +37,8 @@ pub struct Sample {
     pub queue_mean: f64,
     /// The largest number of messages queued for gossip on any member.
     pub queue_max: u32,
-    /// Mean health score of the members; 0 is best.
+    /// Mean local health score of the members. A member's score is 0 when it is healthy, and rises when it sees signs
+    /// that it is itself slow.
     pub health_mean: f64,
     /// The highest (worst) local health score of any member.
     pub health_max: u32,

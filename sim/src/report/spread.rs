@@ -28,11 +28,13 @@ const ITEMS_MAX: usize = 50_000;
 pub enum News {
     /// A user event.
     Event,
-    /// A member joined or rejoined. A new member learning of existing ones does not count.
+    /// A member joined or rejoined. When a new member discovers the existing members, those discoveries are not counted
+    /// as joins.
     Join,
     /// A member failed or left.
     Gone,
-    /// A member is suspected; often refuted before it reaches all members.
+    /// A member is suspected of having failed. The suspect often proves that it is alive before this update has reached
+    /// all members.
     Suspicion,
 }
 
@@ -61,8 +63,8 @@ pub struct Item {
     pub name: String,
     /// When the first member learned of the update.
     pub first: Time,
-    /// Number of members that needed the update and could receive it: running, not frozen, blocked or slow, and not cut
-    /// off from the originator.
+    /// Number of members that the update was expected to reach. Excludes members that, when the update first appeared,
+    /// did not need it or were down, frozen, blocked, slow or cut off from its originator.
     pub population: u32,
     /// Number of members in [`population`](Self::population) that received the update within a minute.
     pub reached: u32,
@@ -73,10 +75,11 @@ pub struct Item {
     waiting: Vec<u64>,
 }
 
-/// The fractions of members for which [`Item::times`] records how long an update took to reach them.
+/// The thresholds for [`Item::times`], which records how long an update took to reach 50%, 90%, 99% and 100% of the
+/// members.
 pub const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
-/// How many members updates reached over time, summed over all updates of one kind.
+/// How fast gossip spread: the distribution of the delays with which members received all updates of one kind.
 #[derive(Clone, Debug)]
 pub struct Curve {
     /// Number of updates in the curve.
@@ -221,8 +224,8 @@ fn changes_view<R: Rider>(world: &World<R>, host: HostId, news: News, name: &str
 }
 
 impl Curve {
-    /// Returns the time of the curve's point with index `point`, in seconds since the first member learned of the
-    /// update. Points are spaced logarithmically, 24 per decade, starting at 0.1 ms.
+    /// Returns the upper bound of bucket number `point` in the delay histogram [`heard`](Self::heard), in seconds. The
+    /// bounds start at 0.1 ms and grow tenfold every 24 buckets.
     #[must_use]
     pub fn time(point: usize) -> f64 {
         FIRST_POINT * libm::pow(10.0, point as f64 / POINTS_PER_DECADE)
@@ -234,8 +237,8 @@ impl Curve {
         libm::ceil(POINTS_PER_DECADE * decades - 1e-9) as usize
     }
 
-    /// Iterates over the curve's points, and yields the fraction of members reached by each point's
-    /// [`time`](Self::time).
+    /// Iterates over the cumulative distribution: value `i` is the fraction of members that received an update within
+    /// [`time(i)`](Self::time) seconds.
     pub fn shares(&self) -> impl Iterator<Item = f64> + '_ {
         let all = self.population.max(1) as f64;
         self.heard.iter().scan(0, move |sum, count| {

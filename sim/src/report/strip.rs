@@ -17,8 +17,8 @@ const ROWS_MAX: usize = 2_000;
 /// Up to this cluster size, every member gets a row.
 const ROWS_ALL: usize = 100;
 
-/// How the other members see a member: the worst state that any of them has for it, and roughly how many have that
-/// state. The variants are ordered from best to worst.
+/// The worst status that one member has in the other members' lists, and roughly how many lists show that status. The
+/// variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Held {
     /// No other member considers the member suspect, failed or left.
