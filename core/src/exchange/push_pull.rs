@@ -244,12 +244,15 @@ impl Node {
     /// Returns the peer's digest of absent owners' records, if both nodes now know the same former members. Otherwise,
     /// comparing those records would transfer the same ones at every push/pull.
     fn merge_departures(&mut self, theirs: &Departures<'_>, id: StreamId) -> Option<u64> {
-        let Node { cx, swim, serf, .. } = self;
+        let Node { cx, swim, serf, registry, .. } = self;
         serf.merge_departures(cx, swim, theirs);
         let agree = theirs.digests.departed == departed_digest(swim);
-        if !agree && id.is_accepted() && cx.metrics.push_pulls == 1 {
+        if !agree && id.is_accepted() && cx.metrics.push_pulls == 1 && cx.config.push_pull.interval.is_some()
+        {
             // The cluster has found this node first, and only replies list former members.
+            swim.exchange(cx);
             swim.exchange_after_join(cx);
+            registry.iter_mut().for_each(|it| it.expect_absent_records());
         }
         theirs.digests.records.filter(|_| agree)
     }

@@ -57,14 +57,16 @@ pub(super) struct Sync {
     pub(super) sessions: BTreeMap<StreamId, SyncSession>,
     /// The session that this node dialled to compare all records, if there is one.
     pub(super) current: Option<StreamId>,
-    /// The last such session did not complete.
-    pub(super) failed: bool,
+    /// How many such sessions in a row did not complete.
+    pub(super) failures: u32,
     /// At least one has completed, or no other member has a registry.
     pub(super) compared: bool,
     /// The application has been told that `compared` is set.
     pub(super) is_reported: bool,
     /// The next session must also compare the records of absent owners.
     pub(super) includes_absent: bool,
+    /// The current session began after this node last learned of an absent owner.
+    pub(super) covers_absent: bool,
     /// A member that is back after a long time, with which all records are to be compared.
     pub(super) returned: Option<Text>,
     /// Sessions still to follow one that brought many records.

@@ -65,6 +65,8 @@ pub(crate) struct Table {
     /// Owners that departed so long ago that new members of release 0.3.0 and earlier do not learn of them. The value is
     /// whether there was room for all of the owner's records.
     absent: BTreeMap<Text, bool>,
+    /// The absent owners that this node knows only from peers. Their records make room for those of other members.
+    evictable: BTreeSet<Text>,
     properties: PropertyIndex,
     /// Changed properties that have or had a TTL, until their timers are updated.
     pub(super) changed_ttls: Vec<Key>,
@@ -107,6 +109,7 @@ impl Table {
             expiring: BTreeSet::new(),
             refused: BTreeMap::new(),
             absent: BTreeMap::new(),
+            evictable: BTreeSet::new(),
             properties: PropertyIndex::new(),
             changed_ttls: Vec::new(),
             sketch: None,
@@ -305,7 +308,7 @@ impl Table {
     fn put(&mut self, record: Record, limits: Limits) -> MergeResult {
         let old = self.get(record.key()).cloned();
         let (held, bytes) = (old.as_ref().map(Record::bytes), record.bytes());
-        if !limits.admit(self, held, bytes) {
+        if !self.make_room(&record.key().owner, limits, held, bytes) {
             // The version held before is out of date now.
             self.take_out(record.key());
             self.refuse(&record);
@@ -340,6 +343,19 @@ impl Table {
         MergeResult::Applied(old)
     }
 
+    /// Returns whether there is room for a record, after evicting former owners if necessary.
+    fn make_room(&mut self, owner: &str, limits: Limits, held: Option<usize>, bytes: usize) -> bool {
+        if let Some(is_complete) = self.absent.get(owner) {
+            return (*is_complete || held.is_some()) && limits.admit(self, held, bytes);
+        }
+        while !limits.admit(self, held, bytes) {
+            let Some(evicted) = self.evictable.pop_first() else { return false };
+            self.take_out_where(&evicted, |_| true);
+            self.absent.insert(evicted, false);
+        }
+        true
+    }
+
     fn refuse(&mut self, record: &Record) {
         if let Some(is_complete) = self.absent.get_mut(&record.key().owner) {
             *is_complete = false;
@@ -365,8 +381,15 @@ impl Table {
         self.absent.insert(owner, true);
     }
 
+    /// Adds an absent owner that departed before this node knew it.
+    pub(crate) fn add_former_owner(&mut self, owner: Text) {
+        self.evictable.insert(owner.clone());
+        self.hide_owner(owner);
+    }
+
     /// Includes an owner's records again. Returns whether they were hidden.
     pub(crate) fn restore_owner(&mut self, owner: &str) -> bool {
+        self.evictable.remove(owner);
         self.absent.remove(owner).is_some()
     }
 

@@ -30,8 +30,8 @@ impl Requests {
         self.idle.take(&key).map(|(_, stream)| stream)
     }
 
-    /// Whether a server should agree to keep another stream. It stays far from its limit, because closing an idle stream
-    /// there could fail a request in flight.
+    /// Whether a server should agree to keep another stream. It cannot close idle streams to make room, because a
+    /// request may be in flight, so they get half of its limit at most.
     pub(super) fn can_keep_stream(&self, cx: &Context) -> bool {
         self.open.len() < usize::from(cx.config.requests.open_max) / 2
     }
@@ -54,7 +54,7 @@ impl Requests {
         open.await_frame(cx);
     }
 
-    /// Checks the limits for one more stream in this direction, and closes an idle stream if that makes room.
+    /// Checks the limits for one more stream in this direction. A client closes an idle stream if that makes room.
     pub(super) fn make_room(
         &mut self,
         cx: &mut Context,
@@ -71,8 +71,9 @@ impl Requests {
                 open.id.stream.is_accepted() == accepted && only.is_none_or(|peer| *open.peer == *peer)
             });
             if counted.clone().count() >= usize::from(max) {
-                let idle =
-                    counted.find(|open| open.reuse && matches!(open.stage, Stage::Idle)).ok_or(error)?;
+                let idle = counted
+                    .find(|open| !accepted && open.reuse && matches!(open.stage, Stage::Idle))
+                    .ok_or(error)?;
                 self.end(cx, swim, idle.id.stream);
             }
         }

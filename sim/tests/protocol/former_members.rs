@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::{Command, MemberEventKind, Status};
-use tidings_sim::{Cluster, HostId, each_seed};
+use tidings_sim::{Cluster, HostId, Start, each_seed};
 
 use crate::protocol::properties::set;
 use crate::protocol::{force_leave, ms, node, reported_members, secs};
@@ -96,5 +96,32 @@ fn a_prune_outlives_the_members_that_saw_it() {
         // The name can be used again.
         assert!(cluster.restart(4).run(secs(120)).all_hold(4, Some(Status::Alive)));
         assert!(cluster.crash(4).run(secs(120)).all_hold(4, Some(Status::Failed)));
+    });
+}
+
+#[test]
+fn a_newcomer_that_the_cluster_finds_first_is_not_synced_too_early() {
+    each_seed(0..5, |seed| {
+        let mut cluster = cluster(seed, |_| RETENTION);
+        set(&mut cluster, 4, "k", Some("v")).unwrap();
+        cluster.run(secs(1)).crash(2).crash(4).run(secs(60)).start(2, Start::Fresh);
+        cluster.join(0, &[2]);
+        cluster.eventually(secs(5), |c| node(c, 2).is_synced());
+        assert_eq!(node(&cluster, 2).property("n4", "k"), Some("v"));
+    });
+}
+
+#[test]
+fn a_full_registry_prefers_the_records_of_live_members() {
+    each_seed(0..5, |seed| {
+        let mut cluster = cluster(seed, |_| RETENTION);
+        for (host, key) in [0, 4].into_iter().flat_map(|host| (0..50).map(move |key| (host, key))) {
+            set(&mut cluster, host, &key.to_string(), Some("v")).unwrap();
+        }
+        cluster.run(secs(1)).crash(2).crash(4).run(secs(60));
+        cluster.reconfigure(2, |config| config.registry.records_max = 70).restart(2).run(secs(90));
+        assert_eq!(node(&cluster, 2).list_properties("n0", "").count(), 50);
+        let syncs = node(&cluster, 2).metrics().registry_syncs;
+        assert_eq!(node(cluster.run(secs(120)), 2).metrics().registry_syncs, syncs);
     });
 }

@@ -7,7 +7,7 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryError, Write};
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Command, CommandError, Event, Reply};
-use tidings_sim::{Cluster, HostId, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, Pick, each_seed};
 
 use crate::protocol::registry::cluster;
 use crate::protocol::{force_leave, ms, node, secs};
@@ -249,4 +249,12 @@ fn all_members_see_a_quick_restart_once() {
         }
         assert_eq!((node(&cluster, 0).generation("n11"), node(&cluster, 11).generation("n0")), (None, None));
     }
+}
+
+#[test]
+fn a_suspended_owner_does_not_bring_an_expired_property_back() {
+    let mut cluster = cluster(3);
+    set_with_ttl(&mut cluster, 0, secs(200)).unwrap();
+    cluster.run(secs(1)).trouble(secs(210), FaultKind::Suspend { members: Pick::These(vec![0]) });
+    assert_eq!(readers(cluster.run(secs(330))), 0);
 }

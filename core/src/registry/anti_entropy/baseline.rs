@@ -13,7 +13,7 @@ pub(crate) struct Baseline {
     /// Digests of records that there was no room for: they count as held, so that the other side does not
     /// send them each time.
     refused: Vec<u64>,
-    /// Sorted digests of the records of members that departed so long ago that new members do not know them.
+    /// Sorted digests of the records of absent owners, unless the session compares those too.
     absent: Vec<u64>,
 }
 

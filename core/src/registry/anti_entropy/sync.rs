@@ -34,6 +34,8 @@ const SOON: Duration = Duration::from_secs(1);
 const FOLLOW_UPS: u32 = 4;
 /// About this many members compare all records with one that returns after a long absence.
 const FULL_SESSIONS: usize = 4;
+/// The first sync keeps its key for this many failures, which usually just mean that the peers are busy.
+const FIRST_SYNC_TRIES: u32 = 16;
 /// Bytes of a digest.
 const DIGEST: usize = 8;
 
@@ -55,6 +57,11 @@ impl Registry {
     /// Whether this node has compared its records with those of another member, if others have a registry.
     pub(crate) const fn has_compared(&self) -> bool {
         self.sync.compared
+    }
+
+    /// Records of absent owners are missing here. Only a session that this node opens from now on brings them.
+    pub(crate) fn expect_absent_records(&mut self) {
+        (self.sync.includes_absent, self.sync.covers_absent) = (true, false);
     }
 
     pub(crate) fn report_first_sync(&mut self, cx: &mut Context) {
@@ -145,10 +152,11 @@ impl Registry {
     }
 
     fn sync_with(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr) {
-        let Sync { failed, compared, includes_absent, .. } = self.sync;
-        let key = if includes_absent && !(failed && compared) && !bug!(cx, SkipsAbsentRecords) {
+        let Sync { failures, compared, includes_absent, .. } = self.sync;
+        let tries = if compared { 1 } else { FIRST_SYNC_TRIES };
+        let key = if includes_absent && failures < tries && !bug!(cx, SkipsAbsentRecords) {
             FULL_KEY
-        } else if failed {
+        } else if failures > 0 {
             // Records that collide under one key, by chance or by design, differ under another.
             cx.rng.u64() as u32
         } else {
@@ -169,6 +177,7 @@ impl Registry {
         self.held_back.forget_missed();
         self.sync.sessions.insert(id, SyncSession::compare(&mut self.table, key));
         self.sync.current = Some(id);
+        self.sync.covers_absent = self.sync.includes_absent;
         cx.metrics.registry_syncs += 1;
     }
 
@@ -251,10 +260,9 @@ impl Registry {
             && session.is_some_and(|it| it.has_accepted_comparison);
         if self.sync.current == Some(id) {
             self.sync.current = None;
-            self.sync.failed = !complete;
-            self.sync.compared |= complete;
-            if complete {
-                self.sync.includes_absent = false;
+            self.sync.failures = if complete { 0 } else { self.sync.failures.saturating_add(1) };
+            if complete && (self.sync.covers_absent || !self.sync.includes_absent) {
+                (self.sync.compared, self.sync.includes_absent) = (true, false);
                 self.plan_next_follow_up(cx);
             } else {
                 plan_sync(cx);

@@ -21,12 +21,14 @@ impl Registry {
         if update.key().owner == self.own.me || bug!(cx, SpeaksForOthers) {
             let key = update.key();
             let is_current = |record: &Record| record.stamp() == update.stamp();
-            if matches!(update, Update::Delete(..))
-                && key.kind == Kind::Node
-                && self.table.get(key).is_some_and(is_current)
-            {
+            match self.table.get(key).filter(|it| matches!(update, Update::Delete(..)) && is_current(it)) {
                 // Another agent has deregistered the external node while this one was away.
-                self.own.release_node(cx, &mut self.table, &key.node);
+                Some(_) if key.kind == Kind::Node => {
+                    _ = self.own.release_node(cx, &mut self.table, &key.node)
+                }
+                // The property has expired while this node's clock stood still.
+                Some(record) if record.ttl().is_some() => self.own.erase(cx, &mut self.table, key.clone()),
+                _ => {}
             }
             self.own.reassert(cx, &mut self.table, &update);
             return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);

@@ -228,8 +228,10 @@ impl Registry {
 
     /// A peer has described a member that departed earlier, so its records are missing here.
     pub(crate) fn on_member_learned(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
-        self.table.hide_owner(name.clone());
-        self.sync.includes_absent |= swim.members.get(name).is_some_and(|it| !it.identity.lacks_registry());
+        self.table.add_former_owner(name.clone());
+        if swim.members.get(name).is_some_and(|it| !it.identity.lacks_registry()) {
+            self.expect_absent_records();
+        }
         self.on_name_settled(cx, swim, name);
     }
 
