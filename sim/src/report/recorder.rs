@@ -84,7 +84,7 @@ pub struct Recording {
     /// The first 20,000 events in which a node told its application that a member had failed.
     pub failures: Vec<FailureEvent>,
     /// Number of "member failed" events in each class (real crash, false positive and so on), in the order of
-    /// [`Alarm::ALL`](super::Alarm::ALL). Includes events beyond the 20,000 stored in [`failures`](Self::failures).
+    /// [`Alarm::ALL`](super::Alarm::ALL). Includes events beyond the 20,000 stored in `failures`.
     pub failure_counts: [u64; 5],
     /// Number of times that a member corrected gossip about itself, such as a suspicion that it had failed.
     pub refuted: u64,
