@@ -46,8 +46,8 @@ pub mod own_loop {}
 ///
 /// - Every queue has a fixed capacity and reports what it drops. Each tick handles a limited number of inputs, so a
 ///   flood of packets cannot delay other work.
-/// - Two devices on one link need only a few streams. If no stream slot is free, the connection fails and is retried
-///   later.
+/// - The example connects only two devices, so it has room for only a few streams (connections). If all are in use, a
+///   new connection fails and is retried later.
 /// - The node itself needs an allocator. To limit its memory use, start with these fields of [`Config`](crate::Config):
 ///   `members.max`, `stream.message_max`, `events.buffer` and `queries.buffer`.
 /// - Each device needs a different RNG seed. If you use encryption, the seed must also change at every start.

@@ -23,10 +23,10 @@ pub enum ConfigError {
         /// What is wrong with the value, and which values are allowed.
         problem: String,
     },
-    /// The Serf protocol version is below the supported range.
+    /// The configured Serf protocol version is below the supported range, 2 to 5. Contains the configured version.
     #[error("Protocol version '{0}' too low. Must be in range: [2, 5]")]
     ProtocolTooLow(u8),
-    /// The Serf protocol version is above the supported range.
+    /// The configured Serf protocol version is above the supported range, 2 to 5. Contains the configured version.
     #[error("Protocol version '{0}' too high. Must be in range: [2, 5]")]
     ProtocolTooHigh(u8),
     /// The encoded tags exceed the limit of 512 bytes.
@@ -65,8 +65,8 @@ pub struct Refused {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// The message's type is unknown to the membership (memberlist) protocol, or is not valid where it arrived.
-    /// Contains the type byte.
+    /// The membership (memberlist) protocol does not know the message's type, or does not allow that type in this
+    /// context, such as a TCP-only message in a UDP packet. Contains the type byte.
     #[error("message type {0} is not supported here")]
     UnknownType(u8),
     /// The Serf layer, which handles user events and queries, does not support the message's type. Contains the type
@@ -76,7 +76,7 @@ pub enum Refusal {
     /// The message cannot be decoded as its type.
     #[error("malformed {what}: {error}")]
     Malformed {
-        /// The kind of message.
+        /// The name of the message type that could not be decoded.
         what: &'static str,
         /// The decoder's error.
         error: Malformed,
@@ -140,7 +140,7 @@ pub enum Refusal {
         /// The address that both nodes advertise.
         addr: SocketAddr,
     },
-    /// The message is meant for another node, whose name is given.
+    /// The message is addressed to a node name other than this node's. Contains the intended recipient's name.
     #[error("it is addressed to node {0}")]
     WrongNode(String),
     /// One of this node's internal tables or buffers is full. Contains its name.
@@ -155,7 +155,7 @@ pub enum Refusal {
     /// The peer sent an error instead of the expected response. Contains the peer's error message.
     #[error("remote error: {0}")]
     Remote(String),
-    /// Any other reason.
+    /// A reason that no other variant covers. Contains a short description.
     #[error("{0}")]
     Other(&'static str),
 }

@@ -40,23 +40,25 @@ pub enum Event {
         /// Names of the members that the query did not reach.
         members: Vec<Arc<str>>,
     },
-    /// Another node at `addr` claims the name of a known member.
+    /// Two nodes are using the same name: a member that this node already knows, and a node at a different address.
     Conflict {
-        /// The member that this node already knows under that name.
+        /// The member that this node already knows by the conflicting name.
         existing: Member,
         /// The address of the other node that claims the name.
         addr: SocketAddr,
     },
-    /// Another node has this node's name, and the members voted to let the other node keep it. Shut this node down
-    /// without sending [`Command::Leave`](crate::Command::Leave). If this node keeps running, it does not publish its
-    /// services and properties while the other node holds the name.
+    /// This node has lost a name conflict. It found another node using its name, and asked the members which address
+    /// they have for that name. No more than half of the responses gave this node's address.
+    ///
+    /// Shut this node down without sending [`Command::Leave`](crate::Command::Leave). If this node keeps running, it
+    /// does not publish its services and properties while the other node holds the name.
     NameLost {
-        /// Number of members that voted for this node.
+        /// Number of members that responded that the conflicting name belongs to this node's address.
         matching: usize,
-        /// Number of members that responded to the vote.
+        /// Number of members that responded when this node asked which address the conflicting name belongs to.
         responses: usize,
     },
-    /// The node rejected input from the network. Its state is unchanged.
+    /// The node rejected input from the network. The rejected input did not change the node's state.
     Refused(Box<Refused>),
     /// An outgoing gossip queue has reached its [warning depth](crate::config::Queues::depth_warning), and may have
     /// dropped messages.
@@ -68,14 +70,15 @@ pub enum Event {
         /// Number of messages just dropped because the queue was full.
         dropped: usize,
     },
-    /// A push/pull state sync with a member failed. The next sync still runs on schedule.
+    /// A push/pull sync (an exchange of full member lists over TCP) with another member failed. The next periodic sync
+    /// still runs on schedule.
     SyncFailed {
         /// The address of the other member.
         peer: SocketAddr,
         /// An error message suitable for logging.
         reason: String,
     },
-    /// A round of join attempts through the [seeds](crate::Seeds) has ended.
+    /// The node has finished one round of attempts to join the cluster through its [seed addresses](crate::Seeds).
     SeedsTried(SeedsTried),
     /// The node tries to reconnect to a failed member.
     Reconnecting {
@@ -90,8 +93,8 @@ pub enum Event {
         /// The ID of the check that was critical.
         check: Arc<str>,
     },
-    /// This node has restarted under a new name, and has moved its saved registrations to that name. Other members keep
-    /// the old records until they remove the old name from their member lists.
+    /// This node has restarted under a new name, and has registered its saved services and health checks under that
+    /// name. Other members also keep the records under the old name until they remove it from their member lists.
     Renamed {
         /// This node's name before the restart.
         before: Arc<str>,
@@ -99,16 +102,18 @@ pub enum Event {
         /// nodes that run no agent).
         registrations: usize,
     },
-    /// This agent no longer manages the records of an external node (a catalog node that runs no agent).
+    /// Another member has taken over an external node that was registered through this node. An external node is a host
+    /// that is listed in the service registry but is not a cluster member, so a member manages its records for it.
     NodeClaimLost {
         /// The external node's name.
         node: Arc<str>,
-        /// The name of the member that now manages the records: either one that registered the external node more
-        /// recently, or the external node itself, if it has become a member.
+        /// The name of the member that now manages the external node's records. Either that member registered the
+        /// external node more recently, or the external node has joined the cluster and now manages its own records.
         to: Arc<str>,
     },
-    /// Other members declared this node failed because it was frozen, unreachable or too slow, and may have taken over
-    /// its work. Emitted once per incident, and never for failures from before a restart.
+    /// This node has learned that another member declared it failed, for example because this node was frozen or
+    /// unreachable. If your application reassigns the tasks of failed members, this node's tasks may have moved.
+    /// Emitted once per incident, and never for failures from before a restart.
     #[non_exhaustive]
     DeclaredFailed {},
     /// A member's [property](crate::Command::SetProperty) (a key-value pair that it publishes) has changed. After
@@ -119,7 +124,8 @@ pub enum Event {
         member: Arc<str>,
         /// The property's key.
         key: Arc<str>,
-        /// The new value, or `None` if the property was deleted or its owner restarted or was reaped.
+        /// The property's new value, or `None` if it was deleted. A property is also deleted when the member that
+        /// published it restarts or is removed from the member list.
         value: Option<Arc<str>>,
     },
     /// The status of a check that is registered on this node has changed.
@@ -129,7 +135,7 @@ pub enum Event {
         check: Arc<str>,
         /// The new status.
         status: Health,
-        /// The output of the probe or report that changed the status.
+        /// The output text of the health check result that changed the status.
         output: Arc<str>,
     },
     /// Another member has restarted, even if it was back too quickly to be declared failed. Emitted only if both that
@@ -142,12 +148,13 @@ pub enum Event {
         /// The member's new [generation](crate::Node::generation), a number that increases with each restart.
         generation: u64,
     },
-    /// The other members' properties and services have arrived for the first time since this node started. See
+    /// This node has received its initial copy of the services and [properties](crate::Command::SetProperty) (key-value
+    /// pairs) that other members publish. Before this event, lookups may return incomplete results. See
     /// [`Node::is_synced`](crate::Node::is_synced).
     #[non_exhaustive]
     Synced {},
-    /// Other members cannot reach this node, because it advertises an unspecified IP address such as `0.0.0.0`, or port 0.
-    /// Correct [`Config::advertise`](crate::Config::advertise), or pass the real address in
+    /// Other members cannot reach this node, because it advertises an unspecified IP address such as `0.0.0.0`, or port
+    /// 0. Correct [`Config::advertise`](crate::Config::advertise), or pass the real address in
     /// [`Command::Advertise`](crate::Command::Advertise).
     #[non_exhaustive]
     UnreachableAddress {
@@ -156,11 +163,13 @@ pub enum Event {
     },
 }
 
-/// The outcome of a round of join attempts through the seed addresses.
+/// The outcome of one round of attempts to join a cluster through seeds: the addresses of possible members that were
+/// passed to [`Command::Seek`](crate::Command::Seek).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SeedsTried {
-    /// Number of seed addresses joined in this round, not counting those of already known members.
+    /// Number of seeds that this node successfully contacted in this round. Seeds that it already knew as members do
+    /// not count.
     pub contacted: usize,
     /// Whether one of the seed addresses turned out to be this node's own.
     pub itself: bool,
@@ -170,9 +179,11 @@ pub struct SeedsTried {
     pub alone: bool,
     /// Time until the next round, before up to 12.5% of random jitter is added.
     pub next: Duration,
-    /// A retry count based on time: the total delay between rounds since this node has been alone, divided by
-    /// [`Seeds::interval`](crate::Seeds::interval) and rounded down. Use it to decide when to give up. It can be lower
-    /// than the number of rounds, because the delay starts at 1 s and doubles until it reaches that interval.
+    /// How long this node has been retrying without finding another live member, in whole multiples of
+    /// [`Seeds::interval`](crate::Seeds::interval). Only the delays between rounds count. Use this to decide when to
+    /// give up.
+    ///
+    /// The node may have run more rounds than this, because the delay starts at 1 s and doubles up to that interval.
     pub retries: u64,
 }
 
@@ -272,12 +283,12 @@ pub struct Answer {
 pub enum AnswerKind {
     /// A member has confirmed that it received the query. Reported at most once per member.
     Ack {
-        /// The member that acknowledges.
+        /// The name of the member that acknowledged the query.
         from: Arc<str>,
     },
     /// A member has responded to the query. Reported at most once per member.
     Response {
-        /// The member that answers.
+        /// The name of the member that responded.
         from: Arc<str>,
         /// The response's payload, which may be empty.
         payload: Bytes,

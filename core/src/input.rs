@@ -9,9 +9,10 @@ use crate::command::{Command, Token};
 use crate::evidence::HostNetwork;
 use crate::registry::check::Health;
 
-/// One input to a node.
+/// Something for a node to process, such as a packet, a timeout or a command.
 ///
-/// Several inputs may be passed in before the outputs are drained; none of them blocks.
+/// Pass inputs to [`Node::handle_input`](crate::Node::handle_input), which never blocks. You can pass several before
+/// you poll the node's outputs.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Input<'a> {
@@ -43,12 +44,12 @@ pub enum Input<'a> {
     /// A command from the application. The reply comes back as [`Output::Reply`](crate::Output::Reply) with the same
     /// token.
     Command {
-        /// Chosen by the caller, echoed in the reply.
+        /// An ID that you choose. The reply carries the same ID, so that you can match it to this command.
         token: Token,
         /// The command to execute.
         command: Command,
     },
-    /// The result of an [`Output::Resolve`](crate::Output::Resolve).
+    /// The result of a hostname lookup that the node requested with [`Output::Resolve`](crate::Output::Resolve).
     Resolved {
         /// The ID from the corresponding `Output::Resolve`.
         id: ResolveId,
@@ -66,16 +67,18 @@ pub enum Input<'a> {
     /// The wall-clock time since the Unix epoch, in reply to [`Output::ReadClock`](crate::Output::ReadClock). No
     /// protocol decision depends on it.
     Clock(Duration),
-    /// The state of the host's network addresses, which helps [`Command::Examine`] explain connectivity problems. This
-    /// input is optional. Pass it together with [`Input::Clock`]; at other times it is ignored.
+    /// Problems that the driver has found with the host's network addresses. [`Command::Examine`] uses them to explain
+    /// connectivity failures. This input is optional. Pass it along with [`Input::Clock`] when the node outputs
+    /// [`Output::ReadClock`](crate::Output::ReadClock), because the node uses it only while preparing a diagnostic
+    /// report.
     Network(HostNetwork),
-    /// The result of an [`Output::RunCheck`](crate::Output::RunCheck).
+    /// The result of a health check that the node requested with [`Output::RunCheck`](crate::Output::RunCheck).
     CheckResult {
         /// The ID from the corresponding `Output::RunCheck`.
         id: CheckId,
         /// The status that the health probe found.
         status: Health,
-        /// The probe's output, for display.
+        /// The text that the health check produced, for display to operators.
         output: String,
     },
 }
@@ -141,14 +144,14 @@ pub enum StreamEvent<'a> {
     Data(&'a [u8]),
     /// The peer finished sending.
     Closed,
-    /// Connecting, reading or writing failed. The text goes into error messages.
+    /// Connecting, reading or writing failed. Contains a description of the error, for use in error messages.
     ///
-    /// For compatibility with older drivers, the node treats this event as [`Refused`](Self::Refused) if the text ends
-    /// in `refused` or contains `Connection refused`.
+    /// For compatibility with older drivers, the node treats this event as [`Refused`](Self::Refused) if the
+    /// description ends in `refused` or contains `Connection refused`.
     Failed(&'a str),
-    /// Connecting failed because the peer's port is closed, which `std::io::ErrorKind::ConnectionRefused` reports. The
-    /// node can use this as evidence that the peer has crashed, to detect the failure sooner. The text only goes into
-    /// error messages.
+    /// Connecting failed because the peer's port is closed (`std::io::ErrorKind::ConnectionRefused`). A closed port
+    /// suggests that the peer has crashed, which can help the node detect the failure sooner. Contains a description of
+    /// the error, used only in error messages.
     Refused(&'a str),
 }
 

@@ -7,15 +7,16 @@ use core::fmt;
 pub struct LamportTime(pub u64);
 
 impl LamportTime {
-    /// The latest time that a clock can jump to in one step: half of the `u64` range. A million increments per second
-    /// would take 292,000 years to get there, so a later time indicates a bug or an attack.
+    /// The latest timestamp that [`LamportClock::witness`] always accepts, however far behind the clock is: half of the
+    /// `u64` range. A million increments per second would take 292,000 years to get there, so a later timestamp
+    /// indicates a bug or an attack.
     pub const LAST_AT_ONCE: LamportTime = LamportTime(1 << 63);
 
-    /// The latest time that a clock ever accepts: three quarters of the `u64` range. This leaves a clock that was
-    /// pushed to [`LamportTime::LAST_AT_ONCE`] ample room to keep counting.
+    /// The latest timestamp that a clock ever accepts: three quarters of the `u64` range. Messages with a later
+    /// timestamp must be rejected.
     ///
-    /// Messages with a later time must be rejected. Otherwise, a forged leave message with the maximum time could never
-    /// be overridden by a newer message, and the clocks of members that run HashiCorp Serf would wrap to zero.
+    /// Without this limit, an attacker could forge a leave message with the time `u64::MAX`, which no newer message
+    /// could override. That message would also make the clocks of members that run HashiCorp Serf wrap to zero.
     pub const LAST_CREDIBLE: LamportTime = LamportTime(3 << 62);
 
     /// Returns whether this time is at most [`LamportTime::LAST_CREDIBLE`]. Clocks reject later times to avoid
@@ -66,13 +67,15 @@ impl LamportClock {
         LamportTime(self.now)
     }
 
-    /// Advances the clock past `time`, the timestamp of a received message. Returns `false` if `time` is implausibly
-    /// far ahead, in which case the caller must reject the message.
+    /// Advances the clock past `time`, the timestamp of a received message, unless the clock is already past it.
+    /// Returns `false` without advancing if `time` is too far ahead. The caller must then reject the message.
     ///
-    /// The clock accepts any time up to [`LamportTime::LAST_AT_ONCE`]. Beyond that, it accepts only times slightly
-    /// ahead of its own, so that one forged message cannot push it far ahead of other members' clocks. Each rejected
-    /// time widens the accepted range, so the clock catches up if the other clocks really are ahead. Times that are not
-    /// [credible](LamportTime::is_credible) have no effect.
+    /// These limits keep a forged timestamp from overflowing the clock:
+    ///
+    /// - A time up to [`LamportTime::LAST_AT_ONCE`] is always accepted.
+    /// - A time after [`LamportTime::LAST_CREDIBLE`] never advances the clock.
+    /// - A time between the two is accepted if it is at most 65,536 ahead of the clock. Each rejection in this range
+    ///   allows another 65,536, so the clock catches up if other members really are that far ahead.
     pub const fn witness(&mut self, time: LamportTime) -> bool {
         if time.0 < self.now {
             return true;
@@ -95,8 +98,9 @@ impl LamportClock {
         if reach > LamportTime::LAST_AT_ONCE.0 { reach } else { LamportTime::LAST_AT_ONCE.0 }
     }
 
-    /// Advances the clock past a time saved before a restart. Unlike [`witness`](Self::witness), this allows a jump of
-    /// any size. Times after [`LamportTime::LAST_CREDIBLE`] are ignored.
+    /// Restores the clock after a restart by advancing it past `time`, a previously saved value. Does nothing if `time`
+    /// is after [`LamportTime::LAST_CREDIBLE`]. Up to that limit, the clock can jump any distance, whereas
+    /// [`witness`](Self::witness) restricts very large jumps.
     pub const fn resume(&mut self, time: LamportTime) {
         if time.0 >= self.now && time.is_credible() {
             self.now = time.0 + 1;

@@ -30,7 +30,7 @@ pub struct Metrics {
     pub dead_in: u64,
     /// Number of probes (pings that test whether a member is alive) that this node started.
     pub probes: u64,
-    /// Number of probes without an ack.
+    /// Number of probes (pings that test whether a member is alive) from this node that were not acknowledged in time.
     pub probes_failed: u64,
     /// Number of probes that were acknowledged over TCP but not over UDP.
     pub probes_by_stream: u64,
@@ -58,7 +58,7 @@ pub struct Metrics {
     pub updates_missed: u64,
     /// Number of gossip updates resent to peers that had missed them.
     pub updates_given: u64,
-    /// Number of completed push/pull state syncs.
+    /// Number of completed push/pull syncs, in which two members exchange their full member lists over TCP.
     pub push_pulls: u64,
     /// Number of members that joined.
     pub members_joined: u64,
@@ -84,10 +84,12 @@ pub struct Metrics {
     pub query_duplicate_acks: u64,
     /// Number of duplicate query responses received.
     pub query_duplicate_responses: u64,
-    /// Number of user events and queries dropped because they were too old to check for duplicates.
+    /// Number of received user events and queries that were dropped as too old. The node remembers only recent ones, so
+    /// it cannot tell whether an older one is a duplicate.
     pub too_old: u64,
-    /// Number of messages dropped because a send queue was full, or because they were too large for gossip and could
-    /// not be transferred over TCP. Gossip queue overflows do not count while no other member is alive.
+    /// Number of messages that this node dropped, for either of two reasons: a send queue was full, or a message was
+    /// too large for UDP and could not be transferred over TCP instead. Drops from a full gossip queue do not count
+    /// while this node is the only live member, because no one misses those messages.
     pub broadcasts_dropped: u64,
     /// Number of times this node started comparing its service registry with a peer's to repair differences.
     pub registry_syncs: u64,
@@ -105,7 +107,8 @@ pub struct Stats {
     pub failed: usize,
     /// Number of members that have left.
     pub left: usize,
-    /// This node's [local health score](crate::config::Awareness). 0 is healthy, and higher is worse.
+    /// This node's [local health score](crate::config::Awareness), which rises when there are signs that this node
+    /// itself is slow or losing packets. 0 is healthy.
     pub health_score: u32,
     /// Current time of the Lamport clock for joins and leaves.
     pub member_time: u64,

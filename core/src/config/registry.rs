@@ -7,27 +7,32 @@ use core::time::Duration;
 use crate::registry::node::NodeInfo;
 use crate::registry::service::Text;
 
-/// Settings for the registry of services and health checks.
+/// Settings for the service registry: a catalog of nodes, service instances and health checks that members replicate
+/// among themselves.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Registry {
-    /// Whether to run the service registry and replicate it with other members that run it, default off. When on, the
-    /// node advertises support in three extra bytes after its tags. When off, it sends no registry traffic.
+    /// Whether to run the service registry, default off. The registry is replicated among the members that enable it.
+    /// These members recognize each other by a three-byte marker that each one gossips with its tags.
     pub enabled: bool,
-    /// A number that must increase each time the node restarts, default 0. Use the start time in milliseconds since the
-    /// Unix epoch, so that TTL checks account for downtime. `tidings-tokio` replaces 0 with that time.
+    /// A number that distinguishes this run of the node from earlier runs, default 0. It must increase at each restart.
+    ///
+    /// Use the start time in milliseconds since the Unix epoch. The node can then work out how long it was down, and
+    /// count that time against the TTLs of its health checks. `tidings-tokio` replaces 0 with the start time.
     pub generation: u64,
     /// The host's uptime in seconds when this node started, or `u32::MAX` (default) if unknown. The node uses it to
     /// detect a reboot. After a reboot, health checks restored from disk are critical until they run again, however
     /// short the downtime was.
     pub host_uptime_secs: u32,
-    /// Persist each registration (as [`Persist::Registry`](crate::Persist::Registry)) before confirming it, default
-    /// off. When off, registrations are lost when the process exits.
+    /// Whether to save the services and checks registered on this node, so that they survive a restart, default off.
+    /// When on, the node requests each write with [`Persist::Registry`](crate::Persist::Registry), and confirms the
+    /// registration only after the write has finished.
     pub durable: bool,
-    /// The ID, metadata and other details to publish about this node in the catalog, default `None`.
+    /// The node ID, metadata and other details to publish in this node's own registry entry, default `None`.
     pub node: Option<Box<NodeInfo>>,
-    /// Service IDs and names that ordinary registrations on this node may not use, default none. Only
-    /// [`RegistryCommand::Announce`](crate::registry::command::RegistryCommand::Announce) can register them.
+    /// Service IDs and names set aside for built-in services, such as a gateway, default none. On this node, only
+    /// [`RegistryCommand::Announce`](crate::registry::command::RegistryCommand::Announce) can register a service that
+    /// uses one of them.
     pub reserved: Vec<Text>,
     /// Maximum number of records (nodes, service instances and checks) that this node stores for the whole cluster,
     /// default 1,048,576. Registrations made on this node are accepted even above the limit.
@@ -35,17 +40,19 @@ pub struct Registry {
     /// Maximum total size of the registry records in this node's memory, in bytes, default 512 MiB. Registrations made
     /// on this node are accepted even above the limit.
     pub records_bytes_max: usize,
-    /// Maximum number of records registered on this agent, default 65,536.
+    /// Maximum number of records, such as service instances and health checks, that can be registered on this node,
+    /// default 65,536. Records replicated from other members do not count.
     pub own_records_max: usize,
     /// Maximum number of tombstones (markers of deleted records), default 65,536; the oldest are evicted first.
     pub tombstones_max: usize,
-    /// Lifetime of tombstones (markers of deleted records), default 72 h. After a longer partition, deleted records may
-    /// briefly reappear.
+    /// How long to keep tombstones (markers of deleted records), default 72 h. If a network partition lasts longer than
+    /// this, deleted records may briefly reappear when it heals.
     pub tombstone_for: Duration,
-    /// Store only the status of checks, not their output, default off.
+    /// Whether to discard the text that health checks output and store only their status, default off.
     pub discard_output: bool,
-    /// Maximum delay before a health check's new output is gossiped if its status has not changed, default 5 min. An
-    /// occasional change is sent immediately. If the output keeps changing, the delay grows up to this limit.
+    /// Maximum delay before gossiping a change to a health check's output text, default 5 min. An occasional change is
+    /// sent immediately. If the text keeps changing, the delay grows up to this limit, to reduce traffic. A change to
+    /// the check's status is never delayed.
     pub output_interval: Duration,
 }
 

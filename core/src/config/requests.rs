@@ -1,14 +1,15 @@
 //! Requests to other members.
 
-/// Settings for direct requests between applications on different members. Their streams do not count
-/// toward [`Stream::open_max`](super::Stream::open_max).
+/// Settings for requests that the application sends directly to the application on another member. The TCP connections
+/// that carry requests do not count toward the general limit, [`Stream::open_max`](super::Stream::open_max).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Requests {
-    /// Whether to send and accept requests, default off. This also turns on
-    /// [`registry.enabled`](super::Registry::enabled).
+    /// Whether to send and accept requests, default off. Enabling requests also enables the [service
+    /// registry](super::Registry::enabled).
     pub enabled: bool,
-    /// Maximum number of open requests in each direction, default 1024. Further requests are rejected.
+    /// Maximum number of requests in progress, default 1024. Incoming and outgoing requests are counted separately.
+    /// Requests above the limit are rejected.
     pub open_max: u16,
     /// Maximum number of open requests to or from a single member, default 256.
     pub per_member_max: u16,

@@ -21,11 +21,12 @@ pub use self::member_report::{
 pub struct Evidence {
     /// The name of the node that collected the reports.
     pub asker: String,
-    /// The probe timeout of the node that collected the reports. A ping whose ack takes longer counts as answered late.
+    /// How long the node that collected the reports waits for a reply to a ping (its probe timeout). The diagnosis
+    /// compares the reported round-trip times with this timeout to find slow members.
     pub patience: Duration,
     /// All members that the collecting node knows, including itself, sorted by name.
     pub members: Vec<KnownMember>,
-    /// The members' reports, in order of arrival.
+    /// The diagnostic report of each member that responded, in order of arrival.
     pub witnesses: Vec<Reporter>,
 }
 
