@@ -50,14 +50,14 @@ impl<R: Rider> Cluster<R> {
     }
 }
 
-/// The acks and responses of a query.
+/// The acknowledgments and responses that a host received for a query, a request that it broadcast to the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answers {
     /// The members that acknowledged the query, in order of arrival.
     pub acks: Vec<String>,
     /// The responses with their senders, in order of arrival.
     pub responses: Vec<(String, Bytes)>,
-    /// How long the query was open, or `None` if it is still open.
+    /// How long the sender collected responses before the query ended, or `None` if the query is still in progress.
     pub done: Option<Duration>,
 }
 

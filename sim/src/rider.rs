@@ -13,7 +13,7 @@ use crate::timeline::ActorStep;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum RiderInput<'a> {
-    /// The process has started; the node may not know any member yet.
+    /// The host has started or restarted, which created this rider. The local node may not know any other member yet.
     Started {
         /// The data saved on this host with [`RiderOutput::Persist`] before the restart. Empty on the first start.
         kept: &'a [u8],
@@ -29,8 +29,8 @@ pub enum RiderInput<'a> {
         /// The reply, or the reason the command was rejected.
         result: &'a Result<Reply, CommandError>,
     },
-    /// A request from another member arrived, or something happened to a request in progress, such as a response to one
-    /// that this rider sent.
+    /// An event about a direct request between this node and another member. For example, a
+    /// new request arrived, or a request that this rider sent got a response.
     Request {
         /// The ID of the request.
         id: RequestId,
@@ -81,8 +81,8 @@ pub enum RiderStream {
 pub enum RiderOutput {
     /// Send a command to the node.
     Command {
-        /// An ID that you choose, which is returned in [`RiderInput::Reply`]. You do not need to avoid the tokens of
-        /// commands that the test sends directly, because the simulator keeps them apart.
+        /// An ID that you choose, which is returned in [`RiderInput::Reply`]. It needs to be unique only among this
+        /// rider's commands.
         token: Token,
         /// The command for the node.
         command: Command,
@@ -103,8 +103,10 @@ pub enum RiderOutput {
         /// What to do with the stream, such as connect or send.
         action: StreamAction,
     },
-    /// Write to the host's disk. Until [`RiderInput::Persisted`] confirms the write, a power loss may leave only part
-    /// of the appended bytes on the disk. With `replace`, either the old or the new contents survive in full.
+    /// Save bytes on the host's disk, to get them back in [`RiderInput::Started`] after a restart.
+    ///
+    /// The write is durable once [`RiderInput::Persisted`] confirms it. If power is lost before then, an append may be
+    /// only partly written. A write that replaces the contents is atomic.
     Persist {
         /// An ID that you choose, which is returned in [`RiderInput::Persisted`].
         token: Token,
@@ -115,20 +117,22 @@ pub enum RiderOutput {
     },
     /// End the process, as a crash would. It stays down until the test or script restarts it.
     Stop,
-    /// Mix a hash of your own data, such as a result that the rider computed, into the [run's
-    /// digest](crate::World::digest). Comparing the digests of two runs then also detects differences in that data.
+    /// Include a hash of your own data in the [run's digest](crate::World::digest), the fingerprint used to check that
+    /// two runs were identical. That check then also covers your data, such as a result that the rider computed.
     Record(Digest),
     /// Add a step to the timeline. Only an actor's rider produces this output.
     #[doc(hidden)]
     Step(ActorStep),
 }
 
-/// An application's state machine that runs alongside a node. Like the node, it performs no I/O.
+/// Your own state machine, which the simulator runs alongside the Tidings node on each host. A rider performs no I/O
+/// itself: it receives inputs, and returns actions for the simulator to perform.
 ///
 /// Each start of a host creates a new rider, which receives what its predecessor stored on the host's disk. This lets
 /// you test replicated logs and elections against crashes, torn writes and old backups.
 ///
-/// A rider runs only in the simulator. An [actor](crate::Plan::actors) runs in production too.
+/// A rider runs only in the simulator. To run the same code in production too, write an [actor](crate::Plan::actors)
+/// instead.
 ///
 /// `()` is the rider that does nothing.
 ///
@@ -166,7 +170,8 @@ pub trait Rider: Sized + 'static {
     #[doc(hidden)]
     const HAS_TIMELINE: bool = false;
 
-    /// Handles one input. `now` is the host's local time.
+    /// Handles one input, such as a message or a timeout. `now` is the time on the host's clock. `node` is the host's
+    /// Tidings node, for reading state such as the member list.
     fn handle_input(&mut self, now: Time, node: &Node, input: RiderInput<'_>);
 
     /// Returns the next action for the simulator to perform, or `None` if there is none.

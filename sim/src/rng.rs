@@ -27,10 +27,10 @@ pub enum Purpose {
     Checks = 9,
 }
 
-/// A stream of random numbers (splitmix64), derived from a seed, a purpose and an index.
+/// A reproducible stream of random numbers (splitmix64).
 ///
-/// The n-th number depends only on those three values and n, and [`SeededRng::nth`] computes it without drawing the
-/// earlier ones. A fault therefore treats a sender's n-th packet the same way regardless of other faults.
+/// A stream is determined by the run's seed, a [`Purpose`], and an index such as a host ID. Drawing from one stream
+/// never affects another, so adding a fault to a simulation does not change the numbers that other faults get.
 ///
 /// ```
 /// use tidings_sim::{Draw, Purpose};

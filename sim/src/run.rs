@@ -30,15 +30,15 @@ const CONTACTS: usize = 3;
 /// Interval at which an isolated host retries its join, as agents do.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// The result of a run.
+/// The result of running a simulation script: whether it passed, and statistics such as time and traffic.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// The seed of the run.
     pub seed: u64,
     /// The invariant violation that ended the run, or `None` if the run passed.
     pub violation: Option<Violation>,
-    /// One-line descriptions of the last packets that involve the members named in the violation. Empty if the run
-    /// passed.
+    /// For debugging a failed run: one line for each of the last packets that involve the members named in
+    /// [`violation`](Self::violation). Empty if the run passed.
     pub packets: Vec<String>,
     /// A hash of everything that the nodes output, such as packets and events. Identical runs have the same digest.
     pub digest: Digest,
@@ -123,12 +123,14 @@ pub fn run(script: &Script, seed: u64) -> Outcome {
     run_watched(script, seed, |_| {}, |_| {})
 }
 
-/// Like [`run`], but also runs your application code, as an actor or a [`Rider`], on each host. `prepare` adds that
-/// code and its [invariants](Plan::invariant) to the cluster's [`Plan`]. A failed run is repeated, so `prepare` must
-/// build the same plan on every call.
+/// Runs a script as [`run`] does, with your application code on each host.
 ///
-/// The members must still agree on the member list after the last fault. The final check that the cluster becomes idle
-/// is waived if your code keeps sending commands to the nodes.
+/// `prepare` receives the cluster's builder, a [`Plan`]. Use it to add your code (an [actor](Plan::actors) or a
+/// [`Rider`]) and any [invariants](Plan::invariant) to check. A failed run is repeated to capture its packets, so
+/// `prepare` must build the same plan on every call.
+///
+/// To pass, the hosts must agree on the member list after the last fault. The cluster must then become idle, unless
+/// your code keeps sending commands to the nodes.
 #[must_use]
 pub fn run_with<R: Rider>(script: &Script, seed: u64, prepare: impl Fn(Plan) -> Plan<R>) -> Outcome {
     let mut outcome = run_prepared(script, seed, &prepare, |_| {}, |_| {});
@@ -150,8 +152,11 @@ pub fn run_for(script: &Script, seed: u64, invariant: &'static str) -> Option<Vi
     run_once(script, seed, watch, |_| {}).violation.filter(|found| found.invariant == invariant)
 }
 
-/// Like [`run`], but with hooks: `before` gets the cluster before the first event, to attach watchers, and `after` gets
-/// it at the end. The hooks do not change the run.
+/// Runs a script as [`run`] does, with two callbacks for observing the cluster.
+///
+/// `before` is called before the simulation begins, for example to attach a [`Recorder`](crate::Recorder). `after` is
+/// called at the end, to inspect the final state. Neither is called again when a failed run is repeated to capture its
+/// packets.
 #[must_use]
 pub fn run_watched(
     script: &Script,
@@ -238,8 +243,8 @@ pub(crate) fn broke_down(at: Time, panicked: &dyn Any) -> Violation {
     Violation { invariant: "panic".into(), at, members: Vec::new(), what: panic_text(panicked).to_owned() }
 }
 
-/// Runs a script up to and including `time`. Returns the cluster, to inspect or [fork](Cluster::fork), and any
-/// violation found so far.
+/// Runs a script partway. `time` is the virtual time at which to stop, inclusive. Returns the cluster, to inspect or
+/// [fork](Cluster::fork), and any invariant violation found so far.
 #[must_use]
 pub fn stop_at(script: &Script, seed: u64, time: Time) -> (Cluster, Option<Violation>) {
     let script = script.expand(seed);

@@ -28,8 +28,8 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, RegistryCommand::Deregister(service.into()))
     }
 
-    /// Sets the status of the TTL check of a host's service instance, which restarts the TTL. Returns a token for
-    /// looking up the [reply](crate::World::reply).
+    /// Sends a heartbeat for `host`'s instance of `service`: sets its [TTL health check](Registration::ttl) to
+    /// `status`, and restarts the check's timer. Returns a token for looking up the [reply](crate::World::reply).
     pub fn refresh(&mut self, host: HostId, service: &str, status: Health) -> Token {
         let members = Pick::These(vec![host]);
         let task = RegistryTask::Refresh { members, service: service.into(), status: status.into() };
@@ -37,8 +37,11 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, report(service, status))
     }
 
-    /// Puts a host's instance into maintenance, or the whole host if `service` is `None`. A `reason` of `None` ends the
-    /// maintenance instead.
+    /// Turns maintenance mode on or off for `host`'s instance of `service`, or for the whole host if `service` is
+    /// `None`. An instance in maintenance is reported as critical.
+    ///
+    /// Pass a `reason` to turn maintenance on, or `None` to turn it off. Returns a token for looking up the
+    /// [reply](crate::World::reply).
     pub fn maintain(&mut self, host: HostId, service: Option<&str>, reason: Option<&str>) -> Token {
         let task = RegistryTask::Maintain {
             members: Pick::These(vec![host]),

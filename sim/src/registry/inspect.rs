@@ -16,13 +16,13 @@ pub struct Instance {
     pub node: String,
     /// The ID of the instance.
     pub id: String,
-    /// The worst status among the instance's checks, its node's checks, and its node's membership.
+    /// The worst status among the health checks of the instance and of its node. The node's checks include one for
+    /// whether the cluster considers the node alive.
     pub health: Health,
 }
 
 impl<R: Rider> World<R> {
-    /// Returns the service catalog as host `at` sees it now. Each call rebuilds the catalog from all the host's
-    /// records.
+    /// Returns the service catalog as host `at` sees it now. Each call builds the catalog from scratch.
     #[must_use]
     pub fn catalog(&self, at: HostId) -> Catalog {
         let mut catalog = Catalog::new(1);
@@ -77,7 +77,8 @@ impl<R: Rider> World<R> {
         self.living().into_iter().filter(has_registry).collect()
     }
 
-    /// Checks that all of `hosts` that run a registry have the same records for every live member.
+    /// Checks that `hosts` agree on the services and health checks that each live member has registered. Skips hosts
+    /// that are down or have no service registry.
     ///
     /// # Errors
     /// The first disagreement found.

@@ -1,4 +1,5 @@
-//! The registry in simulated clusters: settings, registrations, health checks and inspection.
+//! Tests service discovery in a simulated cluster: register services, control their health checks, and inspect each
+//! host's service catalog.
 //!
 //! ```
 //! use std::time::Duration;

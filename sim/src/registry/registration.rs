@@ -9,7 +9,8 @@ use tidings_core::registry::service::Service;
 /// The longest a simulated probe may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The registration of a service instance. The instance's ID is the service's name.
+/// A builder that describes a service instance, to pass to [`Cluster::register`](crate::Cluster::register). The service
+/// name is also used as the instance's ID.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Registration {
     service: Service,
@@ -37,13 +38,15 @@ impl Registration {
         self
     }
 
-    /// Adds a TTL check, which passes as long as it is [refreshed](crate::Cluster::refresh) within this time.
+    /// Gives the instance a time-to-live (TTL) health check, replacing any earlier check. The check starts as passing,
+    /// and turns critical if it is not [refreshed](crate::Cluster::refresh) at least once every `ttl`.
     #[must_use]
     pub fn ttl(self, ttl: Duration) -> Self {
         self.checked("ttl", Probe::Ttl(ttl))
     }
 
-    /// Adds a check that probes the instance at this interval. The check is critical until the first result.
+    /// Gives the instance a health check that probes it every `interval`, replacing any earlier check. The check's
+    /// status is critical until the first probe succeeds.
     #[must_use]
     pub fn probed(self, interval: Duration) -> Self {
         let action = Action::Tcp { address: "127.0.0.1:80".into() };

@@ -65,7 +65,8 @@ pub struct Scenario {
     pub story: Story,
 }
 
-/// The measurements of a scenario.
+/// The results of a service registry benchmark ([`Scenario`]): how fast changes spread, and the traffic, time and
+/// memory used.
 #[derive(Clone, Debug)]
 pub struct Measured {
     /// How long it took until 50%, 99%, 99.9% and all of the hosts had an up-to-date service catalog, as (fraction,

@@ -26,7 +26,7 @@ const fn passing() -> Fares {
     Fares::Passing
 }
 
-/// The status reported for a TTL check.
+/// The health status that a script reports for a service instance in [`RegistryTask::Refresh`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the names are the core's")]
@@ -56,15 +56,19 @@ impl From<Health> for Fares {
     }
 }
 
-/// A service registry operation in a workload. `members` selects the members that perform it (default: one at random).
+/// A service registry operation that a script can schedule, such as registering a service.
+///
+/// In every variant, the `members` field selects the members that perform the operation (default: one at random).
 /// Members without a registry reject the operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
 pub enum RegistryTask {
-    /// Each selected member registers an instance of `service`, with a different port each time the task repeats. If
-    /// `ttl` is set, the instance gets a TTL health check. Otherwise, if `probed` is set, its health is probed at that
-    /// interval. `deregister_after` removes the instance once its check has been critical for that long.
+    /// Each selected member registers an instance of `service`, with a different port each time the task repeats.
+    ///
+    /// `ttl` adds a health check that turns critical unless it is refreshed within that time. `probed` adds a health
+    /// check that probes the instance at that interval, and is ignored if `ttl` is set. `deregister_after` is how long
+    /// the check may stay critical before the instance is removed.
     Register {
         #[serde(default = "one")]
         members: Pick,
@@ -86,7 +90,8 @@ pub enum RegistryTask {
         members: Pick,
         service: String,
     },
-    /// Each selected member refreshes the TTL check of its instance of `service`, with `status` (default: passing).
+    /// Each selected member sends a heartbeat for its instance of `service`, which restarts the timer of the instance's
+    /// TTL health check. `status` is the health to report (default: passing).
     Refresh {
         #[serde(default = "one")]
         members: Pick,
@@ -104,8 +109,8 @@ pub enum RegistryTask {
         #[serde(default = "yes")]
         on: bool,
     },
-    /// Each selected member registers `node` as an external node (one that runs no agent), or deregisters it if `erase`
-    /// is set.
+    /// Each selected member adds an external node to the service catalog: a machine, such as a printer, that is not a
+    /// cluster member. `node` is its name. If `erase` is `true`, the node is removed instead.
     External {
         #[serde(default = "one")]
         members: Pick,
@@ -113,8 +118,9 @@ pub enum RegistryTask {
         #[serde(default)]
         erase: bool,
     },
-    /// Each selected member uses the catalog API to ask another member, `about`, to register an instance of `service`,
-    /// or to deregister it if `erase` is set. The member `about` may reject the request.
+    /// Each selected member asks another member to register an instance of `service`, as a write to the catalog API
+    /// does. `about` selects the receiving member, which may reject the request. If `erase` is `true`, the request is
+    /// to deregister the instance instead.
     Catalog {
         #[serde(default = "one")]
         members: Pick,

@@ -13,19 +13,21 @@ use crate::net::{HostId, Transport};
 use crate::rider::Rider;
 use crate::world::World;
 
-/// The classification of a failure event: whether the member reported as failed was really down, slow, unreachable or
-/// healthy.
+/// Whether a member that a node reported as failed was really down, or was only slow, unreachable or even healthy.
+///
+/// The classification covers the time from the unanswered ping that first made the member a suspect until the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
-    /// A true positive: the reported member's process was down at some point between the failed probe and the report.
+    /// A true positive: the member reported as failed really was down, although it may have restarted before the
+    /// report.
     True,
-    /// The reported member was running, but a fault froze it, slowed it or blocked its I/O at some point between the
-    /// failed probe and the report.
+    /// The member reported as failed was running, but an injected fault had frozen it, slowed it or blocked its I/O.
     Anomalous,
-    /// The reported member was running, but a network fault cut it off from the reporter or from a node that probed it.
+    /// The member reported as failed was running, but a network fault made it unreachable from the reporting node or
+    /// from another node that pinged it.
     CutOff,
-    /// A false positive: the member reported as failed was healthy, but the reporter was frozen, blocked or slow, or
-    /// had a faulty clock.
+    /// A false positive: the member reported as failed was healthy. The reporting node was itself frozen, slow or
+    /// blocked on I/O, or had a faulty clock.
     False,
     /// A false positive in which both the member reported as failed and the reporter were healthy (called FP− in the
     /// Lifeguard paper).
@@ -65,7 +67,8 @@ pub struct FailureEvent {
     pub by: String,
     /// The member reported as failed.
     pub about: String,
-    /// When the unanswered probe (ping) that first made the member a suspect was sent.
+    /// The start of the failure detection: the time at which a node sent the ping that went unanswered and first made
+    /// the member a suspect.
     pub since: Time,
     /// Whether the member had really failed.
     pub alarm: Alarm,

@@ -343,7 +343,8 @@ impl Recording {
         )
     }
 
-    /// Returns the number of failure events of the given kind.
+    /// Returns how many times a node reported a member as failed. `kind` selects which reports to count, such as real
+    /// crashes or false positives.
     #[must_use]
     pub fn failure_count(&self, kind: Alarm) -> u64 {
         let index = Alarm::ALL.iter().position(|known| *known == kind);

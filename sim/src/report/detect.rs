@@ -13,18 +13,18 @@ use crate::world::World;
 /// Maximum number of failure events stored. The rest are only counted.
 const LISTED_MAX: usize = 20_000;
 
-/// A process that ended without leaving the cluster, and how long the other members took to detect the crash.
+/// A member's crash (an exit without a graceful leave), and how long the other members took to detect it.
 #[derive(Clone, Debug)]
 pub struct Crash {
     /// The name of the member.
     pub member: String,
     /// When the process ended.
     pub at: Time,
-    /// Time from the crash until the first member detected it. `None` if no member did so before a restart or the end
-    /// of the run.
+    /// Time until the first other member detected the crash. `None` if the crashed member restarted, or the run ended,
+    /// before then.
     pub first: Option<Duration>,
-    /// Time from the crash until all running members knew of it, not counting frozen, blocked or slow members. `None`
-    /// if that did not happen before a restart or the end of the run.
+    /// Time until all running members knew of the crash, ignoring those that a fault had frozen, slowed or blocked.
+    /// `None` if the crashed member restarted, or the run ended, before then.
     pub full: Option<Duration>,
     /// Time from the crash until the process restarted, or `None` if it never did.
     pub back: Option<Duration>,

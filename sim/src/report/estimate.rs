@@ -32,15 +32,15 @@ impl Estimate {
         1.0 / (1.0 + (n + 1.0) * libm::exp(-contact * n * rounds))
     }
 
-    /// Returns the number of gossip rounds until the fraction `share` of the members have an update, or `None` if that
-    /// takes over 100 rounds.
+    /// Returns the estimated number of gossip rounds that an update needs to spread, or `None` if it needs over 100.
+    /// `share` is the fraction of members to reach, 0 to 1.
     #[must_use]
     pub fn rounds_to(&self, share: f64) -> Option<u32> {
         (0..=ROUNDS_MAX).find(|round| self.infected(f64::from(*round)) >= share)
     }
 
-    /// Returns the convergence curve as (time, fraction) pairs, 16 per round, until 99.99% of the members have the
-    /// update.
+    /// Returns the estimated spread of one update, as pairs of elapsed time and fraction of members reached. There are
+    /// 16 pairs per gossip round, until 99.99% of the members have the update.
     #[must_use]
     pub fn curve(&self) -> Vec<(Duration, f64)> {
         let mut curve = Vec::new();

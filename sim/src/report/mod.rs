@@ -1,4 +1,4 @@
-//! Reports of runs: charts and their data.
+//! Records a simulation, and charts its traffic, gossip speed and failure detection.
 //!
 //! A [`Recorder`] observes a cluster without affecting it. The result is a [`Report`]: one self-contained
 //! HTML file, and a CSV file per chart.
@@ -153,7 +153,7 @@ impl Report {
 }
 
 impl Recorder {
-    /// Ends the recording of a test, and creates its report.
+    /// Stops recording `cluster`, and returns a report of the recorded data. `name` is the report's title.
     ///
     /// # Panics
     /// If the recorder is not attached to a cluster.

@@ -38,7 +38,8 @@ pub fn run_recorded(script: &Script, seed: u64) -> (Outcome, Recording) {
 
 /// Observes a cluster to produce a report. The cluster behaves exactly the same with and without a recorder.
 ///
-/// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)). Scripts enable tracing automatically.
+/// A recorder reads the nodes' traces of their protocol decisions, so build the cluster with
+/// [`Plan::traced`](crate::Plan::traced). Clusters started from a script already have tracing enabled.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder(Rc<RefCell<Option<Watching>>>);
 
@@ -53,7 +54,8 @@ pub struct FaultSpan {
     pub to: Option<Time>,
 }
 
-/// The recorded data of a run.
+/// The measurements that a [`Recorder`] collected during a simulation, such as traffic, gossip delays and crash
+/// detection times.
 #[derive(Clone, Debug)]
 pub struct Recording {
     /// The number of hosts.
@@ -68,13 +70,14 @@ pub struct Recording {
     pub gossip_interval: Duration,
     /// Share of the datagrams that the network lost.
     pub loss: f64,
-    /// Metrics sampled at equal intervals.
+    /// A time series of the cluster's traffic, gossip queue lengths and health scores, oldest sample first.
     pub samples: Vec<Sample>,
     /// The gossiped updates, with how fast each one spread. At most 50,000 are tracked.
     pub items: Vec<Item>,
     /// Number of updates that were not tracked because [`items`](Self::items) was full.
     pub items_left_out: u64,
-    /// For each kind of gossiped update, the fraction of members reached over time, averaged over its updates.
+    /// How fast each kind of gossiped update (joins, user events and so on) spread. Each curve combines all updates of
+    /// one kind, and gives the fraction of members reached over time.
     pub curves: Vec<(News, Curve)>,
     /// How many duplicate updates members received, and how many hops the updates took. Covers only [ring
     /// gossip](tidings_core::config::Gossip::rings), in which each member forwards updates to a few fixed neighbors.
@@ -84,21 +87,22 @@ pub struct Recording {
     /// The first 20,000 events in which a node told its application that a member had failed.
     pub failures: Vec<FailureEvent>,
     /// Number of "member failed" events in each class (real crash, false positive and so on), in the order of
-    /// [`Alarm::ALL`](super::Alarm::ALL). Includes events beyond the 20,000 stored in `failures`.
+    /// [`Alarm::ALL`](super::Alarm::ALL). All events are counted, even those that did not fit in the
+    /// [`failures`](Self::failures) list.
     pub failure_counts: [u64; 5],
     /// Number of times that a member corrected gossip about itself, such as a suspicion that it had failed.
     pub refuted: u64,
     /// The state of each member over time, for at most 2,000 members. In clusters of more than 100 hosts, members that
     /// stayed healthy and were always considered alive are omitted.
     pub rows: Vec<Row>,
-    /// Whether members were omitted from [`rows`](Self::rows) because of its limit of 2,000.
+    /// Whether the per-member state history, [`rows`](Self::rows), omits members because it reached its limit of 2,000.
     pub rows_left_out: bool,
-    /// Whether [`rows`](Self::rows) is based on the member lists of only a sample of the hosts. This is the case in
-    /// clusters of more than 256 hosts.
+    /// Whether the recorder watched the member lists of only a sample of the hosts, as it does in clusters of more than
+    /// 256 hosts. If so, [`rows`](Self::rows) shows how those hosts saw each member, not how the whole cluster did.
     pub holders_sampled: bool,
     /// The faults, in the order in which they began.
     pub faults: Vec<FaultSpan>,
-    /// A log of what the [actors](crate::Plan::actors), your application code on each host, did during the run. Empty
+    /// A log of what your application code (the [actors](crate::Plan::actors)) did on each host during the run. Empty
     /// if the cluster has no actors.
     pub timeline: Timeline,
 }

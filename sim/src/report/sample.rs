@@ -14,7 +14,11 @@ const STEPS_MAX: usize = 800;
 /// Initial length of a step, the sampling interval.
 const STEP: Duration = Duration::from_millis(500);
 
-/// The metrics of all members in one interval.
+/// One point in the time series of a recorded simulation: the cluster's traffic, gossip queue lengths and health scores
+/// over a short period, called the sampling interval.
+///
+/// The interval starts at 500 ms of virtual time. Whenever a recording reaches 800 samples, adjacent samples are merged
+/// and the interval doubles.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Sample {
     /// The virtual time at which the sampling interval ended.
@@ -37,10 +41,11 @@ pub struct Sample {
     pub queue_mean: f64,
     /// The largest number of messages queued for gossip on any member.
     pub queue_max: u32,
-    /// Mean local health score of the members. A member's score is 0 when it is healthy, and rises when it sees signs
-    /// that it is itself slow.
+    /// The members' mean local health score, with which each member rates its own responsiveness. 0 is healthy. Signs
+    /// that the member itself is slow, such as missed ping replies, raise the score.
     pub health_mean: f64,
-    /// The highest (worst) local health score of any member.
+    /// The highest local health score of any member. 0 is healthy, and a higher score means that the member has seen
+    /// more signs of its own slowness.
     pub health_max: u32,
     /// Number of members whose local health score is above 0, which means that they have seen signs of their own
     /// slowness.

@@ -54,7 +54,7 @@ impl News {
     }
 }
 
-/// An update that spread through the cluster.
+/// One gossiped update, such as a join or a user event, and how fast it spread through the cluster.
 #[derive(Clone, Debug)]
 pub struct Item {
     /// The kind of update.
@@ -63,13 +63,14 @@ pub struct Item {
     pub name: String,
     /// When the first member learned of the update.
     pub first: Time,
-    /// Number of members that the update was expected to reach. Excludes members that, when the update first appeared,
-    /// did not need it or were down, frozen, blocked, slow or cut off from its originator.
+    /// Number of members that the update was expected to reach, counted when it first appeared. Excludes members that
+    /// were down, frozen, blocked, slow or cut off from the update's source. A membership update counts only the
+    /// members whose member list it would change.
     pub population: u32,
-    /// Number of members in [`population`](Self::population) that received the update within a minute.
+    /// How many of the expected receivers ([`population`](Self::population)) got the update within a minute.
     pub reached: u32,
-    /// Time until the update reached 50%, 90%, 99% and all of the members in [`population`](Self::population). An entry
-    /// is `None` if that did not happen within a minute.
+    /// Time until the update reached 50%, 90%, 99% and all of its expected receivers
+    /// ([`population`](Self::population)). An entry is `None` if that did not happen within a minute.
     pub times: [Option<Duration>; 4],
     /// Bit set of the hosts that still lack it; freed when the item is old.
     waiting: Vec<u64>,
@@ -79,12 +80,13 @@ pub struct Item {
 /// members.
 pub const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
-/// How fast gossip spread: the distribution of the delays with which members received all updates of one kind.
+/// A histogram of how long gossiped updates of one kind, such as joins, took to reach each member.
 #[derive(Clone, Debug)]
 pub struct Curve {
     /// Number of updates in the curve.
     pub items: u64,
-    /// Number of expected deliveries: the sum of [`Item::population`] over the curve's updates.
+    /// Number of deliveries there would be if every update reached all its intended members. This is the sum of
+    /// [`Item::population`] over the updates.
     pub population: u64,
     /// A histogram of delivery delays: entry `i` counts the deliveries that took longer than `time(i - 1)` and at most
     /// [`time(i)`](Self::time).

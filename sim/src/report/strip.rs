@@ -17,8 +17,9 @@ const ROWS_MAX: usize = 2_000;
 /// Up to this cluster size, every member gets a row.
 const ROWS_ALL: usize = 100;
 
-/// The worst status that one member has in the other members' lists, and roughly how many lists show that status. The
-/// variants are ordered from best to worst.
+/// How the rest of the cluster sees one member: as alive, left, suspect or failed, in order from best to worst.
+///
+/// If the other members disagree, the worst status is used. [`Share`] says roughly how many of them see that status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Held {
     /// No other member considers the member suspect, failed or left.
@@ -73,7 +74,8 @@ pub struct Row {
     /// The name of the member.
     pub name: String,
     pub(super) host: HostId,
-    /// For each sampling interval, how the other members saw this member, and its real condition.
+    /// One entry per time step of the recording (see [`Sample`](super::Sample)). Each entry says how the other members
+    /// saw this member, and what condition this member was really in.
     pub cells: Vec<(Held, Truth)>,
     /// Number of tracked views that have the member in each state, indexed by [`opinion`]. `most` is the peak of each
     /// count during the current step.

@@ -62,21 +62,26 @@ pub struct Script {
     pub name: String,
     /// Number of hosts, named `n0`, `n1`, and so on.
     pub members: usize,
-    /// Duration of the fault phase, in which faults occur and the workload runs.
+    /// How long faults are injected and the workload runs, in virtual time. The simulation then continues, to check
+    /// that the cluster recovers.
     #[serde(with = "crate::span")]
     pub time: Duration,
     /// Maximum time that the cluster may take to converge after the faults have ended. Default: 10 minutes.
     #[serde(default = "ten_minutes", with = "crate::span", skip_serializing_if = "is_ten_minutes")]
     pub quiet: Duration,
-    /// Whether the hosts know each other from the start, instead of joining through `n0`. Default: `true`.
+    /// Whether all hosts know each other from the start. If `false`, each host starts alone and then joins the cluster;
+    /// see [`seeds`](Self::seeds). Default: `true`.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub converged: bool,
     /// The fraction of the other hosts, chosen at random, that each host knows at the start. Use it to make hosts
     /// disagree on the cluster size. Default: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known: Option<f64>,
-    /// Number of seed hosts that the other hosts join through, round robin, if `converged` is `false`. The seed hosts
-    /// do not know each other until the faults end. Default: 1.
+    /// Number of hosts that the others contact to join the cluster, if [`converged`](Self::converged) is `false`.
+    /// Default: 1.
+    ///
+    /// Each other host contacts just one of these seed hosts, assigned round robin. Several seed hosts therefore form
+    /// separate clusters, which the simulator merges after the faults end.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub seeds: usize,
     /// Whether simultaneous events are handled in random order. Default: `false`.
@@ -125,8 +130,10 @@ pub struct Random {
     /// because one kind of fault can hide the effects of another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<Group>>,
-    /// The faults to leave out. Each entry names a fault, such as `power-loss`, or a way for a crashed host to restart,
-    /// such as `never` (it stays down). The entry `lost-disk` excludes all faults that leave a disk empty or outdated.
+    /// The names of faults that must not be generated, such as `power-loss`.
+    ///
+    /// You can also exclude an outcome of a crash: for example, `never` excludes crashes after which the host never
+    /// restarts. The special name `lost-disk` excludes all faults that leave a disk empty or outdated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exclude: Vec<String>,
     /// Number of random application tasks to schedule, such as user events, queries and leaves. Default: 0.
@@ -145,9 +152,11 @@ pub struct Random {
     /// The chance, 0.0 to 1.0, that the hosts are divided into zones with delays between them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: f64,
-    /// The chance, 0.0 to 1.0, of adding one of these scenarios to the other faults: a firewall that rejects
-    /// connections, a seed host (one that others join through) that restarts without its saved state, or an address
-    /// that another cluster takes over.
+    /// The chance, 0.0 to 1.0, that a run also includes one of three operational accidents:
+    ///
+    /// - A firewall rejects connections.
+    /// - A host that others join through restarts with no memory of the cluster.
+    /// - Another cluster takes over a member's address.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accidents: f64,
     /// The chance, 0.0 to 1.0, of [replacing](crate::FaultKind::Replace) one to three members, one after another, in
@@ -164,8 +173,9 @@ pub struct Variant {
     pub members: Pick,
     /// The settings that override the script's `config` on the selected members.
     pub config: Settings,
-    /// The ID of the random number stream used if `members` is a random selection. Change it to draw the members again
-    /// without changing the run's seed. Default: this variant's index in [`Script::variant`].
+    /// An extra seed for choosing this variant's members, used if [`members`](Self::members) is a random selection.
+    /// Change it to get a different selection without changing the run's seed. Default: this variant's index in
+    /// [`Script::variant`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
 }
@@ -177,7 +187,8 @@ pub struct NetSettings {
     /// The one-way latency between hosts, unless `between_zones` or `routes` applies. Default: 0.2 to 0.7 ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
-    /// Number of network zones. Hosts are assigned to them round robin. Default: one zone.
+    /// Number of zones: groups of hosts, like availability zones, between which you can set different latencies. Hosts
+    /// are assigned to zones round robin. Default: one zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<u32>,
     /// The one-way latency between hosts in different zones. Default: the same as `latency`.
@@ -188,11 +199,11 @@ pub struct NetSettings {
     pub routes: Vec<Route>,
 }
 
-/// The latency between two zones, or within one.
+/// The network latency between two [zones](NetSettings::zones) (groups of simulated hosts), or within one zone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Route {
-    /// The two zones. Give the same zone twice for the latency within it.
+    /// The numbers of the two zones, counting from 0. Give the same number twice to set the latency within one zone.
     pub zones: [u32; 2],
     /// One-way delays, the same in both directions.
     pub latency: Latency,
@@ -233,7 +244,7 @@ impl Script {
         ]
     }
 
-    /// Returns whether any fault listed in `fault` corrupts or forges packets.
+    /// Returns whether any of the script's `[[fault]]` sections corrupts or forges packets.
     #[must_use]
     pub fn has_lies(&self) -> bool {
         self.fault.iter().any(|fault| fault.what.group().lies())
