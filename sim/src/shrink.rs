@@ -1,14 +1,17 @@
-//! Shrinking: finds the smallest script that still violates the same invariant with the same seed.
+//! Reduces a failing simulation [`Script`] to a smaller one that is easier to debug. The result violates the same
+//! invariant with the same seed.
 //!
-//! The following steps repeat until none makes progress:
+//! Each of these edits is kept if the script still fails, and the edits repeat until none makes progress:
 //!
-//! * End the fault phase at the violation.
-//! * Drop faults, workloads and per-member settings, in large chunks first.
-//! * Drop partial recovery ([`Script::core`]), zones, delays, the initial joins and individual settings.
+//! * Stop injecting faults at the time of the violation.
+//! * Remove faults, per-member settings and workloads (scheduled application tasks, such as sending user events).
+//! * Let all hosts recover when the faults end, instead of only those in [`Script::core`].
+//! * Reset network zones, latencies and node settings to their defaults.
+//! * Start with a cluster that has already formed.
 //! * Use fewer members and fewer kinds of forged packets.
 //! * Shorten faults and apply them to fewer hosts.
-//! * Repeat work fewer times.
-//! * Move everything earlier, and round the times.
+//! * Repeat each workload fewer times.
+//! * Start faults and workloads earlier, and round their times.
 //!
 //! The time allowed for recovery, [`Script::quiet`], is never shortened, because a correct cluster could then fail the
 //! convergence check.
@@ -25,27 +28,30 @@ use crate::run::run_once;
 use crate::script::{NetSettings, Script, Settings};
 use crate::watch::Violation;
 
-/// The result of shrinking.
+/// The result of [`shrink`]: a reduced script that violates the same invariant as the original.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
     /// The smallest script found.
     pub script: Script,
     /// The invariant that the script violates.
     pub invariant: String,
-    /// Number of runs that shrinking took.
+    /// Number of simulations that were run to find the reduced script.
     pub runs: u32,
 }
 
-/// Minimizes a failing script. Removes faults, workloads, settings and members, and shortens the run, as long as the
-/// same invariant is still violated, using at most `runs_max` runs. Returns `None` if the script violates no invariant
-/// with this seed.
+/// Reduces a failing script to a smaller one that violates the same invariant. Tries removing faults, workloads,
+/// settings and members, and shortening the run.
+///
+/// `runs_max` limits the number of simulations to run. Returns `None` if the script violates no invariant with `seed`.
 #[must_use]
 pub fn shrink(script: &Script, seed: u64, runs_max: u32) -> Option<Shrunk> {
     shrink_watched(script, seed, runs_max, |_| {})
 }
 
-/// Like [`shrink`], but for your own invariants. `before` gets each run's cluster before the first event, to attach
-/// watchers, and must attach the same ones on every call.
+/// Like [`shrink`], but also checks invariants that you define.
+///
+/// The `before` closure is called with a new cluster at the start of each simulation. Add your invariants there, for
+/// example with [`Cluster::invariant`]. Add the same ones on every call.
 ///
 /// ```
 /// use tidings_core::Status;
@@ -84,10 +90,11 @@ pub fn shrink_watched(
     shrink_with(script, seed, runs_max, |script| run_once(script, seed, &before, |_| {}).violation)
 }
 
-/// Like [`shrink`], but for any kind of run, such as one with actors. Your `run` closure receives each candidate
-/// script, runs it with `seed`, and returns the violation, if any. It must return the same result for the same script.
-/// Use [`Script::start_with`] or [`run_with`](crate::run::run_with) to implement it; see `examples/lease.rs` for an
-/// example.
+/// Like [`shrink`], but you run each candidate script yourself, for example to include your own actors.
+///
+/// The `run` closure must simulate the given script with `seed`, and return the violation, if any. The same script must
+/// always give the same result. Build the closure on [`Script::start_with`] or [`run_with`](crate::run::run_with), as
+/// `examples/lease.rs` does.
 #[must_use]
 pub fn shrink_with(
     script: &Script,

@@ -60,7 +60,8 @@ pub struct Spreading {
     pub crashed: usize,
     /// Time from the crashes, which all happen at once, until any member first marked a crashed member as failed.
     pub noticed: Duration,
-    /// Time from the first member detecting a crash until all members knew of it. The maximum over all crashes.
+    /// The longest time that news of any one crash took to spread, measured from the first member to the last member
+    /// that marked the crashed member as failed.
     pub known: Duration,
     /// Mean number of datagrams that a surviving member received for each member that crashed, after subtracting the
     /// traffic of an idle cluster.

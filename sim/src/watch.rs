@@ -29,7 +29,8 @@ pub enum Observation<'a> {
         /// The cause of the loss.
         why: LostTo,
     },
-    /// A fault begins or ends. The watcher's `host` argument is always 0, whichever hosts the fault affects.
+    /// An injected fault begins or ends. This observation is not tied to one host, so [`Watch::see`](crate::Watch::see)
+    /// receives the placeholder 0 as its `host` argument.
     Fault {
         /// `true` if the fault begins, `false` if it ends.
         begins: bool,
@@ -40,10 +41,11 @@ pub enum Observation<'a> {
     },
 }
 
-/// A violated invariant.
+/// A report that a simulation violated an invariant, a condition that must always hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's stable name, such as `M4 no resurrection`.
+    /// The name of the violated invariant, such as `M4 no resurrection` (a built-in check's ID and title). The name is
+    /// the same in every run.
     pub invariant: String,
     /// The virtual time at which the violation happened.
     pub at: Time,

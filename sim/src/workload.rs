@@ -15,7 +15,7 @@ use crate::selector::Selector;
 use crate::streams;
 use crate::util::defaults::is_default;
 
-/// A task that applications perform once or repeatedly.
+/// A workload: a [`Task`], such as sending a user event, that simulated members perform once or repeatedly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Work {
@@ -28,11 +28,12 @@ pub struct Work {
     /// How many times the task runs. Default: 1.
     #[serde(default = "once", skip_serializing_if = "is_once")]
     pub times: u32,
-    /// The ID of the random number stream for the task's random choices, such as which members perform it. Set it to
-    /// keep the same choices when you change `at`. Default: derived from the task's kind and `at`.
+    /// A number that, together with the run's seed, determines the task's random choices, such as which members perform
+    /// it. By default, the number is derived from the task's kind and start time ([`at`](Self::at)). Set it to keep the
+    /// same choices when you change the start time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
-    /// The task to perform (`do` in scripts).
+    /// The task to perform. In a TOML script, this field is named `do`.
     #[serde(rename = "do")]
     pub what: Task,
 }
@@ -50,13 +51,14 @@ pub(crate) fn one() -> Pick {
     Pick::Random(1)
 }
 
-/// An action that simulated applications perform as part of a workload ([`Work`]). `members` selects the members that
-/// the task applies to.
+/// An action that simulated applications perform as part of a workload ([`Work`]). Each variant's `members` field
+/// selects the members that the action applies to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
 pub enum Task {
-    /// Each selected member sends a user event named `name`, with its payload padded to `bytes` bytes.
+    /// Each selected member sends a user event. `name` is the event's name. `bytes` is the size to which the generated
+    /// payload is padded.
     Event {
         #[serde(default = "one")]
         members: Pick,
@@ -64,8 +66,9 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "is_default")]
         bytes: usize,
     },
-    /// Each selected member sends a query named `name` to all members, or to those in `to`. Each response is sent
-    /// directly and also through `relay` other members, in case the direct copy is lost.
+    /// Each selected member sends a query. `name` is the query's name. `to` selects the recipients (default: all
+    /// members). `relay` is the number of other members that forward an extra copy of each response, in case the direct
+    /// copy is lost.
     Query {
         #[serde(default = "one")]
         members: Pick,
@@ -75,46 +78,50 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Pick>,
     },
-    /// Each selected member sets its tag `key` to a new value.
+    /// Each selected member sets one of its tags to a newly generated value. `key` is the tag's name.
     Tags {
         #[serde(default = "one")]
         members: Pick,
         key: String,
     },
-    /// Each of the members joins, or rejoins, through the hosts in `via`.
+    /// Each selected member joins or rejoins the cluster. `via` selects the hosts to contact for the join.
     Join {
         members: Pick,
         #[serde(default = "one")]
         via: Pick,
     },
-    /// The members leave, and their processes end afterward.
+    /// Each selected member leaves the cluster gracefully. Its process exits 15 seconds later.
     Leave {
         #[serde(default = "one")]
         members: Pick,
     },
-    /// One running member marks the failed members in `members` as left. With `prune`, they are removed from the member
-    /// list entirely.
+    /// Marks failed members as having left, by sending a force-leave command to the first running host. `members`
+    /// selects the failed members. If `prune` is true, they are also deleted from every member list.
     ForceLeave {
         members: Pick,
         #[serde(default, skip_serializing_if = "is_default")]
         prune: bool,
     },
-    /// Each selected member that is not running starts and joins through `via`. A member restores its saved state only
-    /// if its disk holds service registrations.
+    /// Starts each selected member that is not running, and makes it join the cluster. `via` selects the hosts to
+    /// contact for the join.
+    ///
+    /// If an earlier process saved service registrations on the member's simulated disk, the member reloads the disk's
+    /// contents. Otherwise, the member starts as a new node.
     Start {
         members: Pick,
         #[serde(default = "one")]
         via: Pick,
     },
-    /// For each of the members that is running, a second host starts with the same name at another address and joins.
-    /// This causes an address conflict.
+    /// Makes two hosts claim the same member name. For each selected member that is running, a second host starts with
+    /// the same name at another address, and joins the cluster. `via` selects the hosts to contact for the join.
     Double {
         #[serde(default = "one")]
         members: Pick,
         #[serde(default = "one")]
         via: Pick,
     },
-    /// A service registry task, such as `do.registry.register = { service = "web" }`.
+    /// An operation on the service registry, such as registering a service. In a script, write for example
+    /// `do.registry.register = { service = "web" }`.
     Registry(RegistryTask),
 }
 

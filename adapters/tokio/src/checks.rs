@@ -12,8 +12,8 @@ use crate::completion::Completion;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct CheckRequest {
-    /// The check's definition. Its [`Probe::Run`](tidings_core::registry::check::Probe::Run) has the action to perform
-    /// and the timeout.
+    /// The definition of the health check. Its probe is a [`Probe::Run`](tidings_core::registry::check::Probe::Run),
+    /// which says what your application should run and how long that may take.
     pub spec: Arc<CheckSpec>,
     /// The handle for reporting the check's result to the node.
     pub reply: CheckReply,

@@ -80,8 +80,9 @@ pub enum Error {
     /// The node has stopped because its task panicked. This indicates a bug in Tidings or in your actor.
     #[error("the node's task panicked: {0}")]
     Panicked(String),
-    /// The node has stopped because a write to the actor's storage failed. Everything that the actor persisted before
-    /// its last delivered reply is on disk.
+    /// The node has stopped because a write to the [`Options::actor_storage`](crate::Options::actor_storage) file
+    /// failed. Acknowledged data is safe: if a caller received a reply from the actor, everything that the actor wrote
+    /// before that reply is on disk.
     #[error("the actor's storage failed, and the node has stopped: {0}")]
     Storage(String),
 }

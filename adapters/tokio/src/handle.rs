@@ -22,7 +22,7 @@ use crate::metrics::SocketMetrics;
 use crate::requests::MemberAnswer;
 use crate::task::{CommandWaiter, EndWatcher, Request, Shared};
 
-/// The result of a join.
+/// The result of [`Handle::join`] or [`Handle::rejoin`]: how many addresses were joined, and which ones failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Joined {
@@ -79,8 +79,8 @@ impl Handle {
         self.done(Command::Seek(seeds)).await
     }
 
-    /// Rejoins the cluster through previously known members, trying each `name/address` entry in order until one
-    /// responds.
+    /// Rejoins the cluster after a restart. `addresses` lists members that this node knew before, each in the form
+    /// `node-name/host:port`. The node tries them in order until one responds.
     ///
     /// # Errors
     /// The same errors as [`Handle::join`].
@@ -117,7 +117,9 @@ impl Handle {
         self.done(Command::AnnounceRestart).await
     }
 
-    /// Marks a failed member as left. If `prune` is true, also deletes the member from every member list immediately.
+    /// Changes a failed member's status to left, and broadcasts the change. `node` is the member's name. If `prune` is
+    /// true, the member is also deleted from every member list. To wait for the other members to confirm the change,
+    /// use [`remove`](Self::remove).
     ///
     /// # Errors
     /// [`CommandError::UnknownMember`] if this node does not know the name, or [`CommandError::RemovalTimedOut`] if the
@@ -126,11 +128,14 @@ impl Handle {
         self.done(Command::ForceLeave { node: node.into(), prune }).await
     }
 
-    /// Marks a member as left throughout the cluster, and returns a report of the status that the other members then
-    /// have for the removed member. If `prune` is true, also deletes the member from every member list.
+    /// Marks a member as left throughout the cluster, and waits for the other members to confirm the change. The
+    /// returned report says whether they did.
+    ///
+    /// `node` is the name of the member to remove. If `prune` is true, that member is also deleted from every member
+    /// list.
     ///
     /// The call usually takes a second or two. If the member has just crashed, the call waits until the failure is
-    /// detected. A member that is still alive refutes the removal and stays in the cluster.
+    /// detected. A member that is still running announces that it is alive, and stays in the cluster.
     ///
     /// # Errors
     /// [`CommandError::UnknownMember`]: no member knows the name.
@@ -144,12 +149,12 @@ impl Handle {
     /// Sends a user event to all members. If `coalesce` is true, a receiver may deliver only the newest of several
     /// events with the same name.
     ///
-    /// When the call returns, the event has been sent to a few members, which gossip it to the rest, so your program
-    /// can exit. If the event is larger than one packet, keep the node running a little longer so that members can
-    /// fetch the event from it.
+    /// When the call returns, a few members have been sent the event and will gossip it to the rest. Your program can
+    /// then exit, unless the event is too large for one packet. Members must fetch such an event, so keep this node
+    /// running a little longer.
     ///
-    /// Gossip rounds are at least 10 ms apart by default, so each call in a loop waits that long. To send many events
-    /// quickly, make the calls concurrently.
+    /// Each call waits for the next round of gossip, and rounds are at least 10 ms apart by default. To send many
+    /// events quickly, make the calls concurrently.
     ///
     /// # Errors
     /// Fails if the event is too large or the node has left the cluster.
@@ -213,7 +218,8 @@ impl Handle {
         self.done(Command::Respond { id, payload: payload.into() }).await
     }
 
-    /// [Declines](tidings_core::Command::Decline) a query, so that its originator does not wait for this member.
+    /// Tells the sender of a query that this node will not respond, so that the query can end sooner. See
+    /// [`Command::Decline`].
     ///
     /// # Errors
     /// Fails if the query has expired or this node has already responded.
@@ -228,8 +234,8 @@ impl Handle {
         moment.since(self.shared.clock.now())
     }
 
-    /// Changes this node's tags: removes the keys in `delete`, then sets those in `set`. With `replace`, every tag that
-    /// is not in `set` is removed.
+    /// Changes this node's tags, and broadcasts them to the cluster. `delete` lists the names of tags to remove. `set`
+    /// lists name-value pairs to add or overwrite afterward. If `replace` is true, all existing tags are removed first.
     ///
     /// # Errors
     /// Fails if the encoded tags exceed 512 bytes, or if the broadcast times out. After a timeout, the new tags remain
@@ -246,7 +252,8 @@ impl Handle {
     /// Changes or lists the gossip encryption keys of all members.
     ///
     /// # Errors
-    /// [`CommandError::Keys`] if the operation did not succeed on every member. The error contains the report.
+    /// [`CommandError::Keys`] if the operation did not succeed on every member. The error contains a
+    /// [`KeyReport`] with the details.
     pub async fn keys(&self, command: KeyCommand) -> Result<KeyReport, Error> {
         match self.command(Command::Keys(command)).await? {
             Reply::Keys(report) => Ok(*report),
@@ -289,8 +296,8 @@ impl Handle {
         self.shared.views.load_full()
     }
 
-    /// Returns a receiver that is notified whenever the [`view`](Self::view) or the [`registry`](Self::registry)
-    /// changes. The channel closes when the node stops.
+    /// Returns a receiver that is notified whenever the [member list](Self::view) or the [service
+    /// registry](Self::registry) changes. The channel closes when the node stops.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<()> {
         let mut changed = self.changed.clone();
@@ -298,8 +305,9 @@ impl Handle {
         changed
     }
 
-    /// Estimates how many members this node can reach, including itself. After a network partition, the estimate drops
-    /// sooner than the number of live members in the [view](Self::view). See [`Node::reachable_members`].
+    /// Estimates how many members this node can reach, including itself, from how many of its recent probes were
+    /// acknowledged. After a network partition, the estimate drops before the [member list](Self::view) shows any
+    /// failures. See [`Node::reachable_members`].
     ///
     /// # Errors
     /// The node has stopped.

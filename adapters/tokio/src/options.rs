@@ -28,9 +28,9 @@ pub struct Options {
     /// Set a seed to make tests repeatable. A node with both a fixed seed and gossip keys fails to start, because
     /// encryption nonces are derived from the seed.
     pub seed: Option<[u8; 32]>,
-    /// The state that the node saved through [`persist`](Self::persist) before it restarted, which keeps it from
-    /// delivering old events again. The default is empty. Restoring does not rejoin the cluster; for that, call
-    /// [`Handle::rejoin`](crate::Handle::rejoin).
+    /// The data that your application saved for this node before a restart (see [`persist`](Self::persist)). The node
+    /// uses the data to avoid delivering old events again, for example. The default is empty. Restoring does not rejoin
+    /// the cluster; for that, call [`Handle::rejoin`](crate::Handle::rejoin).
     pub restored: Restored,
     /// Maximum number of unread events that a subscriber can have before it loses the oldest ones. The default is 1024.
     /// All subscribers share one buffer, whose size is rounded up to a power of two.
@@ -44,14 +44,14 @@ pub struct Options {
     /// Maximum number of outgoing datagrams to queue while the UDP socket's send buffer is full. Further datagrams are
     /// dropped. The default is 1024.
     pub datagram_backlog_max: usize,
-    /// The channel on which the node asks your application to save its snapshot, keyring and registrations. The default
-    /// is `None`.
+    /// The channel on which the node asks your application to save data that must survive a restart: a snapshot of
+    /// known members and logical clocks, the gossip keys, and service registrations. The default is `None`.
     ///
     /// Required if the configuration enables `snapshot`, `security.persist_keyring` or `registry.durable`. This crate's
     /// `remember` example shows how to save and restore the data.
     pub persist: Option<mpsc::Sender<PersistRequest>>,
-    /// The channel on which the node asks your application to run health probes. If it is `None` (the default) or full,
-    /// the probes fail.
+    /// The channel on which the node asks your application to run registered health checks. If the channel is `None`
+    /// (the default) or full, a check that is due gets the status critical.
     pub checks: Option<mpsc::Sender<CheckRequest>>,
     /// The channel on which your application receives requests from other members. Setting it turns on
     /// [`requests.enabled`](tidings_core::config::Requests::enabled). If the channel is `None` (the default) or full,

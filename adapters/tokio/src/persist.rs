@@ -11,8 +11,9 @@ use crate::completion::Completion;
 pub struct PersistRequest {
     /// The write operation to perform, with its data.
     pub persist: Persist,
-    /// Number of requests that were dropped just before this one because the channel was full. If it is not zero, the
-    /// saved snapshot may lack records until the next [`Persist::Replace`] rewrites it in full.
+    /// Number of earlier `PersistRequest`s that were dropped, since the last delivered one, because the
+    /// [`Options::persist`](crate::Options::persist) channel was full. If this is not zero, the membership snapshot
+    /// that you have saved may be incomplete until the next [`Persist::Replace`] rewrites it.
     pub lost: u64,
     /// The handle for reporting the result of the write, or `None` if the node does not need the result.
     pub reply: Option<PersistReply>,
@@ -27,8 +28,8 @@ pub struct PersistReply {
 }
 
 impl PersistReply {
-    /// Reports whether the write succeeded. If a command caused the write, such as installing a gossip key, the
-    /// command's caller receives the error message.
+    /// Tells the node whether your application saved the data. On failure, pass an error message. If the data came from
+    /// a command, such as installing a gossip key, that command fails with your message.
     pub fn done(mut self, result: Result<(), String>) {
         self.report(result);
     }

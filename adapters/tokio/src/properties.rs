@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use crate::task::Shared;
 
-/// A property that was set or removed.
+/// A change to a property (a key-value pair that a member publishes), as reported by a [`PropertyWatch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PropertyChange {
@@ -19,11 +19,11 @@ pub struct PropertyChange {
     pub value: Option<Arc<str>>,
 }
 
-/// Follows all members' properties under a prefix. [`Handle::watch_properties`](crate::Handle::watch_properties)
-/// creates it.
+/// A subscription to changes in properties, the key-value pairs that members publish. It covers the keys with a given
+/// prefix, on all members. Create one with [`Handle::watch_properties`](crate::Handle::watch_properties).
 ///
-/// If you apply every change to an empty map, the map matches the node's properties, however slowly you read. A slow
-/// reader only skips values that have been replaced in the meantime. A watch does not keep its node running.
+/// To keep your own copy of these properties, start with an empty map and apply each change. A slow reader may skip
+/// intermediate values, but always gets the latest ones. A watch does not keep its node running.
 #[derive(Debug)]
 pub struct PropertyWatch {
     pub(crate) prefix: String,

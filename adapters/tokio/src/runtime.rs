@@ -154,8 +154,8 @@ impl<R: Runtime> fmt::Debug for Bound<R> {
 
 /// A UDP socket.
 pub trait Datagrams: Send + Sync + 'static {
-    /// Waits until the socket may be readable. If `sending` is true, also returns when it may be writable. Must be
-    /// cancel safe.
+    /// Waits until the socket may be readable. If `sending` is true, the node has datagrams to send, so the future must
+    /// also complete when the socket may be writable. Must be cancel safe.
     fn ready(&self, sending: bool) -> impl Future<Output = ()> + Send;
 
     /// Receives a datagram into `buffer` without blocking, and returns its length and the sender's address.

@@ -52,7 +52,7 @@ pub struct Settings {
     /// encryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<u8>>,
-    /// The Serf protocol version.
+    /// The version of the Serf wire protocol that the node speaks, from 2 to 5. Default: 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u8>,
     /// The label that prefixes all packets; members with different labels cannot communicate.

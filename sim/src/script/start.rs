@@ -46,9 +46,11 @@ impl Script {
         self.start_planned(seed, |plan| plan)
     }
 
-    /// Like [`start`](Self::start), but also runs your application code, as an actor or a [`Rider`], on each host.
-    /// `prepare` adds that code, its configuration and its invariants to the cluster's [`Plan`]. Unlike `start`, this
-    /// method also generates the faults, workloads and settings that [`Script::random`] asks for.
+    /// Like [`start`](Self::start), but also runs your application code on each host.
+    ///
+    /// The `prepare` closure receives the cluster's builder, a [`Plan`]. Add your code (an actor or a [`Rider`]
+    /// implementation), configuration and invariants to the builder, and return it. Unlike `start`, this method also
+    /// generates the faults, workloads and settings that [`Script::random`] asks for.
     ///
     /// ```
     /// use tidings_sim::Script;

@@ -9,13 +9,13 @@ use tidings_core::Time;
 pub(crate) use self::recorder::{ActorStep, TimelineRecorder, shorten};
 use crate::net::HostId;
 
-/// What the actors of a cluster did, oldest first. Get it from [`Cluster::timeline`](crate::Cluster::timeline), and
-/// print it with `{}`.
+/// A chronological log of what the [actors](tidings_core::actor::Actor) (your application's state machines) did in a
+/// simulated cluster. Get it from [`Cluster::timeline`](crate::Cluster::timeline), and print it with `{}`.
 ///
-/// Each line has the virtual time, the member and one event: a call, a reply, a step of a request, a write, a command,
-/// a [log line](tidings_core::actor::Context::log), a change of membership, or the start or end of a process or a
-/// fault. A timer appears only if it led to one of these events. A request has the same number on its sender and on its
-/// receiver.
+/// Each line shows the virtual time, the member and one event. The log covers calls to an actor and their replies,
+/// requests between members, storage writes, node commands and [log lines](tidings_core::actor::Context::log). It also
+/// shows membership changes, and when processes and faults start and end. A timer appears only if it led to one of
+/// these events. Requests are numbered, so that you can match the sender's lines with the receiver's.
 ///
 /// ```text
 ///    2.000000s  n1  call 3: "/index"
@@ -71,7 +71,7 @@ impl Timeline {
         self
     }
 
-    /// Keeps only the events of these hosts, and the faults.
+    /// Removes the events of all hosts that are not in `hosts`. The start and end of every fault are kept.
     #[must_use]
     pub fn of_hosts(mut self, hosts: &[HostId]) -> Self {
         self.entries.retain(|entry| entry.member.as_ref().is_none_or(|(host, _)| hosts.contains(host)));

@@ -70,9 +70,11 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Heals only the hosts that `core` selects, and returns their IDs. Ends all faults on and between these hosts,
-    /// restarts the crashed ones, and cancels future faults. The other hosts keep their faults, and also get the
-    /// permanent fault in [`Core::others`].
+    /// Lets only part of the cluster recover from faults. `core` selects the hosts that recover, and the method returns
+    /// their IDs.
+    ///
+    /// Faults on and between the selected hosts end, and selected hosts that crashed restart. All other hosts keep
+    /// their faults, and also get the permanent fault set in [`Core::others`]. Faults that have not begun are canceled.
     pub fn heal_core(&mut self, core: &Core) -> Vec<HostId> {
         let (inside, outside) = core.split(self);
         let members: Rc<BTreeSet<HostId>> = Rc::new(inside.iter().copied().collect());
@@ -220,7 +222,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Schedules a workload.
+    /// Schedules a workload: an application task, such as sending a user event, that runs once or repeatedly.
     pub fn plan_work(&mut self, work: Work) {
         let at = Time::ZERO + work.at;
         let number = self.jobs.add(work);
@@ -237,7 +239,8 @@ impl<R: Rider> World<R> {
         self.jobs.all()
     }
 
-    /// Cancels all pending workloads, and stops health probes from failing or hanging at random.
+    /// Cancels the application tasks that are still scheduled (see [`plan_work`](Self::plan_work)). Also turns off the
+    /// random health probe failures and hangs set with [`set_check_luck`](Self::set_check_luck).
     pub fn end_work(&mut self) {
         self.jobs.end();
         self.set_check_luck(CheckLuck::default());
@@ -283,7 +286,8 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Makes `host` join through the hosts in `via`. Returns a token for looking up the [reply](Self::reply).
+    /// Tells `host` to join the cluster. `via` lists the hosts to contact. Pass the returned token to
+    /// [`reply`](Self::reply) to get the result.
     pub fn join(&mut self, host: HostId, via: &[HostId]) -> Token {
         let command = self.selector().join(host, via);
         self.command(host, command)
@@ -298,7 +302,8 @@ impl<R: Rider> World<R> {
         self.check_luck
     }
 
-    /// Sends a command to a host's registry. Returns a token for looking up the [reply](Self::reply).
+    /// Sends a service registry command, such as registering a service, to a host's node. Pass the returned token to
+    /// [`reply`](Self::reply) to get the result.
     pub fn ask_registry(&mut self, host: HostId, command: RegistryCommand) -> Token {
         self.command(host, Command::Registry(Box::new(command)))
     }

@@ -35,7 +35,8 @@ impl<R: Rider> World<R> {
         self.net().addresses.get(&addr).copied().or_else(by_ip)
     }
 
-    /// Returns `host`'s reply to the [command](Self::command) that returned `token`, or `None` if there is none yet.
+    /// Returns a host's reply to an earlier command, or `None` if there is no reply yet. `token` is the value that
+    /// [`command`](Self::command) returned.
     #[must_use]
     pub fn reply(&self, host: HostId, token: Token) -> Option<&Result<Reply, CommandError>> {
         self.hosts[host].replies.get(&token).map(|(_, result)| result)
@@ -47,35 +48,37 @@ impl<R: Rider> World<R> {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].node.is_some()).collect()
     }
 
-    /// Returns the entry for host `of` in the member list of host `at`. Returns `None` if `at` is not running or does
-    /// not know `of`.
+    /// Looks up one host in another host's member list. `at` is the observing host, and `of` is the host to look up.
+    /// Returns `None` if the observer is not running or does not know that host.
     #[must_use]
     pub fn member(&self, at: HostId, of: HostId) -> Option<Member> {
         self.hosts[at].node.as_ref()?.view().get(&self.hosts[of].config.name).cloned()
     }
 
-    /// Returns the status of host `of` as the application on host `at` sees it. Returns `None` if `at` is not running
-    /// or does not know `of`.
+    /// Returns the membership status, such as alive or failed, that one host reports to its application for another
+    /// host. `at` is the observing host, and `of` is the host to look up. Returns `None` if the observer is not running
+    /// or does not know that host.
     #[must_use]
     pub fn status(&self, at: HostId, of: HostId) -> Option<Status> {
         self.member(at, of).map(|member| member.status())
     }
 
-    /// Returns the state of host `of` in the failure detector of host `at`. Returns `None` if `at` is not running or
-    /// does not know `of`.
+    /// Returns the state, such as alive or suspect, that one host's failure detector has for another host. `at` is the
+    /// observing host, and `of` is the host to look up. Returns `None` if the observer is not running or does not know
+    /// that host.
     #[must_use]
     pub fn state(&self, at: HostId, of: HostId) -> Option<State> {
         self.member(at, of).map(|member| member.state())
     }
 
-    /// Returns whether every other running host sees host `of` with `status`. Pass `None` to check that none of them
-    /// knows `of`.
+    /// Returns whether one host has the given status in the member lists of all other running hosts. `of` is the host
+    /// to look up. If `status` is `None`, checks that the host is in none of those lists.
     #[must_use]
     pub fn all_hold(&self, of: HostId, status: Option<Status>) -> bool {
         self.living().into_iter().filter(|at| *at != of).all(|at| self.status(at, of) == status)
     }
 
-    /// Returns whether all running hosts agree on all members, and consider exactly the running hosts alive.
+    /// Returns whether the member lists of all running hosts match, and show exactly the running hosts as alive.
     #[must_use]
     pub fn converged(&self) -> bool {
         self.agreement().is_ok()
@@ -89,8 +92,8 @@ impl<R: Rider> World<R> {
         self.agreement_among(&self.living())
     }
 
-    /// Checks that the running hosts among `hosts` agree on all members, and consider each other, and no
-    /// one else, alive.
+    /// Checks that a group of hosts has converged, ignoring any that are not running. Their member lists must match,
+    /// and must show exactly the group's running hosts as alive.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -101,8 +104,9 @@ impl<R: Rider> World<R> {
     /// Like [`agreement_among`](Self::agreement_among), but ignores differences in members' tags and incarnations (the
     /// version numbers of their entries). Use it for runs with forged messages.
     ///
-    /// Forgery can make such differences permanent, because only a higher incarnation replaces an entry, and a forged
-    /// entry may have the same incarnation as the real one or the highest possible one.
+    /// Forged messages can make these differences permanent. A host replaces an entry only when it receives a higher
+    /// incarnation. A forged entry may therefore never be corrected if its incarnation equals the real one or is the
+    /// maximum value.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -154,7 +158,7 @@ impl<R: Rider> World<R> {
     }
 
     /// Compares each running host's member list with the most common member list, and returns one item per differing
-    /// entry. Hosts whose lists agree with each other are reported together.
+    /// entry. If several hosts have the same deviating list, each item names all of those hosts.
     #[must_use]
     pub fn differences(&self) -> Vec<Disagreement> {
         let mut groups: Vec<(View, Vec<HostId>)> = Vec::new();
@@ -187,8 +191,8 @@ impl<R: Rider> World<R> {
         hosts.iter().map(|host| self.hosts[*host].name()).collect::<Vec<_>>().join(", ")
     }
 
-    /// Returns the times at which the application on host `at` received a membership event of this `kind` about host
-    /// `of`.
+    /// Returns the times at which a host's application received membership events of the given kind. `at` is the
+    /// receiving host, and `of` is the host that the events are about.
     #[must_use]
     pub fn heard(&self, at: HostId, kind: MemberEventKind, of: HostId) -> Vec<Time> {
         let name = &self.hosts[of].config.name;
@@ -201,7 +205,7 @@ impl<R: Rider> World<R> {
         member_event.collect()
     }
 
-    /// Returns the user events with this name that were delivered to a host.
+    /// Returns the user events with the given name that a host's application has received. `at` is the receiving host.
     #[must_use]
     pub fn user_events(&self, at: HostId, name: &str) -> Vec<&UserEvent> {
         let member_event = self.hosts[at].events.iter().filter_map(|(_, event)| match event {
@@ -237,7 +241,7 @@ impl<R: Rider> World<R> {
     }
 }
 
-/// A disagreement between two hosts, or one host's wrong view of another.
+/// An entry in a host's member list that is wrong, or that differs from the same entry on another host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disagreement {
     /// The name of the host whose member list is wrong or differs from the others. In the results of

@@ -38,7 +38,7 @@ use crate::traffic::{Carrier, Traffic};
 use crate::watch::{Observation, Violation};
 use crate::workload::Jobs;
 
-/// Counters of the work simulated so far. Returned by [`World::tally`].
+/// Counts how much a simulation has processed so far. Returned by [`World::tally`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Total number of inputs, such as datagrams, timeouts and commands, that the nodes have handled.
@@ -47,8 +47,8 @@ pub struct Tally {
 
 /// A cluster of hosts on a virtual network, in virtual time.
 ///
-/// The seed and the sequence of calls determine everything that happens. [`Cluster`](crate::Cluster) adds
-/// the API for tests.
+/// The simulation is deterministic: the same random seed and the same method calls always produce the same run. For
+/// tests, use [`Cluster`](crate::Cluster), which wraps a `World` and adds convenience methods.
 pub struct World<R: Rider = ()> {
     seed: u64,
     schedule: Schedule,
@@ -144,7 +144,7 @@ impl<R: Rider> World<R> {
         self.digest
     }
 
-    /// Returns counters of the work simulated so far, such as the number of inputs that nodes have handled.
+    /// Returns how much the simulation has processed so far, such as the number of inputs that nodes have handled.
     #[must_use]
     pub const fn tally(&self) -> Tally {
         self.tally
@@ -200,7 +200,8 @@ impl<R: Rider> World<R> {
         self.watchers.clear();
     }
 
-    /// Like [`watch`](Self::watch), but the watcher first observes every running process as if it had just started.
+    /// Adds a watcher like [`watch`](Self::watch), but first sends it an [`Observation::Started`] for each host that is
+    /// already running. Use this if the watcher needs to know about hosts that started before it was added.
     pub fn watch_from_now(&mut self, mut watcher: impl Watch<R> + Clone + 'static) {
         for host in 0..self.hosts.len() {
             if self.hosts[host].node.is_some() {
@@ -313,7 +314,8 @@ impl<R: Rider> World<R> {
         Token(self.tokens)
     }
 
-    /// Delivers a datagram to a host immediately, as if sent by `from`, which need not be a host's address.
+    /// Delivers a datagram to a host immediately. `from` is the source address that the host sees, and may be outside
+    /// the cluster.
     pub fn inject(&mut self, from: SocketAddr, host: HostId, payload: &[u8]) {
         self.deliver(host, HostInput::Datagram { from, payload: Bytes::copy_from_slice(payload) });
     }
@@ -324,7 +326,8 @@ impl<R: Rider> World<R> {
         Carrier { traffic, hosts, schedule }
     }
 
-    /// Handles the next event if it is due by `until`. Returns `false` if no event is due.
+    /// Processes the next scheduled simulation event, such as a packet arrival or a timer. `until` is a limit in
+    /// virtual time. Returns `false` if no event is scheduled at or before that limit.
     pub fn step(&mut self, until: Time) -> bool {
         let before = self.now();
         let Some(event) = self.schedule.pop(until) else { return false };
@@ -382,7 +385,8 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Runs the simulation until the virtual time `until`, or until a watcher finds a violation.
+    /// Runs the simulation. `until` is the virtual time at which to stop. Stops early if a [watcher](Self::watch)
+    /// reports an invariant violation.
     pub fn run_until(&mut self, until: Time) {
         while self.violations.is_empty() && self.step(until) {}
         self.pass(until);
@@ -396,9 +400,11 @@ impl<R: Rider> World<R> {
     }
 }
 
-/// An observer of a run. It sees every event in order, and changes nothing.
+/// An observer that checks invariants or collects data during a simulation. It sees every [`Observation`] in order, and
+/// cannot change the simulation. Add one with [`World::watch`].
 pub trait Watch<R: Rider> {
-    /// Handles an observation. Returning a violation ends the run.
+    /// Called whenever something happens on a host. Return a [`Violation`] to report a broken invariant and end the
+    /// run, or `None` to continue.
     fn see(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) -> Option<Violation>;
 }
 

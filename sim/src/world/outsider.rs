@@ -17,8 +17,8 @@ use crate::rider::Rider;
 const OUTSIDE: u64 = u64::MAX;
 
 impl<R: Rider> World<R> {
-    /// Opens a stream (a simulated TCP connection) to `host` from the address `from`, outside the cluster. Returns the
-    /// stream's ID, to pass to [`stream_event`](Self::stream_event).
+    /// Opens a simulated TCP connection to `host`, so that a test can act as a peer outside the cluster. `from` is that
+    /// peer's address. Pass the returned ID to [`stream_event`](Self::stream_event) to send data.
     ///
     /// ```
     /// use tidings_core::StreamEvent;

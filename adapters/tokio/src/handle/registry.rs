@@ -85,7 +85,7 @@ impl Handle {
         self.done(Command::SetPropertyWithTtl { key: key.into(), value: value.into(), ttl }).await
     }
 
-    /// Deletes a property of this member.
+    /// Deletes a key-value pair that this node published with [`set_property`](Self::set_property).
     ///
     /// # Errors
     /// The same errors as [`set_property`](Self::set_property).
@@ -104,7 +104,8 @@ impl Handle {
     }
 
     /// Returns the keys and values of a member's properties whose keys start with `prefix`, sorted by key. The cost is
-    /// proportional to the size of the result. To avoid the copies, call the same method on [`registry`](Self::registry).
+    /// proportional to the size of the result. To avoid copying the strings, call `list_properties` on the snapshot
+    /// that [`registry`](Self::registry) returns.
     #[must_use]
     pub fn list_properties(&self, member: &str, prefix: &str) -> Vec<(String, String)> {
         self.registry()
@@ -113,8 +114,9 @@ impl Handle {
             .collect()
     }
 
-    /// Watches all members' properties whose keys start with `prefix`. Unlike [`subscribe`](Self::subscribe), a watch
-    /// starts with the current properties and never loses a change. It needs
+    /// Watches all members' properties whose keys start with `prefix`. The watch yields the current properties first,
+    /// and then their changes. A slow reader may skip intermediate values, but always gets the latest ones, which
+    /// [`subscribe`](Self::subscribe) does not guarantee. Requires
     /// [`registry.enabled`](tidings_core::config::Registry::enabled).
     ///
     /// ```no_run

@@ -12,14 +12,15 @@ use crate::error::Error;
 use crate::requests::MemberAnswer;
 
 impl Handle {
-    /// Sends a request of up to 1.5 MiB to a member, which may be this one, and returns its response of up to 16 MiB.
+    /// Sends a request to the named member, and returns the response. A node can also send requests to itself. The size
+    /// limit is 1.5 MiB for the request and 16 MiB for the response.
     ///
     /// The member receives the request in its actor, or through [`Options::requests`](crate::Options::requests). Both
     /// members need [`requests.enabled`](tidings_core::config::Requests::enabled). It is set automatically on a node
     /// with an actor or `Options::requests`; on other nodes, set it yourself.
     ///
-    /// `timeout` covers the whole exchange, and is limited to 15 minutes. A connection stays open for 3 seconds after a
-    /// response, and the next request on it takes one round trip.
+    /// `timeout` covers the whole exchange, and is limited to 15 minutes. The TCP connection stays open for 3 seconds
+    /// after a response, so that another request to the same member can reuse it and take only one round trip.
     ///
     /// ```
     /// use std::time::Duration;
