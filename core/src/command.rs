@@ -36,10 +36,12 @@ pub enum Command {
         /// Whether this node also delivers recent user events that were sent before it joined.
         replay: bool,
     },
-    /// Keep trying to join through these seed addresses, which replace any earlier ones. The node replies immediately.
-    /// Each round of join attempts ends with [`Event::SeedsTried`](crate::Event::SeedsTried).
+    /// Keep trying to join the cluster in the background, through the addresses in [`Seeds`]. They replace the
+    /// addresses of any earlier `Seek`. The node replies immediately, and emits
+    /// [`Event::SeedsTried`](crate::Event::SeedsTried) after each pass over the addresses.
     Seek(Seeds),
-    /// Leave the cluster gracefully. The node replies once gossiping the leave has finished or timed out.
+    /// Leave the cluster gracefully. The node replies once it has announced its departure, or the announcement has
+    /// timed out.
     Leave,
     /// Announce that this node is about to restart, so that members wait at least
     /// [`Suspicion::restart`](crate::config::Suspicion::restart) before declaring it failed. The node replies once the
@@ -54,10 +56,10 @@ pub enum Command {
         prune: bool,
     },
     /// Mark a member as having left, and wait for the other members to confirm the removal. The node replies with
-    /// [`Reply::Removed`] when all have confirmed the outcome, or after 40 s. If the member to remove is still running,
-    /// it announces that it is alive and stays in the cluster.
+    /// [`Reply::Removed`] when all live members have confirmed that member's status, or after 40 s. If the member to
+    /// remove is still running, it announces that it is alive and stays in the cluster.
     ///
-    /// It is an error if no member knows the name.
+    /// The command fails if no node in the cluster knows a member with this name.
     Remove {
         /// The member's name.
         node: String,
@@ -76,8 +78,8 @@ pub enum Command {
         /// Maximum time to wait for members to confirm receipt. Zero means 10 s.
         within: Duration,
     },
-    /// Collect diagnostic reports from all members: recent problems and current reachability. Answered by
-    /// [`Reply::Examined`] within seconds.
+    /// Ask every member for a diagnostic report: which problems it has seen recently, and which members it can reach.
+    /// The node replies with [`Reply::Examined`] within seconds.
     Examine,
     /// Send a user event to all members.
     UserEvent {
@@ -104,7 +106,7 @@ pub enum Command {
         /// The query's ID, from [`Query::id`](crate::Query::id).
         id: QueryId,
     },
-    /// Change this node's tags: `delete` is applied before `set`.
+    /// Change this node's tags. The tags listed in `delete` are removed first, then those in `set` are written.
     UpdateTags {
         /// Keys of the tags to remove.
         delete: Vec<String>,
@@ -127,17 +129,17 @@ pub enum Command {
     Registry(Box<RegistryCommand>),
     /// Send a request to the application of another member, or answer one.
     Request(RequestCommand),
-    /// Rejoin the cluster by trying the members recorded in a snapshot, one at a time, until one responds. The node
-    /// replies with [`Reply::Joined`].
+    /// Rejoin the cluster after a restart, through the members that this node knew before. The node tries them one at a
+    /// time until one responds, then replies with [`Reply::Joined`].
     ///
-    /// A node of another cluster may have taken over a recorded address. This node therefore joins a peer only if the
-    /// peer has the recorded name, or if the two know a member in common.
+    /// An old address may now belong to another cluster. This node therefore joins a peer only if the peer has the name
+    /// given in `addresses`, or if the two nodes' member lists overlap.
     Rejoin {
         /// The members to try, in order, each as `node-name/host:port`.
         addresses: Vec<String>,
     },
-    /// After a restart, declare missing members failed. A member is missing if this node's snapshot lists it, it has
-    /// not reappeared, and no peer knows that it left. Such members are listed without tags.
+    /// Mark as failed the members that this node knew before its restart and that have not reappeared. They are added
+    /// to the member list without tags. A member is skipped if a peer knows that it left gracefully.
     ///
     /// Send this command after [`Command::Rejoin`] has finished and other restarting members have had time to join. The
     /// node replies immediately.
@@ -145,15 +147,15 @@ pub enum Command {
     /// Set or delete a property: a key-value pair that this node publishes to all members that enable the
     /// [registry](crate::config::Registry::enabled). Those members receive [`Event::Property`](crate::Event::Property),
     /// and can read the value with [`RegistryView::property`](crate::registry::RegistryView::property). The node
-    /// replies with [`Reply::Done`], as for a [`RegistryCommand`].
+    /// replies with [`Reply::Done`] once it has applied the change locally.
     SetProperty {
         /// The property's key, 1 to 1,024 bytes long. Each member has its own set of keys.
         key: String,
         /// The new value, at most 128 KiB, or `None` to delete the property.
         value: Option<String>,
     },
-    /// Sets a property like [`SetProperty`](Self::SetProperty), and deletes it after `ttl` unless it is set again. The
-    /// property expires on the other members even if this member fails.
+    /// Set a [property](Self::SetProperty) (a key-value pair that this node publishes) that expires unless it is set
+    /// again in time. The property expires on the other members even if this node fails.
     SetPropertyWithTtl {
         /// The property's key, 1 to 1,024 bytes long.
         key: String,
@@ -175,8 +177,8 @@ pub struct Seeds {
     /// The seed addresses, as `[node-name/]host[:port]`. The port defaults to this node's port. An empty list stops the
     /// join attempts.
     pub addresses: Vec<String>,
-    /// Time between rounds of join attempts while the node is alone, at least 100 ms. The delay starts at 1 s and
-    /// doubles until it reaches this value. Once the node knows other members, it waits up to four times as long.
+    /// Longest delay between join retries while the node knows no other member, at least 100 ms. The delay starts at 1
+    /// s and doubles up to this value. Once the node knows other members, the delay can be four times this value.
     pub interval: Duration,
     /// Whether this node also delivers recent user events that were sent before it joined.
     pub replay: bool,
@@ -193,7 +195,7 @@ impl Seeds {
     }
 }
 
-/// The content and the recipients of a query.
+/// The content and recipients of a query: a request that is broadcast to the cluster and collects members' responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryParams {
     /// The query's name. The prefix `_serf_` is reserved (only `_serf_ping` is allowed).
@@ -252,7 +254,7 @@ pub enum Reply {
         /// The addresses that could not be joined, each with the reason.
         failures: Vec<JoinFailure>,
     },
-    /// The query is under way.
+    /// The result of [`Command::Query`]: the node has started sending the query. Responses arrive later, as events.
     QueryStarted {
         /// The query's ID, which each [`Event::Answer`](crate::Event::Answer) for this query carries.
         id: QueryId,
@@ -278,7 +280,7 @@ pub enum Reply {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EventReceipts {
-    /// The event's Lamport time.
+    /// The logical timestamp that the sender gave the event.
     pub ltime: LamportTime,
     /// Number of members that have received the event, including the sender.
     pub have: usize,
@@ -286,7 +288,7 @@ pub struct EventReceipts {
     pub lack: Vec<Arc<str>>,
     /// Names of the members that did not respond when asked whether they had received the event.
     pub silent: Vec<Arc<str>>,
-    /// Names of the members that cannot confirm receipt, such as Serf agents.
+    /// Names of the members that do not support receipt confirmations, such as Serf agents.
     pub cannot_say: Vec<Arc<str>>,
 }
 
@@ -335,10 +337,11 @@ impl KeyReport {
     }
 }
 
-/// The result of [`Command::Remove`]: whether the live members report the expected status for the removed member.
+/// The result of [`Command::Remove`]: how many live members have confirmed that a member was removed.
 ///
-/// The expected status is normally "left" or "not listed". If the command set `prune`, only "not listed" counts. If the
-/// removed member turned out to be running ([`objected`](Self::objected)), the expected status is "alive".
+/// A member confirms by reporting the expected status for the removed member, which is normally "left" or "not listed".
+/// If the command set `prune`, only "not listed" counts. If the removed member turned out to be running
+/// ([`objected`](Self::objected)), the expected status is "alive".
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemovalReport {
@@ -350,10 +353,11 @@ pub struct RemovalReport {
     pub objected: bool,
     /// Number of members asked for the removed member's status: all live members, including this node.
     pub asked: usize,
-    /// Number of members that reported the [expected status](RemovalReport) for the removed member.
+    /// Number of members that confirmed the removal. If [`objected`](Self::objected) is true, counts those that
+    /// confirmed that the member to remove is alive.
     pub agree: usize,
-    /// Members that reported an unexpected status for the removed member, as (reporter's name, reported status) pairs.
-    /// At most [`RemovalReport::NAMES_MAX`] are listed.
+    /// Members whose member list does not yet show the outcome of the removal. Each pair holds such a member's name and
+    /// the status that it lists for the removed member. At most [`RemovalReport::NAMES_MAX`] pairs are included.
     pub differ: Vec<(String, Status)>,
     /// Names of the members that did not respond, at most [`RemovalReport::NAMES_MAX`].
     pub silent: Vec<String>,
@@ -378,16 +382,17 @@ pub enum CommandError {
     /// None of the join addresses responded. The node is unchanged.
     #[error("{}", join_errors(.0))]
     Join(Vec<JoinFailure>),
-    /// The join reached only this node itself. This is normal for the first member to start when all members share one
-    /// join list. Contains the failures at the other addresses.
+    /// The only join address that responded was this node's own. This is normal for the first member to start when all
+    /// members use the same list of addresses. Contains the failures at the other addresses.
     #[error("no other member responded; this node only reached itself{}", others(.0))]
     OnlyItself(Vec<JoinFailure>),
-    /// The join succeeded, but a live member already has this node's name. Only one of the two will stay.
+    /// The join succeeded, but a live member already has this node's name. By default, the cluster then votes on which
+    /// of the two nodes keeps the name.
     #[error("another live member is already named '{name}': give each node a unique name")]
     NameTaken {
         /// The name that both nodes use.
         name: String,
-        /// Number of addresses that answered.
+        /// Number of join addresses that responded.
         contacted: usize,
     },
     /// The node cannot join because it has left or is leaving.
@@ -396,10 +401,10 @@ pub enum CommandError {
     /// The node has left, so no member would receive the event or query.
     #[error("the node has left the cluster and can no longer send events or queries")]
     SendAfterLeave,
-    /// Too many joins are under way at once.
+    /// The join was not started, because this node already has 64 joins in progress.
     #[error("too many joins in progress; wait for one to finish")]
     TooManyJoins,
-    /// A leave is under way already.
+    /// The node is still executing an earlier [`Command::Leave`].
     #[error("Leave already in progress")]
     LeaveInProgress,
     /// The node has been shut down.
@@ -412,25 +417,28 @@ pub enum CommandError {
     /// Gossiping a member's removal timed out. The removal still applies on this node.
     #[error("timed out broadcasting node removal")]
     RemovalTimedOut,
-    /// Too many member removals are in progress. The requested removal was not gossiped.
+    /// [`Command::Remove`] was rejected, because this node is already removing 1,024 members, or 64 commands are
+    /// already waiting for this member's removal.
     #[error("too many node removals in progress; wait for some to finish")]
     TooManyRemovals,
     /// Gossiping the tag change timed out. The new tags still apply on this node.
     #[error("timeout waiting for update broadcast")]
     UpdateTimedOut,
-    /// The event is too large before encoding. Contains the limit in bytes.
+    /// The user event's name and payload together exceed `events.size_limit` in the node's configuration. Contains the
+    /// limit in bytes.
     #[error("user event exceeds configured limit of {0} bytes before encoding")]
     EventTooLarge(usize),
-    /// The event is too large once encoded. Contains the limit in bytes.
+    /// The user event's name and payload fit in the configured `events.size_limit`, but the encoded message does not.
+    /// Contains the limit in bytes.
     #[error("encoded user event exceeds configured limit of {0} bytes after encoding")]
     EncodedEventTooLarge(usize),
-    /// The query is too large once encoded. Contains the limit in bytes.
+    /// The encoded query exceeds the configured `queries.size_limit`. Contains the limit in bytes.
     #[error("query exceeds limit of {0} bytes")]
     QueryTooLarge(usize),
     /// The query's name starts with `_serf_`, which is reserved for internal queries.
     #[error("Queries cannot contain the '_serf_' prefix")]
     ReservedQuery,
-    /// The configured protocol version does not support queries.
+    /// The node cannot send queries, because [`Config::protocol`](crate::Config::protocol) is below 4.
     #[error("Feature not supported")]
     NotSupported,
     /// This node already has the [maximum number](crate::config::Queries::open_max) of queries in progress.
@@ -445,13 +453,13 @@ pub enum CommandError {
     /// This node's response to a query is too large once encoded. Contains the limit in bytes.
     #[error("response exceeds limit of {0} bytes")]
     ResponseTooLarge(usize),
-    /// Too many large query responses are waiting to be sent.
+    /// This node's response to a query was not sent: it is too large for UDP, and the TCP send queue is full.
     #[error("too many large responses are waiting to be sent")]
     TooManyResponses,
     /// The encoded tags exceed the limit of 512 bytes.
     #[error("Encoded length of tags exceeds limit of 512 bytes")]
     TagsTooLarge,
-    /// A registry command failed.
+    /// A change to this node's services, health checks or properties failed. Contains the reason.
     #[error("{0}")]
     Registry(RegistryError),
     /// A request to another member failed.

@@ -46,9 +46,9 @@ pub struct Config {
     pub protocol: u8,
     /// This node's tags, default none. The encoded tags must fit in 512 bytes.
     pub tags: Tags,
-    /// Seed of the hash function that orders the members in a [`View`](crate::View). With `None` (default), the node
-    /// picks a random seed that peers cannot guess. Nodes that share a [`ViewPool`](crate::ViewPool) need the same
-    /// value.
+    /// Seed for hashing member names, which determines the order of the [member list](crate::View). With `None`
+    /// (default), the node picks a random seed that peers cannot guess. Set the same seed on nodes that share memory
+    /// through a [`ViewPool`](crate::ViewPool), as in a simulation.
     pub hash_seed: Option<u64>,
     /// Settings for the probes that detect failed members.
     pub probe: Probe,
@@ -68,9 +68,9 @@ pub struct Config {
     pub security: Security,
     /// Settings for the member list: reaping (removing) departed members, reconnecting and name conflicts.
     pub members: Members,
-    /// Settings for user events.
+    /// Settings for user events: application messages that are broadcast to all members.
     pub events: Events,
-    /// Settings for queries.
+    /// Settings for queries: broadcast requests that collect responses from members.
     pub queries: Queries,
     /// Settings for leaving the cluster gracefully.
     pub leave: Leave,
@@ -78,13 +78,14 @@ pub struct Config {
     pub queues: Queues,
     /// Whether to exchange network coordinates in probe acks to estimate round-trip times, default on.
     pub coordinates: bool,
-    /// Maximum number of other members whose coordinates are cached, default 4096. Each takes about 160 bytes.
+    /// Maximum number of other members whose network coordinates (used to estimate round-trip times) are cached,
+    /// default 4096. Each takes about 160 bytes.
     pub coordinate_peers_max: usize,
-    /// Whether to emit snapshot records as [`Output::Persist`](crate::Output::Persist), default off. The snapshot saves
-    /// the known members and the Lamport clocks, so that the node can rejoin after a restart.
+    /// Whether to keep a snapshot: a file with the known members and the Lamport clocks, which lets the node rejoin
+    /// after a restart. Default off. The node emits the data to write as [`Output::Persist`](crate::Output::Persist).
     pub snapshot: bool,
-    /// Whether the snapshot keeps its member list after a graceful leave, so that the node can rejoin when it restarts.
-    /// Default off: a node that has left restarts alone.
+    /// Whether the member list saved on disk (see [`snapshot`](Self::snapshot)) is kept after a graceful leave, so that
+    /// the node can rejoin when it restarts. Default off: a node that has left restarts alone.
     pub rejoin_after_leave: bool,
     /// Settings for the registry of services and health checks.
     pub registry: Registry,
@@ -118,24 +119,27 @@ pub struct Probe {
     /// Time between probes, default 1 s (ProbeInterval). A shorter interval detects failures sooner but causes more
     /// traffic.
     pub interval: Duration,
-    /// Timeout of the direct ping, after which indirect probes start, default 500 ms (ProbeTimeout).
+    /// How long to wait for a member to answer a ping before asking other members to ping it, default 500 ms
+    /// (ProbeTimeout).
     pub timeout: Duration,
     /// Number of members asked to ping a target that misses a direct ping, default 3 (IndirectChecks). 0 disables these
     /// indirect probes.
     pub indirect_checks: usize,
     /// Whether to also ping over TCP when the UDP ack is late, default on (the inverse of DisableTcpPings).
     pub stream_fallback: bool,
-    /// Whether members that relay an indirect probe are asked to send a nack (negative ack) if the target does not
-    /// respond, default on. Missing nacks worsen this node's local health score.
+    /// Whether members that ping a target on this node's behalf should send back a nack (negative ack) if the target
+    /// does not respond, default on. If not even the nacks arrive, this node assumes that the problem is local and
+    /// [slows its probing](Awareness).
     pub nacks: bool,
-    /// When this node pings a target for another member, how long it waits before reporting no response with a nack
-    /// (negative ack). The value is a percentage, default 80, of `timeout`, or of `interval - timeout` if that is
-    /// shorter and not zero. memberlist waits for the full timeout, so its nacks often arrive too late.
+    /// How long this node waits, when it pings a target on another member's behalf, before sending that member a nack
+    /// (negative ack). The value is a percentage of `timeout`, default 80. If `interval - timeout` is shorter than
+    /// `timeout` and not zero, the percentage applies to that difference instead.
     pub nack_percent: u32,
 }
 
 impl Probe {
-    /// Returns how long a member that relays an indirect probe waits for the target's ack before sending a nack.
+    /// Returns how long this node waits, when it pings a target on another member's behalf, before reporting that the
+    /// target did not respond (a nack).
     #[must_use]
     pub fn nack_after(&self) -> Duration {
         let left = self.interval.saturating_sub(self.timeout);
@@ -149,22 +153,22 @@ impl Probe {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Suspicion {
-    /// Minimum suspicion timeout, in probe intervals, default 4.0 (SuspicionMult; alpha in the Lifeguard paper).
-    /// Without [`fast`](Self::fast), clusters of more than 10 members multiply it by `log10(members)`. A higher value
-    /// gives fewer false positives but slower detection.
+    /// Minimum suspicion timeout, in probe intervals, default 4.0 (SuspicionMult; alpha in the Lifeguard paper). Unless
+    /// [fast detection](Self::fast) is active, clusters of more than 10 members multiply this value by
+    /// `log10(members)`. A higher value gives fewer false positives but slower detection.
     pub mult: f64,
     /// Maximum suspicion timeout as a multiple of the minimum, default 6.0 (SuspicionMaxTimeoutMult; beta in the
     /// Lifeguard paper). The timeout shrinks toward the minimum as other members confirm the suspicion. With 1.0, it is
     /// constant.
     pub max_mult: f64,
-    /// Number of confirmations from other members that reduce the suspicion timeout to its minimum (K in the Lifeguard
-    /// paper). `None` (default) means `mult - 2`.
+    /// Number of other members that must also suspect a member for its suspicion timeout to reach the minimum (K in the
+    /// Lifeguard paper). `None` (default) means [`mult`](Self::mult) minus 2, which is 2 by default.
     pub confirmations: Option<u32>,
     /// A fixed minimum suspicion timeout to use instead of the one computed from `mult`, default `None`.
     pub fixed: Option<Duration>,
-    /// Whether pings to a suspected member tell it that it is suspected, so that it can prove sooner that it is alive
-    /// (Lifeguard's buddy system), default on. Likewise, if a member marked as dead or left pings this node, the ack
-    /// tells the sender about that status. When off, members find out only through gossip and push/pull.
+    /// Whether to include the suspicion in pings to a suspected member, so that the member can refute it sooner
+    /// (Lifeguard's buddy system), default on. Likewise, acks to a member marked as dead or left include that status.
+    /// When off, members learn their own status only through gossip and periodic state exchanges.
     pub buddy: bool,
     /// Grace period after this node recovers from a process pause or network outage, during which it declares no member
     /// dead, default 500 ms. The node uses the time to read delayed messages and to ping suspected members again.
@@ -175,8 +179,9 @@ pub struct Suspicion {
     /// probes per probe interval. Takes effect only while all live members enable both this setting and
     /// [`Gossip::rings`].
     pub fast: bool,
-    /// Suspicion timeout once three members have found the suspect's TCP port closed, default 1 s. Requires
-    /// [`fast`](Self::fast). With `None`, a closed port is treated like any other failed probe.
+    /// A shorter suspicion timeout for a member whose process has evidently exited, default 1 s. It applies once three
+    /// members have found the suspected member's TCP port closed, and requires [fast detection](Self::fast). With
+    /// `None`, a closed port is treated like any other failed probe.
     pub closed_port: Option<Duration>,
     /// Minimum suspicion timeout for a member that has [announced a restart](crate::Command::AnnounceRestart), default
     /// 10 s.
@@ -189,7 +194,8 @@ pub struct Suspicion {
 #[non_exhaustive]
 pub struct Awareness {
     /// Maximum factor by which poor local health lengthens the probe interval, default 8 (AwarenessMaxMultiplier). The
-    /// health score ranges from 0 (healthy) to `max - 1`, so 1 disables the feature.
+    /// health score ranges from 0 (healthy) to `max - 1`, and the factor is the score plus 1. Set `max` to 1 to keep
+    /// the interval constant.
     pub max: u32,
     /// Whether poor local health lengthens the probe timeout as well as the probe interval, default off as in
     /// memberlist. The Lifeguard paper scales both.
@@ -218,15 +224,15 @@ pub struct Gossip {
     /// Whether to send a new update immediately and repeat it after short, growing delays, default on. When off,
     /// updates wait for the next gossip round, as in memberlist.
     pub eager: bool,
-    /// Initial delay between [`eager`](Self::eager) sends, default 10 ms. A shorter delay lowers latency but batches
-    /// fewer updates in each packet.
+    /// Initial delay between gossip sends when [`eager`](Self::eager) is on, default 10 ms. A shorter delay
+    /// lowers latency but batches fewer updates in each packet.
     pub eager_gap: Duration,
-    /// Piggyback updates on pings and acks, default on.
+    /// Whether to also attach pending gossip updates to the failure detector's pings and acks, default on.
     pub piggyback: bool,
     /// Whether to use ring gossip with the members that support it, default on. Ring gossip arranges the members in
     /// circles, ordered by hashes of their names, and forwards updates along these circles instead of to random
-    /// members. Each member receives an update three times. Members recover lost updates by exchanging lists of update
-    /// IDs.
+    /// members. For redundancy, each member receives an update three times. Members recover lost updates by exchanging
+    /// lists of update IDs.
     ///
     /// `nodes`, `retransmit_mult`, `fixed_limit`, `updates_per_packet` and `piggyback` then apply only to members
     /// without ring gossip.
@@ -240,7 +246,7 @@ pub struct PushPull {
     /// Time between push/pull exchanges in a small cluster, default 30 s (PushPullInterval). The actual interval grows
     /// with the logarithm of the cluster size. `None` disables periodic exchanges.
     pub interval: Option<Duration>,
-    /// Maximum number of incoming streams open at the same time, default 128. Further connections are rejected.
+    /// Maximum number of incoming TCP connections open at the same time, default 128. Further connections are rejected.
     pub concurrent_max: usize,
 }
 
@@ -275,7 +281,7 @@ pub struct Packet {
     pub compression_min: usize,
     /// Maximum size of a decompressed packet in bytes, default 64 KiB.
     pub decompressed_max: usize,
-    /// Maximum number of messages in a received packet, including nested messages, default 1024.
+    /// Maximum number of messages in a received packet, including those bundled inside other messages, default 1024.
     pub messages_max: usize,
 }
 
@@ -286,7 +292,8 @@ pub struct Security {
     /// Gossip encryption keys of 16, 24 or 32 bytes each. The first key encrypts, and any key can decrypt. An empty
     /// list (default) disables encryption.
     ///
-    /// Nonces come from the node's RNG seed: with keys, **never use a seed twice**.
+    /// Encryption nonces are derived from the RNG seed that the node is created with. If you set keys, **use a new
+    /// random seed for every node at every start**, because repeated nonces break the encryption.
     pub keys: Vec<Bytes>,
     /// Whether to reject unencrypted traffic when the node has gossip keys, default on (GossipVerifyIncoming).
     pub verify_incoming: bool,
@@ -297,8 +304,8 @@ pub struct Security {
     /// A label that separates clusters on the same network: packets with a different label are dropped. At most 255
     /// bytes, default empty (no label).
     pub label: String,
-    /// Whether to expect incoming traffic to have no label, for example because a proxy removes it, default off
-    /// (SkipInboundLabelCheck). When on, traffic that still has a label is rejected.
+    /// Whether to expect incoming traffic to have no cluster [`label`](Self::label), for example because a proxy
+    /// removes it, default off (SkipInboundLabelCheck). When on, traffic that still has a label is rejected.
     pub skip_inbound_label_check: bool,
     /// Networks that member addresses must belong to, as (address, prefix length) pairs. An empty list (default) allows
     /// all addresses.
@@ -315,7 +322,8 @@ pub struct Security {
 pub struct Members {
     /// Maximum number of members that this node tracks, default 131,072. Further members are rejected.
     pub max: usize,
-    /// Time between checks for members to reap, default 15 s (ReapInterval).
+    /// How often to remove failed and left members whose `reconnect_timeout` or `tombstone_timeout` has expired,
+    /// default 15 s (ReapInterval).
     pub reap_interval: Duration,
     /// Time between attempts to reach a failed member, default 30 s (ReconnectInterval).
     pub reconnect_interval: Duration,
@@ -326,12 +334,14 @@ pub struct Members {
     /// How long to keep a join or leave announcement (an intent) that arrives before this node knows the member, so
     /// that it can be applied later, default 5 min (RecentIntentTimeout).
     pub recent_intent_timeout: Duration,
-    /// Maximum number of intents (join or leave announcements) kept about unknown members, default 4096.
+    /// Maximum number of join or leave announcements (intents) that this node saves for later because it does not know
+    /// their members yet, default 4096.
     pub recent_intents_max: usize,
-    /// Time after a member is declared failed until a node at any other address may take its name without being checked
-    /// for a name conflict (DeadNodeReclaimTime). With zero (default), the check is not skipped.
+    /// How long a failed member's name stays reserved (DeadNodeReclaimTime). Until then, a node that claims the name
+    /// from another address must pass a check for name conflicts. Zero (default) means no time limit.
     pub dead_reclaim: Duration,
-    /// Let the cluster vote when another node claims this node's name, default on (EnableNameConflictResolution).
+    /// Whether to ask the members to vote on who keeps this node's name when another node claims it, default on
+    /// (EnableNameConflictResolution). If this node loses, it emits [`Event::NameLost`](crate::Event::NameLost).
     pub resolve_conflicts: bool,
     /// Name of this node's datacenter. Members of a different datacenter are rejected, so that two clusters do not
     /// merge when one reuses an address of the other. An empty name (default) disables the check.
@@ -358,33 +368,36 @@ impl Default for Coalesce {
     }
 }
 
-/// Settings for user events (`core/docs/serf.md#user-events`).
+/// Settings for user events: application messages that are broadcast to all members (`core/docs/serf.md#user-events`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Events {
-    /// How far back the node remembers user events to detect duplicates, in ticks of the events' Lamport clock (about
-    /// one tick per event), default 512 (EventBuffer).
+    /// Roughly how many recent user events the node remembers to detect duplicates, default 512 (EventBuffer). The
+    /// limit counts Lamport timestamps, and concurrent events can share one.
     pub buffer: usize,
-    /// Maximum size of the deduplication buffer in bytes, default 4 MiB; the oldest events are evicted first.
+    /// Maximum total bytes of the recent events that the node remembers to detect duplicates, default 4 MiB. The oldest
+    /// events are evicted first.
     pub buffer_bytes_max: usize,
     /// Maximum size of an outgoing event's name and payload in bytes, default 512 (UserEventSizeLimit). It can be
-    /// raised to 1 MiB, whereas Serf allows 9216 bytes. Above 9216, `buffer_bytes_max` must exceed this limit by at
-    /// least 256. Events too large for a packet are sent over streams.
+    /// raised to 1 MiB, whereas Serf allows 9216 bytes. If you set more than 9216, `buffer_bytes_max` must be at least
+    /// `size_limit + 256`. Events too large for a UDP packet are sent over TCP.
     pub size_limit: usize,
-    /// How to coalesce user events that were sent with the `coalesce` flag. `None` (default) disables coalescing.
+    /// How to batch received user events so that newer ones replace older ones with the same name. Applies only to
+    /// events sent with the `coalesce` flag. `None` (default) disables batching.
     pub coalesce: Option<Coalesce>,
     /// Names of user events that are always delivered individually, even if [`coalesce`](Self::coalesce) is set.
     /// Default none.
     pub told_singly: Vec<String>,
     /// Maximum time to delay a user event while an earlier one is missing. With zero (default), events are delivered as
-    /// they arrive. The agent uses 1 s.
+    /// they arrive. The `tidings` agent sets this to 1 s.
     ///
     /// With a nonzero value, events are delivered in Lamport order and at most once, even across restarts, and events
     /// missed while the node was away are recovered. Ordering normally delays an event by 1.5 [gossip
     /// intervals](Gossip::interval). See `core/docs/serf.md#ordered-delivery-at-most-once`.
     pub order_within: Duration,
-    /// The user events delivered before the last restart, read from the snapshot so that they are not delivered again.
-    /// With `None` (default), the node knows only the Lamport time of the last event.
+    /// The user events that this node delivered before it restarted. Load this from the node's
+    /// [snapshot](Config::snapshot) file so that [ordered delivery](Self::order_within) neither repeats nor skips
+    /// events. With `None` (default), all events up to the last saved Lamport timestamp count as delivered.
     pub told: Option<Arc<DeliveredEvents>>,
     /// Whether to deliver user events sent before this node joined, in the case where another member initiates the
     /// join, default off. When this node initiates the join, the `replay` field of
@@ -392,12 +405,12 @@ pub struct Events {
     pub replay: bool,
 }
 
-/// Settings for queries (`core/docs/serf.md#queries`).
+/// Settings for queries: broadcast requests that collect responses from members (`core/docs/serf.md#queries`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Queries {
-    /// How far back the node remembers queries to detect duplicates, in ticks of the queries' Lamport clock (about one
-    /// tick per query), default 512 (QueryBuffer).
+    /// Roughly how many recent queries the node remembers to detect duplicates, default 512 (QueryBuffer). The limit
+    /// counts Lamport timestamps, and concurrent queries can share one.
     pub buffer: usize,
     /// Maximum number of queries that this node accepts with the same Lamport time, default 64. Queries can share a
     /// Lamport time when different members send them concurrently.
@@ -406,10 +419,10 @@ pub struct Queries {
     /// `timeout_mult * gossip.interval * ceil(log10(alive members + 1))`.
     pub timeout_mult: u32,
     /// Maximum bytes of an encoded query, default 1024, configurable up to 1 MiB (QuerySizeLimit). Queries too large
-    /// for a packet are sent over streams.
+    /// for a UDP packet are sent over TCP.
     pub size_limit: usize,
     /// Maximum bytes of an encoded response, default 1024, configurable up to 1 MiB (QueryResponseSizeLimit). A
-    /// response too large for a packet is sent over a stream, if the originator is known and alive.
+    /// response too large for a UDP packet is sent over TCP, provided that this node lists the query's sender as alive.
     pub response_size_limit: usize,
     /// Maximum number of queries sent by this node that can be in progress at the same time, default 1024.
     pub open_max: usize,
@@ -439,7 +452,8 @@ pub struct Queues {
     /// Number of queued messages at which the node emits [`Event::QueueWarning`](crate::Event::QueueWarning), default
     /// 128 (QueueDepthWarning).
     pub depth_warning: usize,
-    /// Maximum messages in a queue, default 4096 (MaxQueueDepth). Also applies to registry updates.
+    /// Maximum number of messages in each queue, default 4096 (MaxQueueDepth). Excess messages are dropped. The same
+    /// limit applies to the queue of service registry updates.
     pub depth_max: usize,
     /// If not zero, replaces `depth_max` with a limit that grows with the cluster: `max(2 * members, depth_min)`
     /// messages. Default 0 (MinQueueDepth).

@@ -14,8 +14,9 @@ use crate::protocol::{Message, Request, Stop};
 
 /// The events, log lines or query responses that the agent streams for one request, in order of arrival.
 ///
-/// A slow reader never blocks the agent. When the buffer is full, new records are dropped and counted in
-/// [`missed`](Self::missed). Dropping an event or log subscription tells the agent to stop sending.
+/// The client buffers unread records, so a slow reader never blocks the agent. When the buffer is full, new records are
+/// dropped and counted in [`missed`](Self::missed). Dropping an event or log subscription tells the agent to stop
+/// sending.
 #[derive(Debug)]
 pub struct Subscription<M> {
     records: mpsc::Receiver<Bytes>,
@@ -56,7 +57,7 @@ impl<M: Message> Subscription<M> {
         }
     }
 
-    /// Returns the number of records dropped so far because the buffer was full.
+    /// Returns the number of records dropped so far because this subscription's buffer of unread records was full.
     #[must_use]
     pub fn missed(&self) -> u64 {
         self.tally.missed.load(Ordering::Relaxed)

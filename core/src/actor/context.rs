@@ -115,15 +115,16 @@ impl<'a, A: Actor> Context<'a, A> {
         self.effects.timers.cancel(timer);
     }
 
-    /// Sends `reply` to the local task whose call [`Actor::on_call`] received with this `id`. You can reply in
-    /// `on_call` or in any later callback.
+    /// Replies to a call from another task in this program. `id` is the ID that [`Actor::on_call`] received with the
+    /// call. You can reply in `on_call` or in any later callback.
     pub fn reply(&mut self, id: CallId, reply: A::CallReply) {
         self.effects.push(ActorOutput::Reply { id, reply });
     }
 
-    /// Responds to the request that [`Actor::on_request`] received with this `id`, from that callback or a later one.
-    /// `body` can have at most [`RESPONSE_MAX`](super::RESPONSE_MAX) bytes. Has no effect if the request already has a
-    /// response or has timed out.
+    /// Responds to a request from an actor. `id` is the ID that [`Actor::on_request`] received with the request. You
+    /// can respond in `on_request` or in any later callback. `body` can have at most
+    /// [`RESPONSE_MAX`](super::RESPONSE_MAX) bytes. Has no effect if the request already has a response or has timed
+    /// out.
     pub fn respond(&mut self, id: RequestId, body: impl Into<Bytes>) {
         self.effects.push_command(Command::Request(RequestCommand::Answer { id, body: body.into() }), None);
     }
@@ -140,7 +141,7 @@ impl<'a, A: Actor> Context<'a, A> {
     /// [`Actor::on_response`] gets the outcome, with the token returned here.
     ///
     /// `timeout` covers the time from sending the request to receiving the whole response, and is capped at 15 minutes.
-    /// The request also fails if the receiving node does not acknowledge it within 6 s.
+    /// The request also fails if the receiving node's automatic acknowledgment does not arrive within 6 s.
     pub fn request(&mut self, member: &str, body: impl Into<Bytes>, timeout: Duration) -> Token {
         let command = RequestCommand::Send { member: member.into(), body: body.into(), timeout };
         self.effects
@@ -177,8 +178,8 @@ impl<'a, A: Actor> Context<'a, A> {
         Ok(())
     }
 
-    /// Deletes `key` from the actor's storage, if present. The deletion reaches the disk in the same way as a write
-    /// with [`persist`](Self::persist).
+    /// Deletes `key` from the actor's storage, if present. As with [`persist`](Self::persist), anything that the actor
+    /// sends afterward is held back until the deletion is on disk.
     pub fn delete(&mut self, key: &[u8]) {
         if self.effects.storage.delete(key) {
             self.effects

@@ -22,8 +22,8 @@ const ACTOR_TOKEN: u64 = 1 << 62;
 pub enum ActorOutput<A: Actor> {
     /// The actor issued a command. Pass it to the node as [`Input::Command`](crate::Input::Command).
     Command {
-        /// The ID that matches the node's reply to this command. Actors use tokens from `1 << 62` upward, so the driver
-        /// must use smaller tokens for its own commands.
+        /// The command's ID, which the node returns with its reply. Actors use tokens from `1 << 62` upward, so the
+        /// driver must use smaller tokens for its own commands.
         token: Token,
         /// The command for the node to execute.
         command: Command,
@@ -38,7 +38,7 @@ pub enum ActorOutput<A: Actor> {
         /// startup.
         replace: bool,
     },
-    /// Deliver the actor's reply to the task that made the call.
+    /// The actor replied to a call from another task in the program. Deliver the reply to that task.
     Reply {
         /// The ID of the call being replied to.
         id: CallId,

@@ -73,15 +73,14 @@ pub trait Actor: Sized + Send + 'static {
     /// Called when a timer expires. The timer does not repeat unless it is set again.
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {}
 
-    /// Handles a request that an actor, possibly this one, sent with [`Context::request`]. `from` is the member name
-    /// that the sender claims. Answer now or later with [`Context::respond`] or
-    /// [`Context::reject`].
+    /// Handles a request that an actor, possibly this one, sent with [`Context::request`]. `from` is the sender's
+    /// member name, as reported by the sender. Answer now or later with [`Context::respond`] or [`Context::reject`].
     fn on_request(&mut self, cx: &mut Context<'_, Self>, id: RequestId, from: &str, body: &Bytes) {
         cx.reject(id, "its actor accepts no requests");
     }
 
-    /// Called once for each [`Context::request`], with the response or an error. Before you retry a failed request,
-    /// check [`RequestError::may_have_executed`].
+    /// Called once for each [`Context::request`], with the response or an error. `request` is the token that
+    /// `Context::request` returned. Before you retry a failed request, check [`RequestError::may_have_executed`].
     fn on_response(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -90,7 +89,8 @@ pub trait Actor: Sized + Send + 'static {
     ) {
     }
 
-    /// Called with the node's reply to a [`Context::command`].
+    /// Called with the result of a command that the actor gave its node. `command` is the token that
+    /// [`Context::command`] returned.
     fn on_reply(&mut self, cx: &mut Context<'_, Self>, command: Token, result: &Result<Reply, CommandError>) {
     }
 }

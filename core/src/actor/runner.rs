@@ -73,16 +73,15 @@ impl<A: Actor> ActorRunner<A> {
     /// empty if the file does not exist yet.
     ///
     /// # Errors
-    /// Fails if the file is corrupt, is not actor storage, or has a newer format. An incomplete last write is ignored,
-    /// because it was never confirmed.
+    /// Fails if the file is corrupt, is not actor storage, or has a newer format. A last entry that a crash left
+    /// incomplete is skipped without an error.
     pub fn open_storage(&mut self, log: &[u8]) -> Result<(), StorageError> {
         self.effects.storage = Storage::open(log)?;
         Ok(())
     }
 
-    /// Starts recording the actor's log lines, timers, writes and responses. From now on, the driver must call
-    /// [`poll_trace`](Self::poll_trace) repeatedly after each `start` or `handle_*` call, until `poll_trace` returns
-    /// `None`.
+    /// Starts recording the actor's log lines, timers, writes and responses. From now on, you must collect the records
+    /// after each `start` or `handle_*` call, by calling [`poll_trace`](Self::poll_trace) until it returns `None`.
     pub fn enable_trace(&mut self) {
         self.enable_logs();
         self.effects.tracer.records_other_steps = true;
@@ -130,8 +129,9 @@ impl<A: Actor> ActorRunner<A> {
         }
     }
 
-    /// Passes one of the node's outputs to the actor. Returns `true` if the actor consumed the output, or `false` if
-    /// the driver must still handle it.
+    /// Passes one of the node's outputs to the actor. Returns `true` if the output was meant only for the actor, such
+    /// as the reply to one of its commands. Returns `false` if the caller must still handle the output, as with packets
+    /// and events.
     pub fn handle_output(&mut self, now: Time, node: &Node, output: &Output) -> bool {
         match output {
             Output::Event(event) => {
@@ -216,7 +216,8 @@ impl<A: Actor> ActorRunner<A> {
         self.effects.storage.on_persisted();
     }
 
-    /// Returns the next action for the driver to perform, or `None` if there are no more until the next input.
+    /// Returns the next action that the caller must perform for the actor, such as a disk write. Returns `None` if no
+    /// action is ready; poll again after the next `handle_*` call.
     pub fn poll_output(&mut self) -> Option<ActorOutput<A>> {
         if let Some((bytes, replace)) = self.effects.storage.poll_write() {
             return Some(ActorOutput::Persist { bytes, replace });
@@ -231,7 +232,7 @@ impl<A: Actor> ActorRunner<A> {
     }
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next, or `None` if there is no deadline. Call this
-    /// after draining the outputs.
+    /// after [`poll_output`](Self::poll_output) has returned `None`.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
         let resume = self.now + BURST_PAUSE;

@@ -19,7 +19,7 @@ const FORMAT: u8 = 1;
 /// The log is compacted when it exceeds twice the size of its content by this much.
 const SLACK_BYTES: usize = 64 << 10;
 
-/// Why a value was not stored. Nothing has changed.
+/// Why [`Context::persist`](super::Context::persist) could not store a value. The actor's storage is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum PersistError {
@@ -45,7 +45,7 @@ pub enum PersistError {
     Full,
 }
 
-/// Why an actor's storage file could not be opened. The driver must not modify the file.
+/// Why an actor's storage file could not be opened. Do not write to the file after this error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StorageError {

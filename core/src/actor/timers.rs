@@ -4,7 +4,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::time::Time;
 
-/// Identifies one of an actor's timers. The actor chooses the number.
+/// Identifies one of an actor's timers. Choose any number and pass it to
+/// [`Context::set_timer`](super::Context::set_timer).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timer(pub u64);
 

@@ -31,8 +31,8 @@ messages! {
         members: Vec<Member> = "Members" @ 0,
     }
 
-    /// The response to `install-key`, `use-key`, `remove-key` and `list-keys`. The agent sends it even if the command
-    /// failed.
+    /// The response to the commands that manage gossip encryption keys: `install-key`, `use-key`, `remove-key` and
+    /// `list-keys`. The agent sends it even if the command failed.
     pub struct KeyResponse {
         /// Maps each base64-encoded gossip key to the number of nodes that have it. `None` unless the command was
         /// `list-keys`.
@@ -47,9 +47,9 @@ messages! {
         num_resp: i64 = "NumResp" @ 4,
     }
 
-    /// The response to a [`Call`](super::Call) request.
+    /// The response to a [`Call`](super::Call) request, which runs a named control operation on a Tidings agent.
     pub struct CallResponse {
-        /// The result, in JSON.
+        /// The operation's result, as JSON.
         body: Bytes = "Body" @ 0,
     }
 
@@ -96,7 +96,7 @@ messages! {
         protocol_max: u8 = "ProtocolMax" @ 6,
         /// The lowest gossip protocol version that the member supports.
         protocol_min: u8 = "ProtocolMin" @ 5,
-        /// The member's status: `alive`, `leaving`, `left`, `failed` or `none`.
+        /// The member's status: `alive`, `leaving`, `left`, `failed` or `none` (not in the member list).
         status: String = "Status" @ 4,
         /// The member's key-value tags.
         tags: BTreeMap<String, String> = "Tags" @ 3,
@@ -119,8 +119,8 @@ impl Member {
 }
 
 impl Coordinate {
-    /// Returns the estimated round-trip time between the two coordinates, or `None` if either is unknown or invalid,
-    /// meaning that its [`vec`](Self::vec) does not have the 8 components that agents use.
+    /// Returns the estimated round-trip time between the two coordinates. Returns `None` unless both have exactly 8
+    /// components in [`vec`](Self::vec), as every valid coordinate does.
     #[must_use]
     pub fn distance(&self, other: &Coordinate) -> Option<Duration> {
         Some(self.in_space()?.distance(&other.in_space()?))
