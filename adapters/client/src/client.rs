@@ -40,8 +40,8 @@ pub struct Limits {
     /// Maximum size in bytes of one message from the agent, such as the member list. A larger message closes the
     /// connection. The default is 128 MiB.
     pub object_bytes_max: usize,
-    /// Maximum number of unread records that each [`Subscription`] buffers. Further records are dropped. The default is
-    /// 512.
+    /// Maximum number of unread records (events, log lines or query responses) that each [`Subscription`] buffers.
+    /// Further records are dropped. The default is 512.
     pub records_max: usize,
 }
 
@@ -85,8 +85,9 @@ impl std::fmt::Debug for Inner {
 }
 
 impl Client {
-    /// Connects to `host:port`, or to a socket file such as `unix:///run/tidings.sock`, performs the handshake, and
-    /// authenticates if `auth_key` (the agent's `rpc_auth` secret) is given.
+    /// Connects to an agent and performs the RPC handshake. `addr` is `host:port`, or a socket file such as
+    /// `unix:///run/tidings.sock`. `auth_key` is the secret from the agent's `rpc_auth` setting, or `None` to skip
+    /// authentication.
     ///
     /// Must be called inside a tokio runtime with I/O and time enabled.
     ///
@@ -124,7 +125,8 @@ impl Client {
         self.inner.request(&Request::Event(event)).await
     }
 
-    /// Marks a failed member as left. If `prune` is true, also deletes the member from the member list immediately.
+    /// Changes a member's status from `failed` to `left`, so that the cluster stops trying to reconnect to it. `node`
+    /// is the member's name. If `prune` is true, also deletes the member from the member list immediately.
     ///
     /// # Errors
     /// [`Error::Agent`] if the agent could not broadcast the change.
@@ -133,8 +135,8 @@ impl Client {
     }
 
     /// Makes the agent join a cluster through the given addresses, and returns the number of addresses that the agent
-    /// contacted successfully. If `replay` is true, the agent also delivers user events that were sent before it
-    /// joined.
+    /// contacted successfully. If `replay` is true, the agent's event handlers and subscribers also receive recent user
+    /// events from before the join.
     ///
     /// # Errors
     /// [`Error::Agent`] if no address could be joined.
@@ -226,8 +228,8 @@ impl Client {
         self.keys(&Request::ListKeys).await
     }
 
-    /// Returns the applications registered through the agent's REST API, which is compatible with Blued, a service
-    /// discovery agent based on Serf.
+    /// Returns the applications that registered with the agent as providers or consumers of services. Applications
+    /// register through an optional REST API that emulates Blued, a service discovery agent based on Serf.
     ///
     /// # Errors
     /// [`Error::Agent`] if the agent's REST API (`-rest-addr`) is not enabled. [`Error::Closed`] if the agent does not
@@ -245,8 +247,8 @@ impl Client {
         self.inner.request_body(&Request::ListRouters).await
     }
 
-    /// Imports service addresses into the agent's routing table. The argument is typically the result of calling
-    /// [`routers`](Self::routers) on another agent.
+    /// Imports entries into the agent's routing table, which maps service names to their providers' addresses. The
+    /// argument is typically the result of calling [`routers`](Self::routers) on another agent.
     ///
     /// # Errors
     /// The same errors as [`micro_apps`](Self::micro_apps).
@@ -263,8 +265,9 @@ impl Client {
         self.inner.request(&Request::Reload).await
     }
 
-    /// Runs a named control operation on a Tidings agent. `body` contains the arguments as JSON, and the result is also
-    /// JSON. The operations are listed in `adapters/agent/docs/control.md`.
+    /// Runs an operation of a Tidings agent's control API (its JSON management interface). `operation` is the
+    /// operation's name, such as `members`. `body` contains the arguments as JSON, and the result is also JSON. The
+    /// operations are listed in `adapters/agent/docs/control.md`.
     ///
     /// # Errors
     /// [`Error::Agent`] if the operation fails. [`Error::Closed`] if the agent does not support the command, which is
@@ -284,7 +287,8 @@ impl Client {
     }
 
     /// Subscribes to the agent's future events. `event_type` is a comma-separated list of event types, such as
-    /// `member-join,user:deploy,query`, or `*` for all events.
+    /// `member-join,user:deploy,query`, or `*` for all events. `user:deploy` selects only the user events named
+    /// `deploy`.
     ///
     /// # Errors
     /// [`Error::Agent`] when the list holds an unknown event type.
@@ -294,10 +298,10 @@ impl Client {
     }
 
     /// Subscribes to the agent's log at `log_level` and above. The agent sends its recent log lines, followed by new
-    /// lines as they are written. Each connection can have only one monitor.
+    /// lines as they are written. Each connection can have only one log subscription.
     ///
     /// # Errors
-    /// [`Error::Agent`] when the level is unknown or there is a monitor already.
+    /// [`Error::Agent`] if the level is unknown, or if this connection already subscribes to the log.
     pub async fn monitor(&self, log_level: &str) -> Result<Subscription<LogRecord>, Error> {
         let request = Request::Monitor(Monitor { log_level: log_level.to_owned() });
         self.inner.subscribe(&request, true).await
@@ -307,7 +311,7 @@ impl Client {
     /// query ends.
     ///
     /// # Errors
-    /// [`Error::Agent`] when the query is too large or its name reserved.
+    /// [`Error::Agent`] if the query is too large, or if its name is reserved for internal queries.
     pub async fn query(&self, query: Query) -> Result<Subscription<QueryRecord>, Error> {
         self.inner.subscribe(&Request::Query(query), false).await
     }

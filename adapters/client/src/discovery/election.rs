@@ -78,20 +78,21 @@ impl Election {
         Ok(Election { valid: Ok(()), ..Election::new(Arc::new(agent), "") })
     }
 
-    /// Sets the TTL of the candidate's lease: how long the candidate stays in the election if its automatic renewals
-    /// stop, for example after a crash. The TTL must be between 2 s and one hour, and defaults to 15 s. With Tidings
-    /// and Consul agents, the maximum is 90 s.
+    /// Sets how long this candidate stays in the election after it crashes or loses its connection. Each candidate
+    /// holds a lease that the library renews in the background, and `ttl` is that lease's time to live. The TTL must be
+    /// between 2 s and one hour, and defaults to 15 s. With Tidings and Consul agents, the maximum is 90 s.
     ///
     /// To leave a safety margin, a leader considers its leadership lost after two thirds of the TTL without a renewal.
-    /// With Tidings and Consul agents, this period is capped at 40 s.
+    /// With Tidings and Consul agents, the leader gives up after at most 40 s without a renewal.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
     }
 
-    /// Sets the value that observers see while this candidate is the leader. To publish a host and a port, use
-    /// [`address`](Self::address) instead. Setting both a proposal and an address makes [`lead`](Self::lead) fail.
+    /// Sets this candidate's proposal: arbitrary bytes, such as its name, that [observers](Self::observe) see while the
+    /// candidate is the leader. To publish a host and a port, use [`address`](Self::address) instead. Setting both a
+    /// proposal and an address makes [`lead`](Self::lead) fail.
     #[must_use]
     pub fn proposal(mut self, who: impl Into<Vec<u8>>) -> Self {
         self.proposal.bytes = who.into();
@@ -131,8 +132,8 @@ impl Election {
         self
     }
 
-    /// Calls `callback` with the reason whenever a candidate fails to renew its lease or loses the lease, whether the
-    /// candidate is leading or waiting.
+    /// Sets a callback that receives the error when this candidate's lease cannot be renewed or is lost. The lease is
+    /// the expiring record in the discovery backend that keeps a candidate in the election, whether leading or waiting.
     ///
     /// The callback runs once per outage. It does not run before the candidate has joined the election, or after the
     /// candidate resigns. It runs on tokio's blocking thread pool, so renewals continue if it blocks or panics.
@@ -156,17 +157,17 @@ impl Election {
     /// candidate.
     ///
     /// # Errors
-    /// Fails if a setting is invalid, or if the store rejects the request or does not support elections. If the store
-    /// is unavailable, the call keeps waiting and [`last_error`](Self::last_error) reports the reason.
+    /// Fails if a setting is invalid, or if the discovery backend rejects the request or does not support elections. If
+    /// the backend is unavailable, the call keeps waiting and [`last_error`](Self::last_error) reports the reason.
     pub async fn lead(&self) -> Result<Leadership, Error> {
         self.lead_unless(std::future::pending::<()>()).await?.ok_or(Error::Gone)
     }
 
     /// Like [`lead`](Self::lead), but if `cancel` completes first, withdraws the candidate and returns `None`. The call
-    /// waits up to 5 s for the store to confirm the withdrawal.
+    /// waits up to 5 s for the discovery backend to confirm the withdrawal.
     ///
-    /// Use this for a clean shutdown. If you drop the future of `lead` and exit immediately, the candidate's lease
-    /// stays in the store until its TTL expires.
+    /// Use this for a clean shutdown. If you drop the future of `lead` and exit immediately, the candidate stays in the
+    /// election until its [TTL](Self::ttl) expires, which can delay the next leader.
     ///
     /// # Errors
     /// The same errors as [`lead`](Self::lead).
@@ -208,8 +209,9 @@ impl Election {
         }
     }
 
-    /// Returns a receiver for the latest error that made the candidate retry, such as an unreachable or full store. The
-    /// value is `None` while requests succeed. Clones of this `Election` share the value.
+    /// Returns a watch channel that holds the latest error that made [`lead`](Self::lead) retry, for example because
+    /// the discovery backend is unreachable or full. The value is `None` while requests succeed. Clones of this
+    /// `Election` share the value.
     #[must_use]
     pub fn last_error(&self) -> watch::Receiver<Option<Error>> {
         self.last_error.subscribe()
@@ -270,7 +272,8 @@ impl Default for State {
     }
 }
 
-/// The program has lost its leadership.
+/// An error indicating that this program is no longer the leader of an election. Returned by [`Leadership::run`] and
+/// [`Leadership::lost`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("leadership lost: another candidate may now be the leader")]
 pub struct Lost;
@@ -278,12 +281,13 @@ pub struct Lost;
 /// A guard that represents this program's leadership of an election. Leadership lasts until it is [`lost`](Self::lost)
 /// or you drop the guard.
 ///
-/// There is only one leader at a time, provided that the store does not lose confirmed writes. However, a paused
-/// process can resume a write after its leadership has expired. To be safe, send the fencing [`token`](Self::token)
-/// with each write, and have your storage reject tokens lower than the highest it has seen.
+/// There is only one leader at a time, provided that the discovery backend does not lose confirmed writes. However, a
+/// leader that was paused may wake up and write to your database after its leadership has expired. To be safe, send the
+/// fencing [`token`](Self::token) with each write, and have the database reject tokens lower than the highest it has
+/// seen.
 ///
 /// Drop the guard when your work has stopped, even if leadership was already lost. The next candidate can then take
-/// over immediately, instead of waiting for the TTL to expire.
+/// over immediately, instead of waiting for this leader's [TTL](Election::ttl) to expire.
 #[must_use = "dropping this value gives up leadership"]
 pub struct Leadership {
     guard: watch::Sender<()>,
@@ -314,9 +318,11 @@ impl Leadership {
         self.valid_until()
     }
 
-    /// Returns the deadline by which the leader's work must have stopped, so that it cannot overlap with the next
-    /// leader's work. The deadline is shortly after [`valid_until`](Self::valid_until), which leaves time to clean up
-    /// after leadership expires. Each lease renewal extends the deadline, and losing leadership does not reset it.
+    /// Returns the time by which this leader must have stopped working, to avoid overlapping with the next leader.
+    ///
+    /// Leadership expires slightly earlier, at [`valid_until`](Self::valid_until). The gap is a grace period for
+    /// cleaning up. Both times advance whenever the library renews the leadership. After leadership is lost, this
+    /// method keeps returning the last deadline.
     #[must_use]
     pub fn end_by(&self) -> std::time::Instant {
         let end_by = self.state.borrow().end_by;
@@ -358,7 +364,7 @@ impl Leadership {
     /// Runs `work` and returns its output, or cancels it if leadership is lost first.
     ///
     /// # Errors
-    /// Leadership was lost, and the work was cancelled.
+    /// [`Lost`] if leadership ended before `work` completed.
     pub async fn run<T>(&self, work: impl Future<Output = T>) -> Result<T, Lost> {
         let (mut work, mut lost) = (std::pin::pin!(work), std::pin::pin!(self.lost()));
         std::future::poll_fn(|cx| {
@@ -374,7 +380,8 @@ impl Leadership {
     /// Gives up leadership. When this returns, the next candidate may lead.
     ///
     /// # Errors
-    /// Fails if the store does not confirm the resignation. The lease then expires after its TTL.
+    /// Fails if the discovery backend does not confirm the resignation. The next candidate may then have to wait until
+    /// this leader's [TTL](Election::ttl) expires.
     pub async fn resign(self) -> Result<(), Error> {
         // The work ends after four fifths of the TTL, and the lease after all of it.
         let free = Instant::from_std(self.end_by()) + self.ttl / 5;

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use tidings_core::discovery::Outcome;
 
-/// The reason a service discovery operation failed. The error never contains a password or a token.
+/// The reason an operation on a service discovery store (a backend such as a Tidings agent or etcd) failed. The error
+/// never contains a password or a token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The input is invalid, and nothing was sent. The text names the problem and the valid values.
+    /// An argument or setting is invalid, so no request was sent. The string names the problem and the valid values.
     #[error("{0}")]
     Invalid(String),
     /// The store (the discovery backend, such as an agent or etcd) does not respond, or is temporarily unavailable. A
@@ -29,16 +30,18 @@ pub enum Error {
         /// The store's error text.
         reason: String,
     },
-    /// The store no longer has the registration or election candidate, for example because its lease expired.
+    /// A service registration or an election candidate no longer exists in the store, for example because it was not
+    /// renewed in time.
     #[error("the store no longer has the lease, or the record that was attached to the lease")]
     Gone,
-    /// Another program replaced this instance by registering the same instance ID.
+    /// Another program registered a service instance with the same ID, which replaced this program's registration.
     #[error("this instance was replaced by another program that registered the same instance ID")]
     Replaced,
     /// The store does not support the operation. The message suggests an alternative.
     #[error("{0}")]
     Unsupported(String),
-    /// [`wait_for_instances`](super::Watch::wait_for_instances) timed out.
+    /// [`wait_for_instances`](super::Watch::wait_for_instances) timed out before the service had enough available
+    /// instances.
     #[error("wait timeout exceeded: {} of {service:?} within {}", shortfall(*wanted), DisplayDuration(*wait))]
     Timeout {
         /// The name of the watched service.

@@ -27,8 +27,8 @@ pub struct Instance {
     /// The instance's ID. With Tidings and Consul agents, it is unique among the service's instances on one
     /// [`node`](Self::node). With other backends, it is unique among all of the service's instances.
     pub id: String,
-    /// The name of the node whose agent the instance is registered with, or `None` for stores without nodes, such as
-    /// etcd. The name changes if the instance registers with another agent.
+    /// The node name of the Tidings or Consul agent that this instance is registered with. The name changes if the
+    /// instance moves to another agent. `None` for discovery backends that have no agents, such as etcd.
     pub node: Option<String>,
     /// The IP address or host name that clients connect to.
     pub host: String,
@@ -38,13 +38,14 @@ pub struct Instance {
     pub attributes: BTreeMap<String, String>,
     /// The instance's tags: labels that a [`Query`](super::Query) can filter on.
     pub tags: Vec<String>,
-    /// The worst status among the instance's health checks. Always [`Health::Passing`] if the store has no health
-    /// checks.
+    /// The worst status among the instance's health checks. Always [`Health::Passing`] if the discovery backend has no
+    /// health checks.
     pub health: Health,
-    /// The instance's relative share of load-balanced requests: one weight applies while its health is passing, and
-    /// another while it is warning.
+    /// The instance's relative share of load-balanced requests. Holds one weight for each of the health states
+    /// [`Health::Passing`] and [`Health::Warning`].
     pub weights: Weights,
-    /// A number that orders the instances in a store by registration time. Older instances have smaller numbers.
+    /// A number for sorting instances by age, assigned by the discovery backend. Instances that registered earlier have
+    /// smaller numbers.
     pub created: u64,
     /// The URL that an agent probes to check the instance's health. Used only when registering the instance.
     pub health_url: Option<String>,
@@ -154,7 +155,8 @@ pub struct Registration {
 impl Registration {
     /// Creates a registration for an instance of `service` that listens on `port`.
     ///
-    /// By default, the ID is random, a heartbeat is sent every 5 s, and the TTL is 15 s.
+    /// By default, the instance has a random ID. The library sends a heartbeat to the discovery backend (such as a
+    /// Tidings agent or etcd) every 5 s, and the instance becomes unavailable after 15 s without one.
     ///
     /// Unless you call [`host`](Self::host), the instance's host is the first of these that applies:
     ///
@@ -169,9 +171,9 @@ impl Registration {
 
     /// Sets the instance ID. The default is a random UUID.
     ///
-    /// If several programs register the same ID, clients see only the newest registration. An older registration's
-    /// [status](super::ServiceHandle::link) reports [`Error::Replaced`] until the newer one ends, and the older one is
-    /// then restored.
+    /// If several programs register the same ID, clients see only the newest registration. The older registration's
+    /// [status](super::ServiceHandle::link) reports [`Error::Replaced`]. When the newer registration ends, the library
+    /// restores the older one.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.instance.id = id.into();
         self
@@ -195,8 +197,9 @@ impl Registration {
         self
     }
 
-    /// Sets the load balancing weights that a [`Picker`](super::Picker) uses when the instance's health is passing and
-    /// warning, respectively. `passing` must be at least 1. Both default to 1, as in Consul.
+    /// Sets the instance's relative share of the requests that a [`Picker`](super::Picker) distributes. `passing` is
+    /// the weight while the instance is healthy, and must be at least 1. `warning` is the weight while its health is
+    /// [`Health::Warning`]. Both default to 1, as in Consul.
     pub fn weights(mut self, passing: u16, warning: u16) -> Self {
         self.instance.weights = Weights { passing, warning };
         self
@@ -209,7 +212,8 @@ impl Registration {
         self
     }
 
-    /// Sets the time between heartbeats, and between an agent's probes of the [health endpoint](Self::health).
+    /// Sets the time between the heartbeats that keep the instance registered. If the instance has a [health
+    /// endpoint](Self::health), a Tidings or Consul agent probes that endpoint at the same interval.
     ///
     /// The interval must be between 1 s and 8 hours, and at most a third of the [TTL](Self::ttl). If you do not set a
     /// TTL, the TTL is three intervals.
@@ -246,12 +250,13 @@ impl Registration {
         self
     }
 
-    /// Calls `callback` with the reason whenever the [status](super::ServiceHandle::link) changes from `Up` to
-    /// `Doubtful` or `Gone`. That happens when a heartbeat fails, when an agent's probes stop, and when the store has
-    /// lost the instance or another program has replaced it. The library keeps trying to restore the registration.
+    /// Sets a callback that receives the error when a working registration runs into trouble. Possible causes are a
+    /// failed heartbeat, an agent that stops probing the [health endpoint](Self::health), data loss in the discovery
+    /// backend, or another program registering the same ID. The registration's [status](super::ServiceHandle::link)
+    /// changes from `Up` to `Doubtful` or `Gone`, and the library keeps trying to restore the registration.
     ///
-    /// The callback runs once per outage. It does not run before the store first accepts the registration, or after you
-    /// deregister. It runs on tokio's blocking thread pool, so heartbeats continue if it blocks or panics.
+    /// The callback runs once per outage. It does not run before the backend first accepts the registration, or after
+    /// you deregister. It runs on tokio's blocking thread pool, so heartbeats continue if it blocks or panics.
     ///
     /// ```
     /// use tidings_client::discovery::Registration;

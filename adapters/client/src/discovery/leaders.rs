@@ -37,10 +37,10 @@ impl Leaders {
     }
 
     /// Returns the last known leader without waiting. The value is updated in the background, and is kept while the
-    /// store is unreachable.
+    /// discovery backend is unreachable.
     ///
-    /// Returns `None` if there is no leader, or if the store has rejected the request or not responded yet. To wait for
-    /// the first response, call [`next`](Self::next).
+    /// Returns `None` if there is no leader, or if the backend has rejected the request or not responded yet. To wait
+    /// for the first response, call [`next`](Self::next).
     #[must_use]
     pub fn current(&self) -> Option<Leader> {
         self.latest.borrow().clone()?.ok()?
@@ -50,7 +50,7 @@ impl Leaders {
     /// `Some(Ok(None))` means that there is no leader, and `None` means that the stream has ended.
     ///
     /// # Errors
-    /// Returns an error and ends the stream if the store rejects the request or does not support elections.
+    /// Returns an error and ends the stream if the discovery backend rejects the request or does not support elections.
     pub async fn next(&mut self) -> Option<Result<Option<Leader>, Error>> {
         std::future::poll_fn(|cx| self.poll(cx)).await
     }

@@ -157,7 +157,7 @@ impl Discovery {
     /// its first request.
     ///
     /// # Errors
-    /// The URL is invalid. The error contains no secrets.
+    /// Fails if the URL is invalid. The error never includes a password or token from the URL.
     pub fn open(url: &str) -> Result<Self, Error> {
         open::url(url).map(Self::of)
     }
@@ -169,7 +169,7 @@ impl Discovery {
     /// `127.0.0.1:8500`.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if a variable has an invalid value, or a token file cannot be read.
+    /// [`Error::Invalid`] if a variable has an invalid value, or names an ACL token file that cannot be read.
     pub fn from_env() -> Result<Self, Error> {
         Self::from_vars(|name| std::env::var(name).ok())
     }
@@ -195,8 +195,8 @@ impl Discovery {
     /// wait until the store has accepted the registration, call [`ServiceHandle::accepted`].
     ///
     /// # Errors
-    /// The registration is invalid, the store does not support one of its settings, its health address cannot be bound,
-    /// or there is no tokio runtime.
+    /// Fails if `service` is invalid or uses a setting that the store does not support. Also fails if the address
+    /// passed to [`Registration::health`] cannot be bound, or if called outside a tokio runtime.
     pub fn register(&self, service: Registration) -> Result<ServiceHandle, Error> {
         runtime()?;
         let mut service = service;
@@ -237,8 +237,9 @@ impl Discovery {
         Ok(View::empty(query).next(&found, Instant::now()).0)
     }
 
-    /// Waits until the service's instances differ from those in the view `than`, and returns the new view. There is no
-    /// timeout.
+    /// Waits for a service's instances to change, and returns a new snapshot of them. `than` is the earlier snapshot to
+    /// compare against, such as a result of [`list`](Self::list). Its query determines which instances are watched.
+    /// There is no timeout.
     ///
     /// # Errors
     /// Fails if the store rejects the request. If the store is unreachable, the call keeps waiting.

@@ -51,8 +51,8 @@ impl Picker {
     /// Returns the instance to send the next request to, and a [`Report`] for recording the outcome. Returns `None` if
     /// no instance is available.
     ///
-    /// Instances are picked in proportion to the [weight](Instance::weights) for their current health. An instance with
-    /// weight 0 is picked only as a last resort.
+    /// Instances are picked in proportion to their [weights](Instance::weights), which can depend on their health. An
+    /// instance with weight 0 is picked only if no instance with a higher weight is usable.
     ///
     /// After you report a failure, the instance is skipped for 1 s. That time doubles with each consecutive failure, up
     /// to 30 s. At most half of the instances are skipped at a time.
@@ -120,7 +120,8 @@ impl std::fmt::Debug for Report {
 
 impl Report {
     /// Reports that the instance failed, for example by timing out or refusing the connection. The load balancer skips
-    /// the instance for 1 s to 30 s, and ignores further failure reports during that time.
+    /// the instance for 1 s, doubling with each consecutive failure up to 30 s. Failures reported during that time are
+    /// ignored.
     pub fn failed(&self) {
         let now = Instant::now();
         let mut by_key = lock(&self.ejections.0.by_key);

@@ -3,7 +3,7 @@
 use super::instance::{Health, Instance};
 
 /// A service name with optional filters on its instances. Without filters, a query selects all instances whose health
-/// is passing or warning.
+/// is [`Health::Passing`] or [`Health::Warning`].
 ///
 /// ```
 /// use tidings_client::discovery::Query;
@@ -52,16 +52,16 @@ impl Query {
         self
     }
 
-    /// Selects only instances whose health is `worst` or better. The default is [`Health::Warning`], which excludes
-    /// critical instances.
+    /// Filters instances by health. `worst` is the least healthy state to include, in the order passing, warning,
+    /// critical. The default is [`Health::Warning`], which excludes critical instances.
     #[must_use]
     pub fn health(mut self, worst: Health) -> Self {
         self.worst = worst;
         self
     }
 
-    /// Queries the named datacenter instead of the local one. Of the built-in stores, only Tidings and Consul agents
-    /// support this.
+    /// Queries the named datacenter instead of the local one. Of the built-in discovery backends, only Tidings and
+    /// Consul agents support this.
     #[must_use]
     pub fn datacenter(mut self, name: &str) -> Self {
         self.datacenter = Some(name.to_owned());

@@ -18,29 +18,33 @@ use super::store::{Lease, Store};
 use super::timed;
 use super::timing::Timing;
 
-/// The status of a registration, as far as this process knows.
+/// Whether a service instance is registered with the discovery backend (such as a Tidings agent or etcd), as far as
+/// this process knows.
 #[derive(Clone, Debug)]
 pub enum RegistrationStatus {
-    /// The store has not accepted the registration yet.
+    /// The discovery backend has not accepted the registration yet.
     Starting,
-    /// The instance is registered in the store.
+    /// The instance is registered in the discovery backend.
     Up,
-    /// The registration may be at risk: the last heartbeat or update failed, or the agent has stopped probing the
-    /// instance's health endpoint. The TTL has not expired yet, so the instance is still registered, unless the store
-    /// lost its data or another program [replaced](Error::Replaced) the instance.
+    /// The registration has not expired yet, but is at risk. Either the last heartbeat or update failed, or the Tidings
+    /// or Consul agent stopped probing the instance's health endpoint. The error gives the cause.
+    ///
+    /// Clients can usually still find the instance. They cannot if the discovery backend lost its data, or if another
+    /// program [registered the same ID](Error::Replaced).
     Doubtful(Arc<Error>),
-    /// The registration has expired, because no request succeeded for a full TTL. The library keeps trying to register
-    /// the instance again.
+    /// The registration has expired, because no heartbeat or update succeeded for a full [TTL](Registration::ttl). The
+    /// library keeps trying to register the instance again.
     Gone(Arc<Error>),
 }
 
 #[doc(hidden)]
 pub use self::RegistrationStatus as Link;
 
-/// Keeps a service registered: sends heartbeats, and registers it again if the store loses it.
+/// A handle that keeps a service instance registered with a discovery backend, such as a Tidings agent or etcd. A
+/// background task sends heartbeats, and registers the instance again if the registration is lost.
 ///
-/// Dropping it deregisters the service in the background. An exiting process does not wait for that, so call
-/// [`leave`](Self::leave); otherwise the service expires after its TTL.
+/// Dropping the handle deregisters the instance in the background. Call [`leave`](Self::leave) before your process
+/// exits, or the instance may stay registered until its [TTL](Registration::ttl) expires.
 #[must_use = "dropping this handle deregisters the service"]
 pub struct ServiceHandle {
     desired: watch::Sender<DesiredState>,
@@ -99,19 +103,21 @@ impl ServiceHandle {
         ServiceHandle { desired, link, progress, store, timing }
     }
 
-    /// Waits until the store has accepted the registration.
+    /// Waits until the discovery backend has accepted the registration.
     ///
     /// # Errors
-    /// Fails if the store rejects the registration. The library still retries every 30 s in the background.
+    /// Fails if the backend rejects the registration. The library still retries every 30 s in the background.
     pub async fn accepted(&self) -> Result<(), Error> {
         let mut progress = self.progress.clone();
         let answered = progress.wait_for(|progress| progress.accepted.is_some()).await;
         answered.map_err(|_| Error::Gone)?.accepted.clone().unwrap_or(Ok(()))
     }
 
-    /// Returns the instance that this handle registers. If you did not set a host, `host` is empty until the library
-    /// has detected this machine's IP address. With a Tidings or Consul agent, the field stays empty here, but clients
-    /// that look up the instance still get an address.
+    /// Returns the instance that this handle registers.
+    ///
+    /// If you did not call [`Registration::host`], the returned `host` field is empty until the library has detected
+    /// this machine's IP address. If the discovery backend is a Tidings or Consul agent, the returned field stays
+    /// empty, because the address is filled in only in the agent's copy of the instance. Clients see that copy.
     #[must_use]
     pub fn instance(&self) -> Arc<Instance> {
         located(&self.desired.borrow(), &self.progress.borrow())
@@ -161,13 +167,14 @@ impl ServiceHandle {
         self.link.clone()
     }
 
-    /// Deregisters the service, and waits until the store has removed it.
+    /// Deregisters the service, and waits until the discovery backend has removed it.
     ///
-    /// If the registration was never [accepted](Self::accepted), no removal is sent. An attempt to register that timed
-    /// out may still have reached the store, in which case the instance stays until its TTL expires.
+    /// If the backend never [confirmed](Self::accepted) the registration, this method sends no request. The instance
+    /// may be registered anyway if only the confirmation was lost. In that case, the instance stays until its
+    /// [TTL](Registration::ttl) expires.
     ///
     /// # Errors
-    /// Fails if the store does not confirm the removal within the TTL. The registration then expires by itself.
+    /// Fails if the backend does not confirm the removal within the TTL. The registration then expires by itself.
     pub async fn leave(self) -> Result<(), Error> {
         self.desired.send_modify(|desired| desired.is_leaving = true);
         let mut progress = self.progress.clone();

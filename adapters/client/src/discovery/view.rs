@@ -13,7 +13,7 @@ use super::query::Query;
 const OFFLINE_TIME: Duration = Duration::from_secs(600);
 const OFFLINE_MAX: usize = 1000;
 
-/// An immutable snapshot of the instances that match a query. Cheap to clone.
+/// An immutable snapshot of the service instances that match a [`Query`]. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct View(Arc<Inner>);
 
@@ -89,15 +89,16 @@ impl View {
         self.available()
     }
 
-    /// Returns the last known state of instances that were removed or no longer match the query, in order of removal. A
-    /// watch remembers up to 1,000 such instances, each for ten minutes.
+    /// Returns the instances that recently disappeared, because they were deregistered or stopped matching the query.
+    /// They are listed in order of disappearance, each in its last known state. The [`Watch`](super::Watch) that
+    /// produced this view remembers up to 1,000 such instances, each for ten minutes.
     #[must_use]
     pub fn offline(&self) -> &[Arc<Instance>] {
         &self.0.offline
     }
 
     /// Returns the available instance with this ID, if any. If instances on several nodes share the ID, returns the
-    /// first by node name.
+    /// instance whose node name sorts first.
     #[must_use]
     pub fn get(&self, id: &str) -> Option<&Arc<Instance>> {
         let by_key = &self.0.by_key;
@@ -130,8 +131,8 @@ impl View {
     }
 
     /// Returns the available instance that registered first, if any. Clients that see the same instances get the same
-    /// result. The exception is a cluster with older Tidings agents, which do not report registration times, so clients
-    /// of different agents may disagree.
+    /// result. However, older versions of the Tidings agent do not report registration times. In a cluster with such
+    /// agents, clients of different agents may get different results.
     ///
     /// Do not use this as a lock: during a network partition, each side has its own oldest instance. Use an
     /// [election](super::Discovery::election) to guarantee a single leader.

@@ -17,7 +17,7 @@ use super::polled::Polled;
 use super::query::Query;
 use super::view::{Change, View};
 
-/// A change that a [`Watch`] reports, either to a service's instances or to the store's availability.
+/// A change that a [`Watch`] reports, either to a service's instances or to the discovery backend's availability.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Event {
@@ -25,9 +25,10 @@ pub enum Event {
     Up(Arc<Instance>),
     /// An instance was removed or no longer matches the query. Contains the instance's last known state.
     Down(Arc<Instance>),
-    /// The watch is up to date. Sent after the initial instances, and after recovering from [`Stale`](Event::Stale).
+    /// The watch has caught up: the events so far describe all current instances. Sent after the [`Up`](Event::Up)
+    /// events for the initial instances, and again after each outage that was reported as [`Stale`](Event::Stale).
     Current,
-    /// The store is unavailable. The watch keeps its last known instances and retries.
+    /// The discovery backend is unavailable. The watch keeps its last known instances and retries.
     Stale(Arc<Error>),
 }
 
@@ -76,7 +77,7 @@ impl Watch {
     /// Waits for the next event. Returns `None` if the watch has already ended with an error.
     ///
     /// # Errors
-    /// Returns an error and ends the watch if the query is invalid or the store rejects it.
+    /// Returns an error and ends the watch if the query is invalid or the discovery backend rejects it.
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
         std::future::poll_fn(|cx| self.poll(cx)).await
     }
@@ -91,10 +92,11 @@ impl Watch {
         seen(&now, &snapshot)
     }
 
-    /// Waits until `at_least` or more instances are available, and returns a snapshot of them.
+    /// Waits until the service has enough available instances, and returns a snapshot of them. `at_least` is the
+    /// minimum number of instances, and `wait` is the timeout.
     ///
     /// # Errors
-    /// [`Error::Timeout`] if `wait` elapses first, or the store's error if it rejects the request.
+    /// [`Error::Timeout`] if `wait` elapses first, or the discovery backend's error if it rejects the request.
     pub async fn wait_for_instances(&mut self, at_least: usize, wait: Duration) -> Result<View, Error> {
         let mut snapshot = self.feed.snapshot();
         let found = timeout(wait, async {

@@ -49,7 +49,7 @@ macro_rules! commands {
             }
         }
 
-        /// A request: a command with its body.
+        /// An RPC request from a client to an agent: a [`Command`] with its arguments.
         #[derive(Clone, Debug, PartialEq)]
         #[non_exhaustive]
         pub enum Request {
@@ -89,7 +89,7 @@ commands! {
     "auth" Auth(Auth),
     /// Broadcast a user event (an application-defined name and payload) to the cluster.
     "event" Event(Event),
-    /// Mark a failed member as left.
+    /// Change a member's status from `failed` to `left`, so that the cluster stops trying to reconnect to it.
     "force-leave" ForceLeave(ForceLeave),
     /// Join a cluster.
     "join" Join(Join),
@@ -127,11 +127,13 @@ commands! {
     "list-microapps" ListMicroApps,
     /// List the agent's routing table: one [`Router`] per service, with the addresses of the service's providers.
     "list-routers" ListRouters,
-    /// Import service addresses into the agent's routing table, typically from another agent's `list-routers` response.
+    /// Import entries into the agent's routing table, which maps service names to their providers' addresses. The
+    /// entries typically come from another agent's `list-routers` response.
     "update-routers" UpdateRouters(Vec<Router>),
     /// Reload the agent's configuration.
     "reload" Reload,
-    /// Run a named control operation that takes and returns JSON. Serf agents do not support this command.
+    /// Run an operation of the agent's control API (its JSON management interface), such as `members`. Serf agents do
+    /// not support this command.
     "call" Call(Call),
 }
 

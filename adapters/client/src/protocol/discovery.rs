@@ -7,8 +7,8 @@ use super::message::messages;
 use super::value::Element;
 
 messages! {
-    /// An application registered through the agent's Blued-compatible REST API. Blued is a service discovery agent
-    /// based on Serf.
+    /// An application that registered with an agent as a provider or consumer of services. Applications register
+    /// through an optional REST API that emulates Blued, a service discovery agent based on Serf.
     pub struct MicroApp {
         /// The application's address. It can be any string, but is usually a URL.
         addr: String = "Addr" @ 0,
@@ -22,7 +22,8 @@ messages! {
     pub struct Router {
         /// The addresses of the service's providers.
         addrs: Vec<RouterAddr> = "Addrs" @ 1,
-        /// A 16-byte checksum of the addresses: the bytewise sum of their MD5 digests.
+        /// A 16-byte checksum for detecting changes to `addrs`. It is computed by taking the MD5 digest of each address
+        /// and adding the digests byte by byte.
         checksum: Bytes = "Checksum" @ 2,
         /// The service's name.
         service: String = "Service" @ 0,

@@ -37,24 +37,27 @@ pub const VERSION: i64 = 1;
 
 /// The exact error messages that an agent sends in [`ResponseHeader::error`], for clients to compare against.
 pub mod error_text {
-    /// The client sent a command before authenticating. A response with this error never has a body.
+    /// The error message for a command sent before authenticating. The agent sends only a response header, even if the
+    /// command's response normally has a body.
     pub const AUTHENTICATION_REQUIRED: &str = "Authentication required";
-    /// The key in an `auth` request does not match the agent's RPC auth key.
+    /// The error message for an `auth` request whose secret does not match the agent's `rpc_auth` setting.
     pub const INVALID_AUTHENTICATION_TOKEN: &str = "Invalid authentication token";
-    /// The client sent a command before the handshake. The agent closes the connection.
+    /// The error message for a command sent before the handshake. The agent closes the connection.
     pub const HANDSHAKE_REQUIRED: &str = "Handshake required";
-    /// The client sent a second handshake on the same connection.
+    /// The error message for a second handshake on the same connection.
     pub const HANDSHAKE_ALREADY_PERFORMED: &str = "Handshake already performed";
-    /// The handshake requests a version that is not [`VERSION`](super::VERSION).
+    /// The error message for a handshake that requests an RPC protocol version other than [`VERSION`](super::VERSION).
     pub const UNSUPPORTED_IPC_VERSION: &str = "Unsupported IPC version";
-    /// The agent does not recognize the command, and closes the connection.
+    /// The error message for an unknown command. The agent closes the connection.
     pub const UNSUPPORTED_COMMAND: &str = "Unsupported command";
-    /// A `stream` request contains an unknown event type.
+    /// The error message for a `stream` (event subscription) request that contains an unknown event type.
     pub const INVALID_EVENT_FILTER: &str = "Invalid event filter";
-    /// A `stream` request has the same sequence number as a stream that is still active.
+    /// The error message for a `stream` (event subscription) request that reuses the sequence number of an active
+    /// stream on the same connection.
     pub const STREAM_EXISTS: &str = "Stream with given sequence exists";
-    /// The client sent a `monitor` request on a connection that already has a log monitor.
+    /// The error message for a `monitor` request on a connection that already subscribes to the agent's log.
     pub const MONITOR_EXISTS: &str = "Monitor already exists";
-    /// A `respond` request refers to a query that is unknown, has expired, or was received on another connection.
+    /// The error message for an attempt to respond to a query that is unknown, has expired, or was received on another
+    /// connection.
     pub const NO_SUCH_QUERY: &str = "No pending queries matching ID";
 }

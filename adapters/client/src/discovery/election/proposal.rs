@@ -52,8 +52,8 @@ impl Leader {
     /// published, as an [`Instance`]. Returns `None` if the leader published no address. In that case, read the raw
     /// value from [`proposal`](Self::proposal).
     ///
-    /// The instance's `service` is the name of the election, its `id` is `host:port`, and `created` is the fencing
-    /// token.
+    /// In the returned instance, the `service` field holds the election's name, `id` holds `host:port`, and `created`
+    /// holds the leader's fencing [`token`](Self::token).
     #[must_use]
     pub fn instance(&self) -> Option<Instance> {
         let json: Value = serde_json::from_slice(&self.proposal).ok()?;

@@ -113,7 +113,8 @@ impl Memory {
         self.hang()
     }
 
-    /// Makes all requests fail with [`Error::Refused`] and the reason `words`, until you call [`heal`](Self::heal).
+    /// Makes all requests fail with [`Error::Refused`] until you call [`heal`](Self::heal). `words` is the text for the
+    /// error's `reason` field.
     pub fn refuse(&self, words: &str) {
         self.set(|state| state.link = LinkState::Closed(words.to_owned()));
     }
@@ -138,8 +139,9 @@ impl Memory {
         });
     }
 
-    /// Simulates a restart in which the store loses all of its data. Versions and fencing tokens start over, so
-    /// elections no longer guarantee a single leader.
+    /// Simulates a restart in which the store loses all of its data. The counters for data [`Version`]s and leaders'
+    /// [fencing tokens](Leader::token) start over. A new leader can then be elected while the old leader still believes
+    /// that it leads.
     pub fn forget(&self) {
         self.set(|state| {
             let (link, delay, restarts) = (state.link.clone(), state.delay, state.restarts + 1);

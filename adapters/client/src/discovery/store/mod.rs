@@ -27,7 +27,8 @@ use super::instance::Instance;
 /// The boxed future that the async methods of [`Store`] and [`Elections`] return.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// An opaque ID that a store assigns to a registration or an election candidate, used later to renew or remove it.
+/// An opaque ID that a discovery backend ([`Store`]) assigns to a service registration or an election candidate. The
+/// library passes the ID back to renew or remove that registration or candidate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lease(Arc<str>);
 
@@ -44,8 +45,8 @@ impl Lease {
     }
 }
 
-/// The version of a store's data, used to wait for changes with [`Store::read`]. It never decreases unless the store
-/// loses its data.
+/// A counter that advances when the data in a discovery backend ([`Store`]) changes. Pass the last version you saw to
+/// [`Store::read`] to wait for the next change. The counter decreases only if the backend loses its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u64);
 
@@ -53,13 +54,14 @@ pub struct Version(pub u64);
 /// [`Discovery::with_store`](super::Discovery::with_store).
 ///
 /// Methods may be called concurrently, and their futures may be dropped at any time, for example on a timeout. If the
-/// store has several servers, the call after a dropped future should try a different server.
+/// store has several servers, a dropped future may mean that the current server hangs, so the next call should try a
+/// different one.
 ///
 /// Return [`Error::Unreachable`] to have the library retry soon, or [`Error::Refused`] to have it report the error to
 /// the application.
 pub trait Store: Send + Sync + 'static {
-    /// Registers an instance and returns its new lease, replacing any instance of the service with the same ID. The
-    /// lease expires unless [`keep`](Self::keep) renews it within each `ttl`.
+    /// Registers an instance, replacing any instance of the same service that has the same ID. Returns a new [`Lease`]
+    /// that identifies the registration. `ttl` is how long the lease lasts unless [`keep`](Self::keep) renews it.
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease>;
 
     /// Renews a registration's lease for another TTL.
@@ -75,8 +77,9 @@ pub trait Store: Send + Sync + 'static {
     /// Returns all instances of a service, in any order, and the current [`Version`] of the store's data. An unknown
     /// service yields an empty list.
     ///
-    /// If `after` is set, first waits up to a minute for the version to differ from `after`. The call may also return
-    /// when nothing has changed, for example when the wait times out.
+    /// To wait for a change, set `after` to the version from an earlier call. This call then waits up to a minute for
+    /// the version to change before it reads the instances. The call may also return when nothing has changed, for
+    /// example when the wait times out.
     ///
     /// A version lower than `after` also counts as a change, because it means that the store has lost its data.
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)>;
@@ -101,15 +104,18 @@ pub trait Store: Send + Sync + 'static {
     /// Returns whether the store is an agent: a backend that runs health checks itself, as Tidings and Consul do. The
     /// default is `false`.
     ///
-    /// A store that returns `true` must supply the host of an instance that has none, and probe
-    /// [`health_url`](Instance::health_url) instead of expecting heartbeats. It must also either apply or reject the
-    /// instance's [`check_interval`](Instance::check_interval) and [`deregister_after`](Instance::deregister_after).
+    /// A store that returns `true` must fill in an instance's `host` field if the field is empty. If the instance has a
+    /// [`health_url`](Instance::health_url), the store must probe that URL instead of expecting heartbeats. The store
+    /// must also either apply or reject the instance's [`check_interval`](Instance::check_interval) and
+    /// [`deregister_after`](Instance::deregister_after).
     fn is_agent(&self) -> bool {
         false
     }
 
-    /// Returns the store's `host:port`, or `None` (the default) if it has no network address. If a registration has no
-    /// host, the library registers the local IP address that this machine uses to reach the returned address.
+    /// Returns the store's `host:port`, or `None` (the default) if it has no network address.
+    ///
+    /// The library uses this to choose a default host for service instances: the IP address of the local network
+    /// interface that routes to the store.
     fn address(&self) -> Option<String> {
         None
     }
@@ -130,8 +136,10 @@ pub trait Store: Send + Sync + 'static {
 /// The leader of an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// The value that the leader published with [`Election::proposal`](super::Election::proposal). If the leader
-    /// published an address instead, decode this value with [`instance`](Self::instance).
+    /// The bytes that the leader published for observers, such as its name. They are set with
+    /// [`Election::proposal`](super::Election::proposal). If the leader used
+    /// [`Election::address`](super::Election::address) instead, the bytes encode that address, and
+    /// [`instance`](Self::instance) decodes them.
     pub proposal: Vec<u8>,
     /// The fencing token, a number that increases with each new leader. Compare tokens to reject writes from former
     /// leaders.
@@ -144,35 +152,39 @@ pub trait Elections: Send + Sync {
     /// Adds a candidate to the end of the election's queue, and returns the candidate's lease. `proposal` is the value
     /// that observers see while this candidate leads.
     ///
-    /// The lease expires unless [`hold`](Self::hold) renews it within each `ttl`. If the store can revoke a lease
-    /// early, [`turn`](Self::turn) must still keep the next candidate waiting until the lease would have expired.
+    /// `ttl` is how long the lease lasts unless [`hold`](Self::hold) renews it. A leader assumes that it leads for that
+    /// time, even if the store revokes its lease early. After such a revocation, [`turn`](Self::turn) must therefore
+    /// keep the next candidate waiting until the lease would have expired.
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease>;
 
-    /// Waits, with no timeout, until the candidate with the lease `seat` becomes the leader. Returns a fencing token
-    /// greater than all earlier tokens.
+    /// Waits, with no timeout, until a candidate becomes the leader. `seat` is the candidate's lease from
+    /// [`stand`](Self::stand). Returns the new leader's [fencing token](Leader::token), which must be greater than the
+    /// tokens of all earlier leaders.
     ///
     /// Fails with [`Error::Gone`] if the lease no longer exists.
     fn turn<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, u64>;
 
-    /// Renews the candidate's lease `seat` for another TTL. The call must fail unless a quorum of the store's servers
-    /// confirms that the lease exists. Otherwise, a leader could keep renewing at a partitioned server after it has
-    /// been replaced.
+    /// Keeps a candidate in the election for another TTL. `seat` is the candidate's lease from [`stand`](Self::stand).
+    ///
+    /// The call must fail unless a quorum of the store's servers confirms that the lease exists. Without this check, a
+    /// server that is cut off from the others could keep renewing a former leader's lease.
     ///
     /// Fails with [`Error::Gone`] if the lease no longer exists.
     fn hold<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Withdraws a candidate. If it was the leader, the next candidate takes over immediately. This may be called after
-    /// the lease has already expired.
+    /// Withdraws a candidate. `seat` is the candidate's lease from [`stand`](Self::stand). If the candidate was the
+    /// leader, the next candidate takes over immediately. This may be called after the lease has already expired.
     fn resign<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Returns how long leadership is guaranteed to stay exclusive after the leader renews a lease with this `ttl`. The
-    /// default is `ttl`. Return less if the store might let another candidate lead before the full TTL has passed.
+    /// Returns how long a leader can be sure, after renewing its lease, that no other candidate leads. `ttl` is the
+    /// lease's time to live, which the default implementation returns unchanged. Return less if the store might let
+    /// another candidate lead before the full TTL has passed.
     fn safe_time(&self, ttl: Duration) -> Duration {
         ttl
     }
 
-    /// Returns the current leader, if any, and the current [`Version`] of the store's data. If `after` is set, first
-    /// waits for the version to differ from `after`, as [`Store::read`] does.
+    /// Returns the current leader, if any, and the current [`Version`] of the store's data. To wait for a change first,
+    /// set `after` to the version from an earlier call, as with [`Store::read`].
     fn leader<'a>(
         &'a self,
         election: &'a str,
