@@ -14,7 +14,8 @@ use crate::registry::check::CheckSpec;
 use crate::requests::{RequestEvent, RequestId};
 use crate::trace::Trace;
 
-/// An action for the driver to perform, or a notification for the application. Handle outputs in order.
+/// An action for the driver (the code that performs a node's I/O), or a notification for the application. Handle
+/// outputs in order.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Output {
@@ -43,8 +44,9 @@ pub enum Output {
     Event(Event),
     /// Look up a host name and hand back [`Input::Resolved`](crate::Input::Resolved).
     ///
-    /// The lookup times out after [`Stream::timeout`](crate::config::Stream::timeout). A driver may resolve names of
-    /// the form `KIND=VALUE` by a discovery method other than DNS. For those names, the timeout is at least a minute.
+    /// The lookup times out after [`Stream::timeout`](crate::config::Stream::timeout). `host` may also be a peer
+    /// discovery request of the form `KIND=VALUE`, such as `srv=NAME` for DNS SRV records. The driver decides which
+    /// kinds it supports. For these requests, the timeout is at least a minute.
     Resolve {
         /// The ID to pass back in `Input::Resolved`.
         id: ResolveId,
@@ -53,7 +55,7 @@ pub enum Output {
         /// The port to combine with each resolved IP address.
         port: u16,
     },
-    /// Write to stable storage and, if the request has an ID, hand back
+    /// Write to stable storage. If the [`Persist`] variant has an `id` field, report the result with that ID in
     /// [`Input::Persisted`](crate::Input::Persisted).
     Persist(Persist),
     /// Run a health probe and hand back [`Input::CheckResult`](crate::Input::CheckResult).
@@ -73,15 +75,16 @@ pub enum Output {
         /// What happened to the request.
         news: RequestEvent,
     },
-    /// Report the wall-clock time as [`Input::Clock`](crate::Input::Clock), for comparison with other members. A driver
-    /// without a clock may ignore this.
+    /// Read the wall clock and pass the time to the node as [`Input::Clock`](crate::Input::Clock). Cluster diagnostics
+    /// use it to detect clock skew between members. A driver without a wall clock may ignore this output.
     ReadClock,
     /// A protocol decision and its cause, for debugging. Emitted only if [`Config::trace`](crate::Config::trace) is
     /// set.
     Trace(Box<Trace>),
 }
 
-/// An operation that the driver must perform on a stream. The node takes care of timeouts, limits and retries.
+/// An operation on a stream (TCP connection), requested by a node from the driver that performs its I/O. The node takes
+/// care of timeouts, limits and retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamAction {
@@ -97,7 +100,7 @@ pub enum StreamAction {
     Close,
 }
 
-/// A write to stable storage that the driver must perform.
+/// A write to stable storage, requested by a node from the driver that performs its I/O.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Persist {
@@ -134,8 +137,8 @@ pub enum Persist {
         /// Whether to replace the log atomically instead of appending to it.
         replace: bool,
     },
-    /// Replace the file that stores the gossip encryption keys. The node waits for the result before it responds to the
-    /// request that changed the keys.
+    /// Replace the file that stores the gossip encryption keys, because the node received a request to change them. The
+    /// node responds to that request only after the driver reports the result of the write.
     Keyring {
         /// The ID to pass back in [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,

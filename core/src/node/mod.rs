@@ -36,13 +36,13 @@ const IDLE_OUTPUTS_CAPACITY: usize = 2;
 
 /// One member of a cluster, as a state machine without I/O.
 ///
-/// Pass each input to [`handle_input`](Self::handle_input), call [`poll_output`](Self::poll_output) until it returns
-/// `None`, and come back no later than [`poll_timeout`](Self::poll_timeout). You can pass several inputs before
-/// draining the outputs, and extra timeouts are harmless.
+/// The *driver* is the code that runs the node and performs its I/O. It passes each input to
+/// [`handle_input`](Self::handle_input), then calls [`poll_output`](Self::poll_output) until that returns `None`. At
+/// the deadline from [`poll_timeout`](Self::poll_timeout), it passes [`Input::Timeout`]. The driver may pass several
+/// inputs before draining the outputs, and extra timeouts are harmless.
 ///
-/// A clone has the same state and RNG, so the same inputs give the same outputs; it shares the member table. Clones are
-/// for simulators that explore several futures. With encryption keys, never let two clones send: they would use the
-/// same nonces.
+/// A clone has the same state and RNG, so a simulator can try different inputs from one starting point. If gossip is
+/// encrypted, never let two clones send to a real network: they would use the same nonces.
 // The fields that every input uses are adjacent: in a simulation of thousands of nodes, each input finds its node
 // outside the CPU cache.
 #[repr(C)]
@@ -63,8 +63,8 @@ pub struct Node {
 impl Node {
     /// Creates a node, alone in its cluster.
     ///
-    /// All its decisions follow from `config`, the RNG `seed` and the inputs. With encryption keys the seed must come
-    /// from a secure source and never be reused, since nonces derive from it.
+    /// `seed` initializes the node's RNG. The same configuration, seed and inputs always give the same outputs. If
+    /// gossip is encrypted, the seed must be securely random and never reused, since nonces derive from it.
     ///
     /// # Errors
     /// Fails if `config` does not pass [`Config::validate`].
@@ -217,9 +217,9 @@ impl Node {
         self.swim.members.view().same(view)
     }
 
-    /// Estimates how many members this node can reach, including itself. The number of other alive members is scaled by
-    /// the fraction of probes acknowledged in the last five probe intervals. Returns 1 if there were no probes, for
-    /// example after the process was frozen.
+    /// Estimates how many members this node can reach, including itself. The estimate is 1 + *n* × *f*, where *n* is
+    /// the number of other members listed as alive. *f* is the fraction of this node's failure detection probes that
+    /// were acknowledged in the last five probe intervals, or 0 if the node sent none.
     ///
     /// The estimate drops within seconds of a partition, long before the member list changes. Do not rely on it for
     /// mutual exclusion, which needs a lease (`core/docs/actor-reference.md#leases`).
@@ -239,14 +239,15 @@ impl Node {
         Some(self.cx.now.since(self.swim.members.departed(name)?.crashed_at?))
     }
 
-    /// Returns the Lamport times of this node's three clocks, in order: joins and leaves, user events, and queries.
+    /// Returns the values of this node's three Lamport clocks (logical counters that order messages). The first clock
+    /// orders joins and leaves, the second user events, and the third queries.
     #[must_use]
     pub const fn clocks(&self) -> [u64; 3] {
         let clocks = &self.serf.clocks;
         [clocks.member.now().0, clocks.event.now().0, clocks.query.now().0]
     }
 
-    /// Returns the current member counts, clocks and queue depths.
+    /// Returns the current member counts, Lamport clock values and gossip queue lengths.
     #[must_use]
     pub fn stats(&self) -> Stats {
         let (swim, serf) = (&self.swim, &self.serf);

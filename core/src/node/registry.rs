@@ -7,7 +7,8 @@ use crate::registry::service::Text;
 use crate::registry::{OwnCheck, RegistryView};
 
 impl Node {
-    /// Returns an immutable snapshot of the registry's records, in O(1) time. It is empty if the registry is disabled.
+    /// Returns an immutable snapshot of the service registry: the nodes, service instances and health checks that this
+    /// node knows of. Takes O(1) time. The snapshot is empty if the registry is disabled.
     #[must_use]
     pub fn registry(&self) -> RegistryView {
         self.registry.as_ref().map_or_else(RegistryView::default, |it| it.view())
@@ -31,15 +32,17 @@ impl Node {
         self.registry.as_ref().is_some_and(|registry| registry.is_registered_by_client(kind, id))
     }
 
-    /// Returns the name of the agent that `command` would be forwarded to, or `None` if this node would execute it. A
-    /// catalog write goes to the agent that owns the target node's records.
+    /// Returns the name of the member that this node would forward `command` to, or `None` if the command would run
+    /// locally. Only [`RegistryCommand::Write`] and [`RegistryCommand::Erase`] are forwarded, because they can target
+    /// catalog entries that only another member may change.
     #[must_use]
     pub fn decided_by(&self, command: &RegistryCommand) -> Option<Text> {
         self.registry.as_ref()?.decided_by(&self.swim, command)
     }
 
-    /// Returns the value of a member's [property](crate::Command::SetProperty), as far as this node knows it. Always
-    /// returns `None` unless [`registry.enabled`](crate::config::Registry::enabled) is set.
+    /// Returns this node's copy of a [property](crate::Command::SetProperty), a value that the named member has
+    /// published under `key`. Returns `None` if the property is not set or has not arrived yet, or if
+    /// [`registry.enabled`](crate::config::Registry::enabled) is off.
     #[must_use]
     pub fn property(&self, member: &str, key: &str) -> Option<&str> {
         self.registry.as_ref()?.property(member, key)
@@ -59,8 +62,8 @@ impl Node {
     /// Returns a member's [generation](crate::config::Registry::generation), a number that increases each time the member
     /// restarts. [`Event::Restarted`](crate::Event::Restarted) reports each increase.
     ///
-    /// Returns `None` until the member's records have arrived, and if the member or this node has no registry. Serf
-    /// members have no registry.
+    /// Generations are replicated through the service registry. Returns `None` if the member's generation has not
+    /// arrived yet, or if either node runs without the registry, as HashiCorp Serf agents do.
     #[must_use]
     pub fn generation(&self, member: &str) -> Option<u64> {
         self.registry().generation(self.members(), member)
@@ -78,8 +81,8 @@ impl Node {
     /// services that one peer knows of. Until then, a missing property may just not have arrived yet.
     /// [`Event::Synced`](crate::Event::Synced) reports the change.
     ///
-    /// A node that has never met another member is not synced. A node without a registry always is, and so is a node that
-    /// has joined a cluster in which no other member has a registry.
+    /// Always returns `true` if this node's registry is disabled. Otherwise, the node must first meet another member.
+    /// If no other member of its cluster has a registry, there is nothing to fetch, and the node counts as synced.
     #[must_use]
     pub fn is_synced(&self) -> bool {
         self.registry.as_ref().is_none_or(|registry| registry.has_compared())

@@ -1,15 +1,15 @@
 //! The catalog: the view of the registry in which clients look up nodes, instances and checks. An *instance* is one
 //! registration of a service on a node. An *external node* runs no agent; the agent that registered it is its *owner*.
 //!
-//! [`Catalog::update`] brings the catalog up to date with the member list and the registry's records, and returns what
-//! changed. Its cost is proportional to the changes. It decides what is visible:
+//! [`Catalog::update`] brings the catalog up to date with the member list and the registry's records. The catalog then
+//! lists:
 //!
-//! - Every member is a node until it leaves, and so is every external node that has an owner or awaits adoption.
-//!   If two agents claim one external node, the later claim is shown, the same on all agents.
-//! - Each member has the check `serfHealth`, which is critical while the member is failed.
+//! - Every member that has not left. Each has the built-in check `serfHealth`, which is critical if it has failed.
+//! - Every external node that has an owner, or is waiting for another agent to replace a departed owner. If two agents
+//!   register the same external node, all agents show the later registration.
 //!
-//! Each change raises the catalog's index. Every entry has the index of its creation and of its last change, for
-//! blocking queries (`adapters/agent/docs/http.md#blocking-queries`).
+//! The catalog's *index* is a version number that increases with each change. Every entry records the indexes of its
+//! creation and last change, so that clients can wait for changes (`adapters/agent/docs/http.md#blocking-queries`).
 
 mod addresses;
 mod index;
@@ -117,8 +117,9 @@ impl Node {
         self.claims.first()?.info.as_ref()?.node()
     }
 
-    /// Returns the agent that owns the node's records: the node itself, unless it is external. While an external node
-    /// awaits a new owner, this is a placeholder that names no member.
+    /// Returns the name of the only agent that may change this node's catalog entries. For a cluster member, that is
+    /// the member itself. For an external node, it is the agent that registered the node or later took it over. If that
+    /// agent is gone and none has taken over yet, returns a placeholder that is not the name of any member.
     #[must_use]
     pub fn owner(&self) -> &Text {
         let owner = self.claims.first().map(|claim| &claim.owner);
@@ -323,8 +324,11 @@ impl Catalog {
         self.checks_modified
     }
 
-    /// Returns the [catalog index](Self::index) (version number) at which this service's instances, or their nodes or
-    /// checks, last changed. For a service without instances, returns the index at which any service was last removed.
+    /// Returns the [catalog index](Self::index) (version number) of the last change to the named service's instances,
+    /// their nodes or their checks.
+    ///
+    /// The catalog forgets a service once it has no instances. For an unknown service, returns the index at which the
+    /// catalog last forgot any service, so that a client waiting for changes still notices a removal.
     #[must_use]
     pub fn service_index(&self, name: &str) -> u64 {
         self.services.get(&*lower(name)).map_or(self.removed, |named| named.modified)

@@ -59,7 +59,8 @@ impl fmt::Display for Health {
     }
 }
 
-/// The state of a health check, as replicated to all members. Its ID is in the record's key.
+/// The state of a health check, as replicated to all members. The check's ID is stored separately, in
+/// [`Key::id`](super::record::Key::id).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Check {
     /// A human-readable name.
@@ -68,8 +69,8 @@ pub struct Check {
     pub status: Health,
     /// Human-readable notes.
     pub notes: Text,
-    /// The output of the last probe or report. If the status stays the same, new output may reach other members after a
-    /// delay ([`output_interval`](crate::config::Registry::output_interval)).
+    /// The text that came with the check's latest result, such as a script's output. If only this text changes and the
+    /// status does not, replication may be delayed by [`output_interval`](crate::config::Registry::output_interval).
     pub output: Text,
     /// The ID of the service instance being checked. Empty for a node-level check.
     pub service_id: Text,
@@ -79,8 +80,8 @@ pub struct Check {
     pub service_tags: Box<[Text]>,
     /// The check's type: `ttl`, `http`, `tcp`, `udp`, `script`, `grpc`, `alias`, `maintenance`, or empty.
     pub kind: Text,
-    /// Instructions for an external monitoring program that runs the check, if they were registered with it. Tidings
-    /// only stores them.
+    /// Optional settings, such as a URL and an interval, that tell an external monitoring program how to run this
+    /// check. Tidings stores these settings but does not act on them.
     pub definition: Option<Box<Definition>>,
 }
 
@@ -108,7 +109,7 @@ pub struct Definition {
     pub deregister_after: Duration,
 }
 
-/// The default of [`CheckSpec::output_max`], in bytes.
+/// Default limit on the stored output of a health check, in bytes. See [`CheckSpec::output_max`].
 pub const OUTPUT_MAX: usize = 4096;
 
 /// The definition of a health check, registered on the agent that runs it.
@@ -132,8 +133,8 @@ pub struct CheckSpec {
     pub notes: Text,
     /// The ID of the service instance being checked. Empty for a node-level check.
     pub service_id: Text,
-    /// The status until the first result. If this is `None`, a check that replaces one of the same ID and kind
-    /// takes over its status, and any other starts critical.
+    /// The check's initial status, used until its first result arrives. `None` means critical for a new check. When an
+    /// existing check is registered again with the same ID and type (such as HTTP), `None` keeps its current status.
     pub status: Option<Health>,
     /// How the check's status is determined.
     pub probe: Probe,
@@ -156,20 +157,21 @@ impl CheckSpec {
     }
 }
 
-/// How the check's status is determined.
+/// How a health check's status is determined.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub enum Probe {
     /// A TTL check, whose status the application reports. The check becomes critical if no report arrives for this
     /// long.
     Ttl(Duration),
-    /// The driver runs a probe periodically, such as an HTTP request or a script.
+    /// A check that runs periodically, such as an HTTP request or a script. The node requests each run from its driver
+    /// (the code that performs its I/O) with [`Output::RunCheck`](crate::Output::RunCheck).
     Run {
         /// The time from the end of one probe to the start of the next.
         interval: Duration,
         /// Maximum time that one probe may take.
         timeout: Duration,
-        /// The probe that the driver runs.
+        /// What to do each time the check runs, such as sending an HTTP request.
         action: Arc<Action>,
     },
     /// The check is never probed, and keeps the status that it was registered with.
@@ -192,7 +194,8 @@ impl Probe {
     }
 }
 
-/// The probe that a driver runs for a health check (`adapters/agent/docs/http.md#checks`).
+/// What a periodic health check does each time it runs, such as sending an HTTP request. For how results map to
+/// statuses, see `adapters/agent/docs/http.md#checks`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
@@ -232,7 +235,8 @@ pub enum Action {
     Alias {
         /// The name of the node to mirror. Empty means the node that the check is registered on.
         node: String,
-        /// The ID of the service instance to mirror. Empty means the node itself.
+        /// The ID of the service instance whose health is mirrored. If empty, the check mirrors a node's health
+        /// instead.
         service: String,
     },
     /// An [`Http`](Self::Http) or [`Grpc`](Self::Grpc) action with a custom TLS server name or with HTTP redirects
@@ -245,7 +249,7 @@ pub enum Action {
         /// Whether to use the status code of an HTTP redirect as the result, instead of following the redirect.
         disable_redirects: bool,
     },
-    /// Sends a UDP datagram.
+    /// Sends an empty UDP datagram. The check passes if a response arrives, or if no error arrives after a short wait.
     Udp {
         /// The address as `host:port`.
         address: String,
@@ -259,13 +263,13 @@ pub enum Action {
         /// Accept any TLS certificate.
         tls_skip_verify: bool,
     },
-    /// Wraps another action so that the check turns to warning before it turns critical. The node counts the failures,
-    /// and the driver only runs the inner action.
+    /// Wraps another action so that repeated failures change the check's status to warning first, and to critical
+    /// later. Run the inner action as usual and report its result; the node counts the failures.
     WarnFirst {
-        /// The probe that the driver runs.
+        /// What to do each time the check runs, such as sending an HTTP request.
         action: Box<Action>,
-        /// Number of consecutive failures after which the check is a warning. It has no effect unless it is less than
-        /// [`CheckSpec::failures_before_critical`].
+        /// Number of consecutive failures after which the check's status becomes warning. Has no effect unless it is
+        /// less than [`CheckSpec::failures_before_critical`].
         failures_before_warning: u32,
     },
 }

@@ -34,15 +34,17 @@ pub enum RegistryCommand {
     Deregister(Text),
     /// Remove a check. It is not an error if there is none with this ID.
     DeregisterCheck(Text),
-    /// Register or remove a service instance that the agent itself provides, such as a gateway. Only this command may
-    /// use the [reserved](crate::config::Registry::reserved) service IDs and names.
+    /// Register or remove an instance of a service that is built into the agent, such as its gateway to other
+    /// datacenters. Only this command may use the service IDs and names listed in
+    /// [`registry.reserved`](crate::config::Registry::reserved).
     Announce {
         /// The instance's ID.
         id: Text,
         /// The service instance to register, or `None` to remove it.
         service: Option<Service>,
     },
-    /// Report the status of a TTL check, which restarts its TTL.
+    /// Set the status of a TTL check, and restart its timer. A TTL check becomes critical unless the application sends
+    /// this command before the timer expires.
     Report {
         /// The check's ID.
         check: Text,
@@ -51,7 +53,8 @@ pub enum RegistryCommand {
         /// Human-readable output, truncated to the check's [`output_max`](CheckSpec::output_max).
         output: String,
     },
-    /// Begin or end maintenance mode, in which the node or instance receives no traffic.
+    /// Begin or end maintenance mode for this node or one of its service instances. Maintenance mode adds a critical
+    /// health check, so lookups of healthy instances skip the affected ones.
     Maintain {
         /// The ID of the affected service instance, or `None` for the whole node.
         service: Option<Text>,
@@ -60,12 +63,14 @@ pub enum RegistryCommand {
     },
     /// Set the ID, metadata and other details that the catalog shows for this node.
     DescribeNode(NodeInfo),
-    /// Register a node, service instance or checks directly in the catalog. If the node runs an agent, the write is
-    /// forwarded to that agent. Otherwise, it is forwarded to the agent that owns the node's records; if there is no
-    /// live owner, this agent becomes the owner.
+    /// Register a node, service instance or checks in the catalog. The target can be any node, not just this one.
+    ///
+    /// If the target runs an agent, the command is forwarded to that agent. A target without an agent is an *external
+    /// node*, and the command goes to its owner, normally the agent that registered it. If an external node has no live
+    /// owner, the local agent becomes the owner.
     Write(Write),
-    /// Remove a node, service instance or check from the catalog. The command is forwarded to the agent that owns the
-    /// node's records, since only that agent may remove them.
+    /// Remove a node, service instance or check from the catalog. The command is forwarded to the target node's agent.
+    /// If the target runs no agent, the command goes to its owner, normally the agent that registered it.
     Erase(Erase),
     /// Executes a registration on behalf of a configuration file, and records that no client made it.
     #[doc(hidden)]
@@ -77,11 +82,12 @@ pub enum RegistryCommand {
 pub struct Write {
     /// The node's name.
     pub node: Text,
-    /// The node's address and metadata, or `None` to leave them unchanged.
+    /// The node's address and metadata, or `None` to leave them unchanged. Ignored if the node runs an agent.
     pub info: Option<NodeInfo>,
     /// A service instance to register on the node, as an (ID, service) pair.
     pub service: Option<(Text, Service)>,
-    /// Checks to register, as (ID, check) pairs. They keep the status written here, since no agent probes them.
+    /// Health checks to register, as (ID, check) pairs. No agent runs these checks, so they keep the status given here.
+    /// If an ID belongs to an existing TTL check, the write counts as a status report, and the TTL still applies.
     pub checks: Vec<(Text, Check)>,
 }
 
@@ -127,7 +133,7 @@ pub enum RegistryError {
     /// The check being registered refers to a service instance that is not registered. Contains the instance's ID.
     #[error("ServiceID \"{0}\" does not exist")]
     NoService(String),
-    /// Maintenance was requested for an instance that is not registered here.
+    /// [`RegistryCommand::Maintain`] named a service instance that is not registered on this agent. Contains its ID.
     #[error("No service registered with ID \"{0}\"")]
     UnknownService(String),
     /// A status was reported for a check that is not registered on this agent. Contains the check's ID. The error
@@ -137,50 +143,59 @@ pub enum RegistryError {
          have associated TTL"
     )]
     UnknownCheck(String),
-    /// A status was reported for a check that is not a TTL check.
+    /// [`RegistryCommand::Report`] named a check that does not accept status reports; only [TTL
+    /// checks](super::check::Probe::Ttl) do. Contains the check's ID.
     #[error("CheckID \"{0}\" does not have associated TTL")]
     NotTtl(String),
-    /// The target node's agent is not alive, and only that agent can change the node's catalog entries.
+    /// The command targets catalog entries that only another agent may change, and that agent is not listed as alive.
+    /// Contains that agent's name.
     #[error("the agent on node \"{0}\" is not alive, and only that agent can change its catalog entries")]
     NotAlive(String),
-    /// The node is a live agent, which cannot be deregistered.
+    /// The command tried to remove a node whose agent is still running. Such a node is removed from the catalog when it
+    /// leaves the cluster. Contains the node's name.
     #[error("node \"{0}\" is a live agent: it is removed when it leaves the cluster")]
     IsAlive(String),
-    /// The target node is a member that does not run the registry.
+    /// The command targets a cluster member that does not run the service registry. Contains the member's name.
     #[error("node \"{0}\" does not run the service registry, so nothing can be registered on it")]
     NoRegistry(String),
-    /// The agent that owns the target node was unreachable or did not respond in time. If only the response was lost,
-    /// the write may have taken effect. Contains the agent's name and the reason.
+    /// The command had to be forwarded to another agent, which was unreachable or did not respond in time. If only the
+    /// response was lost, the command may have taken effect. Contains that agent's name and the reason.
     #[error("the agent on node \"{0}\" did not respond: {1}")]
     NotForwarded(String, String),
-    /// The agent that owns the target node rejected the write with this message.
+    /// The command was forwarded to the agent responsible for the target node, and that agent rejected it. Contains the
+    /// error message.
     #[error("{0}")]
     Refused(String),
-    /// The check's status cannot be set, because its agent determines the status by running the check.
+    /// [`RegistryCommand::Write`] tried to overwrite a check whose status an agent determines itself: a periodic check,
+    /// a maintenance check or the built-in liveness check, `serfHealth`. Contains the check's ID.
     #[error("check \"{0}\" is run by its agent, so its status cannot be set")]
     Probed(String),
     /// The write would add a new external node (one that runs no agent), but gives no address for it.
     #[error("Must provide address if SkipNodeUpdate is not set")]
     NoAddress,
-    /// The service ID or name is reserved for the agent itself.
+    /// The command uses an ID or name that is reserved for the agent's internal use, such as one listed in
+    /// [`registry.reserved`](crate::config::Registry::reserved). Contains the ID or name.
     #[error("\"{0}\" is reserved for agents: clients cannot register, change or remove it")]
     Reserved(String),
-    /// A part of the registration is too large.
+    /// An ID, a name, a check definition or the registration as a whole exceeds its size limit. For example, a service
+    /// name may have 1,024 bytes, and an encoded service instance registered on an agent may have 128 KiB. The fields
+    /// say which limit was exceeded.
     #[error("the {what} has {size} bytes; at most {max} are allowed")]
     TooLarge {
-        /// The part that is too large, such as `service name`.
+        /// The name of the value that exceeds its size limit, such as `service name` or `check definition`.
         what: &'static str,
-        /// The actual size in bytes.
+        /// The size of the rejected value, in bytes.
         size: usize,
-        /// The maximum size in bytes.
+        /// The size limit that was exceeded, in bytes.
         max: usize,
     },
-    /// A part of the registration is missing or malformed.
+    /// A value in the command is missing or malformed. For example, a service ID is empty, or metadata is not sorted by
+    /// key.
     #[error("the {what} {why}")]
     Unusable {
-        /// The invalid part, such as `service ID`.
+        /// The name of the missing or malformed value, such as `service ID`.
         what: &'static str,
-        /// What is wrong with the part.
+        /// Why the value was rejected, such as `is missing`.
         why: &'static str,
     },
     /// This agent has reached its [limit on registrations](crate::config::Registry::own_records_max). Contains the

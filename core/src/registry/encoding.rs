@@ -1,12 +1,13 @@
 //! The binary encoding of registry updates, used both on the network and on disk.
 //!
-//! Updates are MessagePack arrays with values in a fixed order. Decoders ignore extra trailing values, so that later
-//! releases can add fields.
+//! An [`Update`] is a MessagePack array with values in a fixed order. Its body is a nested array that holds the fields
+//! of a [node](super::node::NodeInfo), [service](super::service::Service) or [check](super::check::Check). The table
+//! lists the values of each array. Decoders ignore extra trailing values, so that later releases can add fields.
 //!
 //! | array | values |
 //! |---|---|
 //! | update | owner, node (nil: the owner), kind, id, generation, version, body (nil: the record is deleted), registration time (of instances; may be left out) |
-//! | node | id, address, tagged addresses (map), meta (map), datacenter, claimed, floor, answers DNS (left out if it does not) |
+//! | node | id, address, tagged addresses (map), meta (map), datacenter, claimed, floor, answers DNS (omitted if false) |
 //! | service | name, tags, meta (map), address, port, tagged addresses (map to [address, port]), weight passing, weight warning, tag override |
 //! | check | name, status, notes, output, service id, service name, service tags, kind, definition (may be left out) |
 //! | definition | http, method, header (map to lists), body, tls skip verify, tcp, interval, timeout, deregister after (nanoseconds) |
@@ -41,7 +42,8 @@ pub const ID_MAX: usize = 1024;
 const LARGEST_STAMP: Stamp = Stamp { generation: u64::MAX, version: u64::MAX };
 
 impl Record {
-    /// Creates a record. `seed` must be the [hash seed](crate::Config::hash_seed) of the registry that will hold it.
+    /// Creates a record. `stamp` is its version, and `body` is its content. `seed` is used to hash the key for lookups,
+    /// so it must equal the [hash seed](crate::Config::hash_seed) of the node that will store the record.
     ///
     /// # Panics
     /// Panics if `key.kind` differs from `body.kind()`.

@@ -9,7 +9,8 @@ use crate::lamport::LamportTime;
 pub struct NodeInfo {
     /// The node's UUID, which may be empty.
     pub id: Text,
-    /// The address of an external node. Empty for an agent, whose gossip address is used instead.
+    /// The node's hostname or IP address, if it runs no agent. Empty for a node that runs an agent, because the catalog
+    /// uses the agent's gossip address.
     pub address: Text,
     /// Additional addresses, as (name, address) pairs sorted by name.
     pub tagged_addresses: Meta,
@@ -17,17 +18,16 @@ pub struct NodeInfo {
     pub meta: Meta,
     /// The name of the datacenter.
     pub datacenter: Text,
-    /// For an external node, the Lamport time at which the registering agent claimed ownership, the sole right to write
-    /// the node's records. If two agents claim the node, the later claim wins. A tie goes to the agent whose name sorts
-    /// last.
+    /// Decides whose registration is used when several agents register the same external node (one that runs no agent).
+    /// The value is the Lamport (logical) time of the registration, and the highest value wins. A tie goes to the agent
+    /// whose name sorts last.
     pub claimed: LamportTime,
-    /// For an agent, the cutoff for records left from its earlier runs. Members discard the agent's records whose
-    /// [generation](crate::registry::record::Stamp::generation) (a number that increases with each restart) is below
-    /// this value.
+    /// For a node that runs an agent, the oldest [generation](crate::registry::record::Stamp::generation) whose
+    /// registrations are still valid. A generation is a number that increases each time the agent restarts. Members
+    /// discard anything that the agent registered in an older generation.
     ///
-    /// For an external node, the field is a flag instead. It is 1 if the agent that registered the node is gone,
-    /// another agent has taken over the node's records, and no client has written to the node since. Otherwise, it is
-    /// 0.
+    /// For an external node (one that runs no agent), the field is a flag instead, normally 0. It becomes 1 when
+    /// another agent takes over the node from an agent that is gone. The next client write to the node resets it to 0.
     pub floor: u64,
     /// Whether the agent serves the cluster's DNS interface on its gossip IP address.
     pub answers_dns: bool,

@@ -23,9 +23,9 @@ use crate::event::Event;
 /// The name of the node that properties are about.
 pub(super) const NODE: &str = "tidings-properties";
 
-/// The key of the [property](crate::Command::SetProperty) in which a member can publish its software version. This
-/// property is not saved to disk, because the version may change with a restart. It does not count toward
-/// [`own_records_max`](crate::config::Registry::own_records_max).
+/// The key under which a member can publish its software version as a [property](crate::Command::SetProperty) (a
+/// key-value pair replicated to other members). This property is not saved to disk, because the version may change with
+/// a restart. It does not count toward the member's [registration limit](crate::config::Registry::own_records_max).
 pub const VERSION_PROPERTY: &str = "tidings-version";
 
 /// The key of the property in which an agent announces a hash of its access rules.

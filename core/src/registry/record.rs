@@ -11,10 +11,11 @@ use super::service::{Service, Text};
 use crate::hash;
 use crate::trie;
 
-/// The version of a record, assigned by the agent that owns it. Of two versions, the one with the greater stamp wins.
+/// The version of a registry record, assigned by its owner, the only agent that writes the record. When two copies of a
+/// record differ, members keep the one with the greater stamp.
 ///
-/// The generation increases each time the owner restarts, so stamps are never reused, even if the owner loses its
-/// state.
+/// Stamps are compared by `generation`, then by `version`. `generation` increases each time the owner restarts, so
+/// stamps are never reused, even if the owner loses its state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stamp {
     /// The owner's [generation](crate::config::Registry::generation), which increases with each restart.
@@ -126,8 +127,9 @@ pub(crate) fn owner_position(seed: u64, owner: &str) -> u64 {
     hash::bytes(seed, owner.as_bytes()) & 0xffff_ffff_0000_0000
 }
 
-/// The content of a record. Nodes and checks are boxed, since most records are instances, which would
-/// otherwise take the room of the largest variant.
+/// The content of a registry record: a node, a service instance or a health check.
+///
+/// The larger `Node` and `Check` variants are boxed to keep the enum small, since most records are service instances.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
     /// A node's address and metadata.
@@ -249,10 +251,11 @@ impl Record {
     }
 
     /// Returns when a service instance was first registered, in microseconds since the Unix epoch. The time is the same
-    /// on every node, and survives updates to the instance and restarts of a durable registry.
+    /// on every node. Updating the instance does not change it, nor does restarting an agent that [saves its
+    /// registrations](crate::config::Registry::durable).
     ///
-    /// For other records, and for instances written or forwarded by older Tidings releases, returns the start time of
-    /// the agent that wrote the record.
+    /// Node and check records have no registration time, nor do instances that passed through an older Tidings release.
+    /// For these records, returns the start time of the agent that wrote the record.
     #[must_use]
     pub fn registered_at(&self) -> u64 {
         self.entry.registered_at.map_or(self.stamp().generation.saturating_mul(1000), NonZeroU64::get)
@@ -294,12 +297,13 @@ impl Record {
     }
 }
 
-/// A change of one record, as it is gossiped.
+/// The creation, replacement or deletion of one registry record, as sent to other members.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Update {
     /// Creates the record, or replaces an older version of it.
     Put(Record),
-    /// Deletes the record with this key. The stamp is the version of the deletion.
+    /// Deletes the record with this key. The [`Stamp`] is a version number that orders the deletion among the other
+    /// changes to the record.
     Delete(Key, Stamp),
 }
 
@@ -313,7 +317,7 @@ impl Update {
         }
     }
 
-    /// Returns the version that the record's owner assigned to this change.
+    /// Returns the version number of this change. Of two changes to the same record, the greater version wins.
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         match self {

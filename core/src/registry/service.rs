@@ -9,7 +9,8 @@ pub type Text = Arc<str>;
 /// Key-value pairs with unique keys, sorted by key.
 pub type Meta = Box<[(Text, Text)]>;
 
-/// An instance of a service. Its ID is in the record's key.
+/// One instance of a service, registered on a node. The instance's ID is stored separately, in
+/// [`Key::id`](super::record::Key::id).
 ///
 /// Limits (`core/docs/registry.md#limits`) are checked when the instance is registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,8 +29,8 @@ pub struct Service {
     pub tagged_addresses: Box<[(Text, Address)]>,
     /// The share of the load that the instance should get.
     pub weights: Weights,
-    /// Consul's `EnableTagOverride` flag, stored for compatibility. Tag changes made through the catalog are kept
-    /// regardless of this flag.
+    /// Consul's `EnableTagOverride` flag, which Tidings stores only for compatibility. In Consul, the flag stops an
+    /// agent from reverting tag changes made through the catalog API. Tidings keeps those changes either way.
     pub enable_tag_override: bool,
 }
 

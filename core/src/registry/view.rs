@@ -95,9 +95,11 @@ impl RegistryView {
         self.records.same(&other.records)
     }
 
-    /// Returns all records. Those of an external node (one that runs no agent) can appear twice: when the agent that
-    /// registered the node departs, copies are kept with a placeholder as [`Key::owner`] until another agent takes them
-    /// over.
+    /// Returns all records in the snapshot.
+    ///
+    /// The records of an external node (one that runs no agent) can appear twice, with different values of
+    /// [`Key::owner`]. This happens when the agent that registered the node departs. The registry then keeps copies
+    /// under a placeholder owner until another agent takes over the node.
     #[must_use]
     pub const fn records(&self) -> &Trie<Record> {
         &self.records

@@ -106,8 +106,8 @@ impl Node {
 }
 
 impl Catalog {
-    /// Looks up a node by name, ignoring ASCII case. `lower` must be lowercase. If several nodes match, returns the
-    /// exact match, or else the first by name.
+    /// Looks up a node by name, ignoring ASCII case. `lower` is the name to find, already converted to lowercase. If
+    /// several nodes match, prefers the one whose name is all lowercase, and then the one whose name sorts first.
     #[must_use]
     pub fn node_in_any_spelling(&self, lower: &str) -> Option<&Node> {
         let spelt = || {
@@ -137,7 +137,8 @@ impl Catalog {
         from.take_while(move |(at, _)| *at == addr).filter_map(|(_, name)| self.node(name))
     }
 
-    /// Returns the agents that serve DNS and have not failed, in name order, starting after `name` and wrapping around.
+    /// Iterates over the agents that serve DNS and have not failed, in order of node name. Iteration starts at the
+    /// first node name that sorts after `name`, and wraps around so that each of these agents appears once.
     pub fn name_servers_from(&self, name: &str) -> impl Iterator<Item = &Node> {
         let start = Text::from(name);
         let behind = self.addresses.name_servers.iter_after(|it| *it <= start).map(|(it, ())| it);

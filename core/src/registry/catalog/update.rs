@@ -41,8 +41,8 @@ impl Changes {
 }
 
 impl Catalog {
-    /// Updates the catalog to match the given members and records, and returns what changed. Runs in time proportional
-    /// to the number of changes.
+    /// Brings the catalog up to date and returns what changed. `view` is the current member list, and `records` holds
+    /// all current registry records. Runs in time proportional to the number of changes since the previous call.
     pub fn update(&mut self, view: &View, records: &Trie<Record>) -> Changes {
         let mut update = Update { at: self.index + 1, changes: Changes::default() };
         let before = core::mem::replace(&mut self.view, view.clone());

@@ -16,7 +16,7 @@ pub struct OwnCheck<'a> {
     pub spec: &'a Arc<CheckSpec>,
     /// The check's current status.
     pub status: Health,
-    /// The output of the check's last probe or report.
+    /// The text that came with the check's latest result, such as a script's output.
     pub output: &'a Text,
 }
 

@@ -18,8 +18,9 @@ const SERVICE_ID_MAX: usize = ID_MAX - SERVICE_MAINTENANCE.len();
 pub(super) const REGISTERED_MAX: usize = RECORD_MAX / 2;
 
 impl RegistryCommand {
-    /// Checks the command's sizes and names against `config` without executing it, so that you can validate a whole
-    /// batch first. The node may still reject the command because of existing registrations.
+    /// Validates the command without executing it, for example to check a whole batch before applying any of it.
+    /// `config` is the configuration of the node that will execute the command. That node may still reject a valid
+    /// command, for example if a check refers to a service instance that is not registered.
     ///
     /// # Errors
     /// [`RegistryError::TooLarge`], [`RegistryError::Unusable`] or [`RegistryError::Reserved`].
