@@ -173,7 +173,8 @@ impl<A: Actor> Rider for ActorRider<A> {
 }
 
 impl Plan<()> {
-    /// Runs an actor on each host. Also enables the service registry and requests between members.
+    /// Runs an [`Actor`], your application's state machine, on each host. Also enables two node features for actors to
+    /// use: the service registry, and request/response messaging between members.
     ///
     /// `make` is called each time a host's process starts. The actor's storage is on the host's [`Disk`](crate::Disk):
     /// a write takes a millisecond, a power loss can leave a write incomplete, and a full disk ends the process. [The
@@ -192,7 +193,8 @@ impl Plan<()> {
 }
 
 impl<A: Actor> Cluster<ActorRider<A>> {
-    /// Calls a host's actor, as another task in the same program would. Get the result from [`reply`](Self::reply).
+    /// Sends a request to the [`Actor`] (your application code) on `host`. The call is local, so it does not cross the
+    /// simulated network. Get the result from [`reply`](Self::reply).
     ///
     /// A call to a frozen or busy host is queued. The call never gets a reply if the process is not running, or ends
     /// before replying.
@@ -218,25 +220,26 @@ impl<A: Actor> Cluster<ActorRider<A>> {
         id
     }
 
-    /// Returns the reply to a call, or `None` if there is none yet. A reply stays available after its host crashes or
-    /// restarts.
+    /// Returns an actor's reply to a [`call`](Self::call), or `None` if there is none yet. A reply stays available
+    /// after its host crashes or restarts.
     ///
-    /// This method shadows [`World::reply`](crate::World::reply), which returns the replies to the test's commands.
-    /// Call that method as `World::reply(&cluster, host, token)`.
+    /// This method shadows [`World::reply`](crate::World::reply), which returns the replies from nodes instead of
+    /// actors. To get those, write `World::reply(&cluster, host, token)`.
     #[must_use]
     pub fn reply(&self, id: CallId) -> Option<&A::CallReply> {
         self.hosts().iter().find_map(|host| host.rider.replies.get(&id))
     }
 
-    /// Returns a timeline of what the actors have done so far. A failing test prints the end of the timeline
-    /// automatically.
+    /// Returns a timeline of what the [actors](Plan::actors) (your application code on the hosts) have done so far. A
+    /// failing test prints the end of the timeline automatically.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
         self.world.timeline.as_ref().map(|recorder| recorder.timeline()).unwrap_or_default()
     }
 
-    /// Returns a host's actor, for inspection. If the process has ended, the actor keeps its last state, so an
-    /// invariant that spans several hosts should look only at the [living](crate::World::living) ones.
+    /// Returns the [`Actor`] (your application code) on a host, for inspection. If the host's process has ended,
+    /// returns the actor's last state. To skip such stale actors, look only at the hosts in
+    /// [`living`](crate::World::living).
     ///
     /// # Panics
     /// If there is no such host.

@@ -1,4 +1,4 @@
-//! Identifies this build. The seed and the build together determine a run.
+//! Identifies the simulator executable. A random seed is guaranteed to reproduce a simulation only with the same build.
 
 use std::fs::File;
 use std::io::{self, Read as _};

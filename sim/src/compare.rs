@@ -1,7 +1,8 @@
-//! Runs two scripts, or two configurations of one script, with the same seeds and compares the distributions.
+//! Compares two simulation scripts, or two configurations of one script, on measurements such as failure detection time
+//! and network traffic.
 //!
-//! Both get the same random choices wherever their scripts agree, since each fault, job and node has its own RNG
-//! stream. Differences are therefore paired by seed, which is less noisy than comparing two means.
+//! Both scripts run with the same seeds, and the parts that they have in common make the same random choices. Results
+//! are compared seed by seed, which is less noisy than comparing two overall means.
 
 use std::fmt;
 
@@ -15,7 +16,8 @@ use crate::script::Script;
 const BINS: usize = 16;
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// Names of the measurements taken from each run, in the order of [`Figures`].
+/// Names of the measurements taken from each simulation run, such as failure detection time. Each name labels the value
+/// at the same index in [`Figures`].
 pub const FIGURES: [&str; 10] = [
     "first detection, mean, s",
     "known to all, mean, s",
@@ -74,8 +76,9 @@ impl Comparison {
         self.runs.iter().filter_map(|(_, sides)| sides[side][figure]).collect()
     }
 
-    /// Returns the mean difference in one measurement, as the second script's value minus the first's for the same
-    /// seed. `figure` is an index into [`FIGURES`]. Returns `None` if no seed has both values.
+    /// Returns how much the two scripts differ in one measurement: the second script's value minus the first's,
+    /// averaged over the seeds. `figure` is the measurement's index in [`FIGURES`]. Returns `None` if no seed has both
+    /// values.
     #[must_use]
     pub fn difference(&self, figure: usize) -> Option<Estimate> {
         let both = self.runs.iter().filter_map(|(_, [a, b])| Some(b[figure]? - a[figure]?));

@@ -3,12 +3,14 @@
 //! An invariant is a condition that must always hold. A [`Violation`] reports the invariant's name from the table
 //! below, the members involved and the time.
 //!
-//! The M (membership), S (Serf layer) and R (registry) invariants are checked at every event on a host. The L
-//! (liveness) invariants apply only while no fault is active and latency is low. L2, L5, L6, L8, L13 and R11 are checked
-//! after the last fault, once the cluster has converged. M17 is checked by `tidings-sim run --twice`.
+//! The M (membership), S (Serf features, such as user events and queries) and R (registry) invariants are checked at
+//! every event on a host. The L (liveness) invariants apply only while no fault is active and latency is low. L2, L5,
+//! L6, L8, L13 and R11 are checked after the last fault, once the cluster has converged. M17 is checked by `tidings-sim
+//! run --twice`.
 //!
 //! In the table, a *view* is a node's member list. The *spread bound* is the time allowed for an update to reach every
-//! member, by gossip plus one push/pull. `check/bounds.rs` computes this and the other deadlines.
+//! member, by gossip plus one push/pull (a full state exchange between two nodes). `check/bounds.rs` computes this and
+//! the other deadlines.
 //!
 //! | Invariant | Requirement |
 //! |---|---|
@@ -121,7 +123,7 @@ use crate::world::{Watch, World};
 /// A watcher that checks the [built-in invariants](crate::check) at every event of a run. Attach it with
 /// [`World::watch_from_now`].
 ///
-/// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)).
+/// The checks read the nodes' protocol traces, so build the cluster with [`Plan::traced`](crate::Plan::traced).
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     /// Activity flags of each host, stored separately from the much larger `PerHost` state.

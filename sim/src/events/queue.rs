@@ -153,7 +153,8 @@ impl<T> Queue<T> {
         self.len == 0
     }
 
-    /// Schedules the event `what` for the time `at`, in nanoseconds. An event in the past is due immediately.
+    /// Schedules an event. `what` is the event, and `at` is the time at which it is due, in nanoseconds. An event in
+    /// the past is due immediately.
     pub fn push(&mut self, at: u64, what: T) {
         let order = self.pushed;
         self.pushed += 1;

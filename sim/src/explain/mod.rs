@@ -37,7 +37,7 @@ use record::{Change, ChangeKind, MemberHistory};
 /// An explanation of why one member considers another alive, suspect, failed or left. Returned by [`explain`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// One sentence that says which state the observing member has recorded for the other member.
+    /// The fact being explained, in one sentence: for example, that member `n0` considers member `n3` failed.
     pub headline: String,
     /// The causal chain, ordered from effect to cause.
     pub steps: Vec<Step>,
@@ -69,8 +69,10 @@ impl fmt::Display for Explanation {
     }
 }
 
-/// Runs a script until the time `at`, and explains why `member` then considers the member `about` alive, suspect,
-/// failed or left. If the run ends before `at`, explains the final state.
+/// Runs a script, and explains why one member considers another alive, suspect, failed or left.
+///
+/// `member` is the name of the observer. `about` is the name of the member being observed. `at` is the virtual time to
+/// examine. If the run ends earlier, its final state is explained.
 ///
 /// # Errors
 /// Fails if either member does not exist, if both names are the same, or if `member` is not running at that time.

@@ -31,16 +31,16 @@ pub struct Core {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// The hosts outside the core lose power and never restart.
+    /// The hosts outside the [`Core`] (the group that recovers) lose power and never restart.
     Dead,
-    /// All traffic between the core and the other hosts is blocked.
+    /// All traffic between the [`Core`] (the hosts that recover) and the other hosts is blocked.
     CutOff,
-    /// The hosts outside the core can send to the core, but receive nothing from it.
+    /// The hosts that never recover can send to the recovered hosts (the [`Core`]), but receive nothing from them.
     Deaf,
-    /// The hosts outside the core receive from the core, but cannot send to it.
+    /// The hosts that never recover can receive from the recovered hosts (the [`Core`]), but cannot send to them.
     Mute,
-    /// Each host outside the core loses power with a probability of 30%. The remaining ones all get the same fault,
-    /// chosen at random from `CutOff`, `Deaf` and `Mute`.
+    /// Each host outside the [`Core`] (the group that recovers) loses power with a probability of 30%. The remaining
+    /// ones all get the same fault, chosen at random from `CutOff`, `Deaf` and `Mute`.
     #[default]
     Mixed,
 }

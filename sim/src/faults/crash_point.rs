@@ -5,13 +5,14 @@ use tidings_core::{Decision, Event, Output, Status, StreamAction};
 
 use crate::net::HostId;
 
-/// What a process is doing when it crashes or freezes.
+/// A step of the protocol at which a simulated fault crashes or freezes a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CrashPoint {
     /// The process has begun to send its whole member list to a peer (a push/pull), as it does when joining.
     State,
-    /// The process has just refuted a claim that it is suspect or dead.
+    /// The process has just announced that it is alive, to refute another member's claim that the process is suspect or
+    /// dead.
     Refutation,
     /// The process is halfway through a graceful leave: it has announced that it will leave, but not yet that it has
     /// left.

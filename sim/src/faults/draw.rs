@@ -11,7 +11,7 @@ use crate::rng::SeededRng;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Group {
-    /// Loss, burst loss, duplication, replay, reordering, and loss of one message type or one packet.
+    /// Packets that are lost, duplicated, replayed or reordered.
     Packets,
     /// High-latency, low-bandwidth and small-MTU links.
     Delay,

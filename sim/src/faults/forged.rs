@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ForgedMessage {
-    /// A claim that a member is alive, possibly with a false incarnation, address or tags.
+    /// A claim that a member is alive, possibly with a false address, false tags or a false incarnation number (the
+    /// version number of the member's state).
     Alive,
     /// A claim that a nonexistent member is alive.
     Phantom,
@@ -16,7 +17,7 @@ pub enum ForgedMessage {
     Dead,
     /// A claim that a member has left the cluster.
     Left,
-    /// A claim that a member intends to join or leave (a Serf intent).
+    /// A forged announcement that a member is about to join or leave. Serf calls this message an *intent*.
     Intent,
     /// A user event that no member sent.
     Event,
@@ -26,7 +27,8 @@ pub enum ForgedMessage {
     State,
     /// A push/pull (full state exchange) whose header claims an impossible number of members or bytes.
     Counts,
-    /// A claim that a member is dead, sent with a gossip key or label that the cluster does not use.
+    /// A claim that a member is dead, sent as if from another cluster: with the wrong encryption key or the wrong label
+    /// (the packet prefix that identifies a cluster).
     Foreign,
     /// Random bytes.
     Garbage,

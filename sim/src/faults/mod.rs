@@ -1,6 +1,7 @@
 //! Faults: what goes wrong, on which hosts or links, and for how long.
 //!
-//! Each fault has its own RNG stream, so removing one does not change the random choices of the others.
+//! Each fault has its own random number generator, so removing one fault from a simulation does not change the random
+//! choices of the others.
 
 mod core;
 mod crash_point;
@@ -50,8 +51,8 @@ pub struct Fault {
     /// How long the fault lasts (`for` in scripts). Default: until the script's [`time`](crate::Script::time) is over.
     #[serde(default, rename = "for", with = "crate::span::option", skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Duration>,
-    /// The ID of the random number stream for the fault's random choices. Default: derived from the fault's kind and
-    /// `at`.
+    /// Selects the sequence of random numbers that this fault uses, for example to pick hosts. Set it to keep the same
+    /// choices when you change the fault's start time. Default: derived from the fault's kind and start time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
     /// The kind of fault, with its parameters.
@@ -60,7 +61,7 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Creates a fault that begins `at` after the start of the run and has the duration `lasts`.
+    /// Creates a fault. `at` is its start time, measured from the start of the run. `lasts` is its duration.
     #[must_use]
     pub const fn new(at: Duration, lasts: Duration, what: FaultKind) -> Self {
         Fault { at, lasts: Some(lasts), stream: None, what }
@@ -71,12 +72,14 @@ impl Fault {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestartMode {
-    /// The process restores the state on its disk. The member list is saved only if `snapshot` is configured.
+    /// The process restarts with the state that it saved on its disk. That state includes the member list only if the
+    /// node's `snapshot` setting is enabled.
     #[default]
     WithState,
     /// The process restarts with an empty disk.
     Afresh,
-    /// The process restarts with stale state: the first half of the snapshot and logs that it had when it crashed.
+    /// The process restarts with outdated state, as if restored from an old backup. Its saved member list, service
+    /// registrations and application data are each cut to the older half of their file.
     OldState,
     /// The process restarts with an empty disk, under the same name but on another port.
     NewAddress,
@@ -112,8 +115,9 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Packets are lost in bursts. At each datagram on a link, a burst starts with probability `enter` or ends with
-    /// probability `leave`. During a burst, datagrams are lost with probability `rate` (default: 1.0).
+    /// Datagrams are lost in bursts. `enter` is the probability that a burst starts, and `leave` is the probability
+    /// that a burst in progress ends. Both apply per datagram, separately on each link. `rate` is the probability of
+    /// loss during a burst (default: 1.0).
     Burst {
         enter: f64,
         leave: f64,
@@ -122,7 +126,8 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Each datagram is duplicated with probability `rate`. The copy arrives up to `later` after the original.
+    /// Each datagram is duplicated with probability `rate`. `later` is the maximum time between the arrival of the
+    /// original and that of the copy.
     Duplicate {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -130,7 +135,8 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// With probability `rate`, a datagram is delayed by up to `later`, so that other datagrams overtake it.
+    /// Some datagrams are delayed, so that others overtake them. `rate` is the probability that a datagram is delayed.
+    /// `later` is the maximum extra delay.
     Reorder {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -138,7 +144,8 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// With probability `rate`, a datagram is delivered a second time, with a delay between `after` and `until`.
+    /// Old datagrams are delivered a second time. `rate` is the probability that a datagram is replayed. The copy
+    /// follows the original with a random delay: `after` is the minimum delay, and `until` is the maximum.
     Replay {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -160,22 +167,24 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Datagrams that carry a message of the type named by `message` are lost: `ping`, `indirect-ping`, `ack`, `nack`,
-    /// `suspect`, `alive`, `dead`, `compound`, `user`, `compress` or `digest`. `message` can also be `gossip`, which
-    /// drops the datagrams that are not part of a failure detection probe.
+    /// Datagrams that contain one type of protocol message are lost. `message` names the type: `ping`, `indirect-ping`,
+    /// `ack`, `nack`, `suspect`, `alive`, `dead`, `compound`, `user`, `compress` or `digest`. `message` can also be
+    /// `gossip`, which drops the datagrams that are not part of a failure detection probe.
     DropType {
         message: String,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// The `nth` datagram sent over `links` during the fault is lost, counting from 1.
-    /// Protocol and application datagrams are counted separately.
+    /// Drops a specific datagram. `nth` is its position among the datagrams sent over the selected links during the
+    /// fault, counting from 1. Gossip protocol traffic and application traffic are counted separately, so each can lose
+    /// one datagram.
     DropNth {
         nth: u64,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// All traffic is delayed by `min` plus an exponentially distributed time whose mean is `mean`.
+    /// Traffic gets an extra delay, which has a fixed part and a random part. `min` is the fixed part. `mean` is the
+    /// average of the random part, which is exponentially distributed.
     Delay {
         #[serde(with = "crate::span")]
         min: Duration,
@@ -184,20 +193,23 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Links carry at most `bytes_per_second`, and queue at most `queue_bytes`.
+    /// Links have limited bandwidth. `bytes_per_second` is the bandwidth of each link. `queue_bytes` is the size of the
+    /// queue in which excess traffic waits. Datagrams are dropped while the queue is full.
     Rate {
         bytes_per_second: u64,
         queue_bytes: u64,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Datagrams larger than `bytes`, including 28 bytes of IP and UDP headers, are lost.
+    /// Oversized datagrams are lost. `bytes` is the largest size that gets through, including 28 bytes of IP and UDP
+    /// headers.
     Mtu {
         bytes: usize,
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Links block datagrams, streams or both.
+    /// The selected links stop carrying traffic. Set `datagrams` to block UDP, and `streams` to block TCP. In scripts,
+    /// both default to `true`.
     Block {
         #[serde(default = "yes")]
         datagrams: bool,
@@ -206,7 +218,8 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// Limits streams to `bytes_per_second` on each link. Datagrams are unaffected.
+    /// Streams (TCP connections) are slow. `bytes_per_second` is their bandwidth on each link. Datagrams are
+    /// unaffected.
     SlowStreams {
         bytes_per_second: u64,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -217,33 +230,34 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// One by one, the hosts in `members` have their traffic held back as in [`Clog`](Self::Clog). The members are then
+    /// One by one, the hosts in `members` have their traffic held back as in [`Clog`](Self::Clog). The hosts are then
     /// released one by one in random order. `over` is the duration of the whole sequence.
     SwizzleClog {
         members: Pick,
         #[serde(with = "crate::span")]
         over: Duration,
     },
-    /// The open streams of `members` are reset immediately. On streams opened later, each segment sent causes a reset
-    /// with probability `rate` (default: 0.1).
+    /// The open streams (TCP connections) of the selected hosts are reset immediately. Streams opened during the fault
+    /// are reset at random: `rate` is the probability of a reset for each segment sent (default: 0.1).
     ResetStreams {
         members: Pick,
         #[serde(default = "a_tenth")]
         rate: f64,
     },
-    /// The network is partitioned as `shape` describes.
+    /// The network is partitioned. `shape` determines which hosts are cut off from each other.
     Partition { shape: Shape },
-    /// A partition that alternately appears and heals at the interval `every`.
+    /// A network partition repeatedly appears and heals. `shape` determines which hosts are cut off from each other.
+    /// `every` is the duration of each partitioned period and of each healed period.
     Flap {
         shape: Shape,
         #[serde(with = "crate::span")]
         every: Duration,
     },
-    /// A partition that heals in `stages`, evenly spaced over the fault's duration. Each stage reconnects the same
-    /// number of members.
+    /// A network partition heals gradually. `shape` is the initial partition. `stages` is the number of healing steps,
+    /// which are evenly spaced over the fault's duration. Each step reconnects the same number of members.
     Mend { shape: Shape, stages: u32 },
-    /// Processes crash, and restart when the fault ends. With `rolling`, they crash one at a time, spread over the
-    /// fault's duration.
+    /// Processes crash, and restart when the fault ends. If `rolling` is `true`, they crash one at a time, spread over
+    /// the fault's duration.
     Crash {
         members: Pick,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
@@ -251,7 +265,8 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         rolling: bool,
     },
-    /// Each selected process crashes when it reaches the protocol step `moment`, and restarts when the fault ends.
+    /// Each selected process crashes at a specific step of the protocol, and restarts when the fault ends. `moment`
+    /// selects the step.
     CrashAt {
         members: Pick,
         moment: CrashPoint,
@@ -267,10 +282,11 @@ pub enum FaultKind {
     },
     /// Processes freeze: nothing runs, timers fire late, and received datagrams wait in the socket buffer.
     Freeze { members: Pick },
-    /// Processes cannot send or receive, but their timers keep firing. This is how the Lifeguard paper models slow
-    /// members.
+    /// Processes cannot send or receive, but their timers keep firing. This is how HashiCorp's Lifeguard paper on
+    /// failure detection models slow members.
     BlockIo { members: Pick },
-    /// Processes repeatedly freeze for `on`, then run for `off`.
+    /// Processes freeze repeatedly, all at the same time. `on` is the duration of each freeze. `off` is how long the
+    /// processes run between freezes.
     Pauses {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -287,10 +303,11 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         off: Duration,
     },
-    /// Each selected process freezes when it reaches the protocol step `moment`, and resumes when the fault ends.
+    /// Each selected process freezes at a specific step of the protocol, and resumes when the fault ends. `moment`
+    /// selects the step.
     FreezeAt { members: Pick, moment: CrashPoint },
-    /// Processes are slow: handling each input takes the extra time `service`. If `queue_bytes` is set, it limits the
-    /// backlog of received datagrams, and datagrams that do not fit are dropped.
+    /// Processes are slow. `service` is the extra time needed to handle each input, such as a packet. `queue_bytes`, if
+    /// set, limits the backlog of received datagrams. Datagrams that do not fit are dropped.
     SlowCpu {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -298,28 +315,29 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         queue_bytes: Option<usize>,
     },
-    /// The monotonic clocks of `members` jump forward by the duration `by`.
+    /// The monotonic clocks of the selected hosts jump forward. `by` is the size of the jump.
     ClockJump {
         members: Pick,
         #[serde(with = "crate::span")]
         by: Duration,
     },
-    /// Clocks are set back. Wall-clock time jumps back immediately, while the monotonic time that processes measure
-    /// stops until the clock has caught up or the fault ends.
+    /// The wall clocks of the selected hosts jump back. `by` is the size of the jump. A monotonic clock cannot go back,
+    /// so it stands still for that long instead, or until the fault ends if that is sooner.
     ClockBack {
         members: Pick,
         #[serde(with = "crate::span")]
         by: Duration,
     },
-    /// Clocks run fast by `ppm` parts per million, or slow if it is negative.
+    /// Clocks run too fast or too slow. `ppm` is the error in parts per million: positive is fast, and negative is
+    /// slow.
     ClockDrift { members: Pick, ppm: i64 },
-    /// Timers fire only at multiples of `grain`.
+    /// Timers have a low resolution. `grain` is the resolution: each deadline is rounded up to a multiple of it.
     CoarseTimers {
         members: Pick,
         #[serde(with = "crate::span")]
         grain: Duration,
     },
-    /// Each timer fires late, by a random time up to `by`.
+    /// Each timer fires late by a random amount. `by` is the maximum delay.
     LateTimers {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -329,8 +347,8 @@ pub enum FaultKind {
     Suspend { members: Pick },
     /// The disks of `members` are full, so all writes fail.
     FullDisk { members: Pick },
-    /// Each of these hosts sends a forged message to another host at the interval `every`, in addition to its node's
-    /// genuine traffic. `lies` lists the kinds of messages to forge (default: all).
+    /// Each selected host sends forged messages to other hosts, in addition to its normal traffic. `every` is the
+    /// interval between forged messages. `lies` lists the kinds of messages to forge (default: all).
     Hostile {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -345,15 +363,15 @@ pub enum FaultKind {
         links: LinkPick,
     },
     /// Processes crash. When the fault ends, they restart without state and do not rejoin, like a cluster's first node
-    /// that waits for others to join it. If `retry` is set, they try at that interval to join an address where no node
-    /// runs.
+    /// that waits for others to join it. If `retry` is set, they keep trying in vain to join through an address where
+    /// no node runs. The value of `retry` is the interval between attempts.
     RestartAlone {
         members: Pick,
         #[serde(default, with = "crate::span::option", skip_serializing_if = "Option::is_none")]
         retry: Option<Duration>,
     },
-    /// Processes crash. After the delay `after`, a node of another cluster starts at each crashed member's address.
-    /// When the fault ends, the original members restart without state.
+    /// Processes crash, and nodes of an unrelated cluster take over their addresses. `after` is the delay between the
+    /// crash and the takeover. When the fault ends, the original members restart without their saved state.
     ReuseAddress {
         members: Pick,
         #[serde(with = "crate::span")]

@@ -29,7 +29,8 @@ pub enum Pick {
 }
 
 impl Pick {
-    /// Returns the selected hosts in a cluster of `n` hosts. `net` supplies the zones, and `draw` the random choices.
+    /// Returns the selected hosts in a cluster of `n` hosts. `net` says which network zone each host is in, and `draw`
+    /// is the random number generator.
     #[must_use]
     pub fn of(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Vec<HostId> {
         match self {
@@ -115,7 +116,8 @@ impl Default for LinkPick {
 }
 
 impl LinkPick {
-    /// Returns the selected links in a cluster of `n` hosts. `net` supplies the zones, and `draw` the random choices.
+    /// Returns the selected links in a cluster of `n` hosts. `net` says which network zone each host is in, and `draw`
+    /// is the random number generator.
     #[must_use]
     pub fn of(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Links {
         let set = |hosts: Vec<HostId>| hosts.into_iter().collect::<BTreeSet<_>>();

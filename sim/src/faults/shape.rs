@@ -18,9 +18,10 @@ pub enum Shape {
     Thirds,
     /// One random member is cut off from all others.
     IsolateOne,
-    /// The members are split into two sides. Every size of a side, from one member to all but one, is equally likely.
+    /// The members are split into two groups. The size of the first group is chosen uniformly at random, from one
+    /// member to all but one.
     UniformSize,
-    /// Two sides, with each member assigned by a coin flip.
+    /// The members are split into two groups, with a separate coin flip for each member.
     UniformAssignment,
     /// The selected members are separated from the rest.
     Apart(Pick),
@@ -39,8 +40,8 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// Returns the links that this partition cuts in a cluster of `n` hosts. `net` supplies the zones, and `draw` the
-    /// random choices.
+    /// Returns the links that this partition cuts in a cluster of `n` hosts. `net` says which network zone each host is
+    /// in, and `draw` is the random number generator.
     #[must_use]
     pub fn links(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Links {
         let all: Vec<HostId> = draw.choose(n, n);

@@ -60,9 +60,9 @@ impl FaultKind {
         }
     }
 
-    /// Returns the hosts that this fault lists by ID, with [`Pick::These`]. The result is empty if the fault uses any
-    /// other kind of selection, and for partitions and forged messages ([`Hostile`](Self::Hostile)), which can affect
-    /// every host.
+    /// Returns the hosts that this fault lists by ID, with [`Pick::These`]. The result is empty if the fault selects
+    /// hosts in another way, such as at random. It is also empty for partitions and forged messages
+    /// ([`Hostile`](Self::Hostile)), because those can affect every host.
     #[must_use]
     pub fn members(&self) -> Vec<HostId> {
         // A partition affects both sides, and a forgery any receiver.

@@ -4,33 +4,36 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// A kind of duration that a multi-datacenter run measures. A *remote query* is a query for another datacenter.
+/// A kind of duration that is measured in a simulation of several datacenters, which query each other through agents
+/// called *gateways*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Figure {
     /// Latency of a request between two agents of one cluster, in milliseconds.
     LocalQuestion,
-    /// Latency of an uncached remote query while some gateways are down, in milliseconds.
+    /// Latency of an uncached query to another datacenter while some gateways are down, in milliseconds.
     FirstWithGatewaysDown,
     /// Latency of a repeated query to another datacenter while some gateways are down, in milliseconds. The query does
     /// not accept a stale cached response.
     LaterWithGatewaysDown,
-    /// Time from a change in a remote datacenter until a blocking query returns it while some gateways are down, in
-    /// milliseconds.
+    /// Like [`Change`](Self::Change), the time until a client sees a change made in another datacenter, but measured
+    /// while some gateways are down, and in milliseconds.
     ChangeWithGatewaysDown,
-    /// Latency of an uncached remote query, in WAN round trips.
+    /// Latency of an uncached query to another datacenter, as a multiple of the round-trip time between the
+    /// datacenters.
     FirstQuestion,
-    /// Latency of a repeated remote query, which can use a cached response, in milliseconds.
+    /// Latency of a repeated query to another datacenter, which can use a cached response, in milliseconds.
     LaterQuestion,
-    /// Time from a change in a remote datacenter until a blocking query returns it, in WAN round trips.
+    /// Time from a change in a remote datacenter until a blocking query (a long poll) returns the change, as a multiple
+    /// of the round-trip time between the datacenters.
     Change,
-    /// Time from a change in a remote datacenter until a blocking query returns it, in WAN round trips. Covers only
-    /// changes made between two blocking queries: the previous one has returned, and the next one has not reached the
-    /// remote datacenter yet.
+    /// Time from a change in a remote datacenter until a blocking query (a long poll) returns the change, as a multiple
+    /// of the round-trip time between the datacenters. Covers only changes made between two blocking queries: the
+    /// previous one has returned, and the next one has not reached the remote datacenter yet.
     CloseChange,
-    /// Latency of a successful uncached remote query over a link with packet loss, in milliseconds.
+    /// Latency of a successful uncached query to another datacenter over a link with packet loss, in milliseconds.
     QuestionWithLoss,
-    /// Time until an uncached remote query over a link with packet loss fails, in milliseconds.
+    /// Time until an uncached query to another datacenter over a link with packet loss fails, in milliseconds.
     ErrorWithLoss,
     /// Time from the start of the run until all agents of one datacenter can query another datacenter and get
     /// up-to-date responses, in seconds.
@@ -44,7 +47,8 @@ pub enum Figure {
     /// Time until a query to another datacenter fails because the two datacenters use different WAN encryption keys, in
     /// milliseconds.
     OtherKey,
-    /// Time to reject a query for a datacenter name that several clusters claim, in milliseconds.
+    /// Time until a query to another datacenter fails because several clusters use that datacenter's name, in
+    /// milliseconds.
     Disputed,
 }
 

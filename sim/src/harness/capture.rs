@@ -44,8 +44,9 @@ impl<R: Rider> World<R> {
         })
     }
 
-    /// Calls `pick` with the time, the host and the output whenever a node produces an output from now on. Returns a
-    /// shared list that collects the `Some` results.
+    /// Records selected node outputs, such as packets to send and events, from now on. `pick` is called for every
+    /// output, with the virtual time and the node's host. Each `Some` value that it returns is appended to the returned
+    /// list, which grows as the cluster runs.
     pub fn collect<T: 'static>(
         &mut self,
         pick: impl Fn(Time, HostId, &Output) -> Option<T> + Clone + 'static,

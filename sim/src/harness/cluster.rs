@@ -177,10 +177,11 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Runs the cluster until `holds` returns `true`, polling every 10 ms. Returns the virtual time that passed.
+    /// Runs the cluster until a condition is true. `holds` tests the condition, and is called every 10 ms. `within` is
+    /// the timeout. Returns the virtual time that passed.
     ///
     /// # Panics
-    /// If the condition is still false after the time limit `within`, or an invariant is violated.
+    /// If the condition is still false at the timeout, or an invariant is violated.
     #[track_caller]
     pub fn eventually(&mut self, within: Duration, mut holds: impl FnMut(&Cluster<R>) -> bool) -> Duration {
         let start = self.now();
@@ -202,7 +203,8 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Restarts a crashed host, which restores any state on its disk and joins through up to four running hosts.
+    /// Restarts a crashed host. Its node restores any state saved on its disk, then rejoins the cluster by contacting
+    /// up to four running hosts.
     ///
     /// # Panics
     /// If the host's process is already running.
@@ -233,7 +235,7 @@ impl<R: Rider> Cluster<R> {
         self.hold(host, FaultKind::BlockIo { members: Pick::These(vec![host]) })
     }
 
-    /// Ends what [`freeze`](Self::freeze) and [`block_io`](Self::block_io) did to a host.
+    /// Resumes a host that was paused by [`freeze`](Self::freeze) or blocked by [`block_io`](Self::block_io).
     pub fn thaw(&mut self, host: HostId) -> &mut Self {
         for fault in self.holds.remove(&host).unwrap_or_default() {
             self.world.end_fault(fault);
@@ -351,8 +353,8 @@ impl<R: Rider> Cluster<R> {
         self.world.command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
     }
 
-    /// Crashes a host, and restarts it after `time`. `comes_back` selects how the host restarts, such as with or
-    /// without its saved state.
+    /// Crashes a host, and restarts it later. `time` is how long the host stays down. `comes_back` selects how the host
+    /// restarts, such as with or without its saved state.
     pub fn crash_for(&mut self, host: HostId, time: Duration, comes_back: RestartMode) -> &mut Self {
         let members = Pick::These(vec![host]);
         self.trouble(time, FaultKind::Crash { members, comes_back, rolling: false })

@@ -18,7 +18,7 @@ const KEEP_EVENTS_MAX: usize = 2000;
 /// A builder for a simulated cluster. Get one from [`Cluster::lan`] or [`Cluster::wan`], and call [`Plan::start`] to
 /// create the cluster.
 ///
-/// By default the nodes start converged, as if they had joined long ago.
+/// By default the nodes start with complete member lists, as if they had joined long ago.
 #[must_use = "a plan does nothing until it is started"]
 pub struct Plan<R: Rider = ()> {
     pub(crate) configs: Vec<Config>,
@@ -108,8 +108,8 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Calls `edit` with each host's ID and configuration. Changes to `hash_seed` have no effect, because the simulator
-    /// sets one value for the whole cluster.
+    /// Customizes the node configurations. `edit` is called once per host, with the host's ID and configuration.
+    /// Changes to `hash_seed` have no effect, because the simulator sets one value for the whole cluster.
     pub fn configure(mut self, mut edit: impl FnMut(HostId, &mut Config)) -> Self {
         for (host, config) in self.configs.iter_mut().enumerate() {
             edit(host, config);
@@ -123,7 +123,8 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Assigns hosts to network zones. `zone` returns the zone for a host ID. By default, all hosts are in zone 0.
+    /// Assigns hosts to network zones: numbered groups, like racks or regions, that can have different latencies or be
+    /// partitioned from each other. `zone` returns the zone for a host ID. By default, all hosts are in zone 0.
     pub fn zones(mut self, zone: impl FnMut(HostId) -> u32) -> Self {
         self.zone_of = (0..self.configs.len()).map(zone).collect();
         self
@@ -154,7 +155,8 @@ impl<R: Rider> Plan<R> {
         self.configure(|_, config| config.trace = true)
     }
 
-    /// Enables the service registry on all hosts. Registrations are written to disk before they are confirmed.
+    /// Enables the service registry on all hosts. A node saves each service registration to its simulated disk before
+    /// it reports success.
     pub fn registry(self) -> Self {
         self.configure(|_, config| RegistrySettings::default().apply(config))
     }

@@ -22,8 +22,8 @@ impl<R: Rider> Cluster<R> {
     /// one nanosecond later to preserve that order. Direct calls to the [`World`] are not recorded.
     ///
     /// A script cannot contain your own code ([riders](crate::Rider) or [actors](crate::Plan::actors)); supply it with
-    /// [`Script::start_with`]. Without that code, the nodes still behave as they did in the test, unless the returned
-    /// list says that it issued commands or added load.
+    /// [`Script::start_with`]. A replay needs your code only if the code affected the nodes, by issuing commands or
+    /// adding load. The returned list says whether that happened.
     ///
     /// ```
     /// use std::time::Duration;

@@ -30,10 +30,10 @@ thread_local! {
 ///
 /// | variable | meaning |
 /// |---|---|
-/// | `TIDINGS_SIM_SEED=17` | only this seed |
-/// | `TIDINGS_SIM_SEEDS=0..10000` | these seeds, as for nightly runs |
-/// | `TIDINGS_SIM_BUDGET=10m` | no further seed starts after this time, counted for each call. The first always runs |
-/// | `TIDINGS_SIM_JOBS=4` | the threads of [`each_seed_parallel`], 1 to 1024; default: one for each core |
+/// | `TIDINGS_SIM_SEED=17` | Runs only this seed. |
+/// | `TIDINGS_SIM_SEEDS=0..10000` | Runs this range of seeds. |
+/// | `TIDINGS_SIM_BUDGET=10m` | Each call stops starting seeds after this much real time. At least one seed runs. |
+/// | `TIDINGS_SIM_JOBS=4` | Number of threads for [`each_seed_parallel`], 1 to 1024. Default: one per CPU core. |
 ///
 /// ```
 /// use std::time::Duration;

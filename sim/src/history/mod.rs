@@ -6,7 +6,8 @@
 //!
 //! To check a service, describe that single-threaded program as a [`Model`], record a [`History`], and call
 //! [`History::check`]. For an actor, [`Cluster::record_history`](crate::Cluster::record_history) records the history.
-//! In any other test, such as one in turmoil, record it with [`History::start`] and [`History::finish`]:
+//! In any other test, such as one that uses the `turmoil` crate, record it with [`History::start`] and
+//! [`History::finish`]:
 //!
 //! ```
 //! use std::time::Duration;
@@ -66,7 +67,8 @@ use crate::watch::Violation;
 /// Number of calls listed before the one that cannot be explained, and also after it.
 const CONTEXT_CALLS: usize = 8;
 
-/// The state of a correct, single-threaded version of a service.
+/// A reference implementation of your service, written as a single-threaded state machine. [`History::check`] uses it
+/// to decide whether the real service's replies were correct.
 pub trait Model: Clone + Debug + Eq + Hash {
     /// What a client asks the service to do.
     type Call: Debug + PartialEq;
@@ -75,8 +77,9 @@ pub trait Model: Clone + Debug + Eq + Hash {
 
     /// Returns the state after `call`, or `None` if a correct service in this state could not have given this reply.
     ///
-    /// `reply` is `None` if the outcome of the call is unknown. Return the state in which the call has taken effect.
-    /// The checker also considers that it never did.
+    /// `reply` is `None` if the outcome of the call is unknown. In that case, assume that the call took effect, and
+    /// return the resulting state. [`History::check`] separately tries the possibility that the call was never
+    /// executed.
     fn step(&self, call: &Self::Call, reply: Option<&Self::Reply>) -> Option<Self>;
 
     /// Returns whether a reply means that the call was executed, was not executed, or may have been. Override this
@@ -90,12 +93,13 @@ pub trait Model: Clone + Debug + Eq + Hash {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallOutcome {
-    /// The call was executed before the reply. [`Model::step`] checks the reply.
+    /// The call definitely took effect before the client received the reply. [`Model::step`] decides whether the reply
+    /// is correct.
     Known,
     /// The call may have been executed, may be executed later, or may never be. A call without a reply also has this
     /// outcome.
     Unknown,
-    /// The call was not executed, and never will be. The checker ignores it.
+    /// The call was not executed, and never will be. [`History::check`] ignores the call.
     NotExecuted,
 }
 
@@ -153,8 +157,8 @@ impl<C, R> History<C, R> {
         self.operations.push(Operation { id, client, call, start, reply: None });
     }
 
-    /// Records the reply to a call, just after the client has received it. If the client gives up, do not call this
-    /// method, or record a reply whose [outcome](Model::outcome) is unknown.
+    /// Records the reply to a call, just after the client has received it. If the client gives up waiting, either skip
+    /// this method or record a reply whose [outcome](Model::outcome) is unknown.
     ///
     /// # Panics
     /// If the call is not in this history, or already has a reply.

@@ -38,7 +38,7 @@ pub(crate) const DRIFT_MAX: i64 = 500_000;
 const MILLION: i128 = 1_000_000;
 
 impl Clock {
-    /// Returns what this clock reads at the world time `now`, which is the simulation's true time.
+    /// Returns this clock's monotonic reading. `now` is the simulation's true time.
     #[must_use]
     #[inline]
     pub fn local(&self, now: Time) -> Time {
@@ -75,8 +75,8 @@ impl Clock {
         Duration::from_nanos(ran as u64)
     }
 
-    /// Converts a timer's deadline on this clock, `local`, to the true simulation time at which the timer fires.
-    /// Returns `None` if the clock is stopped.
+    /// Returns the true simulation time at which a timer fires, or `None` if this clock is stopped. `local` is the
+    /// timer's deadline according to this clock.
     #[must_use]
     #[inline]
     pub fn world(&self, local: Time) -> Option<Time> {
@@ -110,7 +110,7 @@ impl Clock {
         Some(at)
     }
 
-    /// Moves the monotonic clock forward by the duration `by`, at the world time `now`.
+    /// Makes the monotonic time jump forward. `by` is the size of the jump, and `now` is the simulation's true time.
     pub fn jump(&mut self, now: Time, by: Duration) {
         self.settle(now);
         self.shown += by.saturating_sub(self.behind);
@@ -123,41 +123,43 @@ impl Clock {
         self.ahead += by;
     }
 
-    /// Sets the clock back by the duration `by`. The time of day jumps back, while the monotonic time stands still for
-    /// that long.
+    /// Makes the time of day jump back. `by` is the size of the jump. The monotonic time cannot decrease, so it stands
+    /// still for that long instead.
     pub fn set_back(&mut self, now: Time, by: Duration) {
         self.settle(now);
         self.behind += by;
         self.set_back += by;
     }
 
-    /// Ends the standstill caused by [`set_back`](Self::set_back), so that the clock advances again from its current
-    /// reading.
+    /// Lets the monotonic time advance again from its current reading. Call this to cut short the pause that follows
+    /// [`set_back`](Self::set_back).
     pub fn go_on(&mut self, now: Time) {
         self.settle(now);
         self.behind = Duration::ZERO;
     }
 
-    /// Sets the drift from now on, in parts per million. Positive is faster, and negative is slower. The value is
-    /// clamped to ±500,000.
+    /// Makes the clock run too fast or too slow from now on. `ppm` is the error in parts per million: positive is fast,
+    /// and negative is slow. The value is clamped to ±500,000.
     pub fn drift(&mut self, now: Time, ppm: i64) {
         self.settle(now);
         self.drift_ppm = ppm.clamp(-DRIFT_MAX, DRIFT_MAX);
     }
 
-    /// Makes timers fire only at multiples of `grain` from now on. Zero makes timers exact again.
+    /// Sets the timer resolution. From now on, each deadline is rounded up to a multiple of `grain`. Zero makes timers
+    /// exact again.
     pub const fn coarsen(&mut self, grain: Duration) {
         self.touched = true;
         self.grain = grain;
     }
 
-    /// Delays each timer by a random amount up to the given duration. `None` turns the delay off.
+    /// Delays each timer by a random amount. `late` holds the random number generator and the maximum delay. `None`
+    /// turns the delay off.
     pub fn delay_timers(&mut self, late: Option<(SeededRng, Duration)>) {
         self.touched = true;
         self.late = late;
     }
 
-    /// Stops or resumes the clock.
+    /// Stops the monotonic time if `stopped` is `true`, and resumes it otherwise.
     pub fn stop(&mut self, now: Time, stopped: bool) {
         self.settle(now);
         self.stopped = stopped;

@@ -183,8 +183,8 @@ impl Disk {
         &self.keyring
     }
 
-    /// Simulates a power loss. Only the fraction `share` of the unflushed data survives, so a file may end with a
-    /// partly written record.
+    /// Simulates a power loss, which can leave a partly written record at the end of a file. `share` is the fraction of
+    /// the unflushed data that survives, from 0.0 to 1.0.
     pub fn tear(&mut self, share: f64) {
         let loose = self.snapshot.len() - self.durable;
         let kept = (loose as f64 * share.clamp(0.0, 1.0)) as usize;

@@ -139,10 +139,11 @@ pub struct Machine {
     /// Size of the socket's receive buffer in bytes. Each datagram also counts 768 bytes of overhead, and datagrams
     /// that do not fit are dropped. Default: 208 KiB, as on Linux.
     pub socket_buffer: usize,
-    /// Maximum number of outgoing datagrams that are buffered while the process's I/O is blocked. Further datagrams are
-    /// dropped. Default: 2.
+    /// Maximum number of outgoing datagrams that are buffered while a fault [blocks the process's
+    /// I/O](crate::FaultKind::BlockIo). Further datagrams are dropped. Default: 2.
     pub blocked_sends: usize,
-    /// CPU time needed to handle each input. The default, zero, means that inputs are handled instantly.
+    /// CPU time that the machine's process needs to handle each input, such as a packet. The default, zero, means that
+    /// inputs are handled instantly.
     pub service: Duration,
 }
 

@@ -11,8 +11,8 @@ use crate::world::World;
 const MOMENTS: u64 = u64::MAX;
 
 impl<R: Rider> Cluster<R> {
-    /// Simulates many hosts joining at once. Runs the cluster for `time`, during which each host except host 0 joins
-    /// through host 0 at a random moment.
+    /// Simulates many hosts joining at once. `time` is how long to run the cluster. At a random moment in that period,
+    /// each host other than host 0 joins by contacting host 0.
     ///
     /// ```
     /// use std::time::Duration;
@@ -37,8 +37,8 @@ impl<R: Rider> Cluster<R> {
 }
 
 impl<R: Rider> World<R> {
-    /// Returns how many entries are still missing from the member lists of all running nodes together. A list counts as
-    /// complete once it has as many entries as there are running hosts.
+    /// Returns the total number of entries missing from the running nodes' member lists, to track the progress of
+    /// joins. Only lengths are compared: a list is complete once it has as many entries as there are running hosts.
     #[must_use]
     pub fn missing(&self) -> usize {
         let living = self.living();

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::rng::unit;
 
-/// A distribution of one-way delays.
+/// A probability distribution for the time that a packet takes from one simulated host to another.
 ///
-/// Each distribution maps one uniform random number to a delay. Two runs that differ only in latency therefore get the
-/// same random draws, and a slower link is slower for every message.
+/// Every distribution uses exactly one random number per packet. Changing the distribution therefore does not change
+/// which random number a packet gets, which keeps runs with the same seed comparable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Latency {
@@ -38,7 +38,8 @@ pub enum Latency {
         /// The median delay.
         #[serde(with = "crate::span")]
         median: Duration,
-        /// Standard deviation of the logarithm. 0.5 is moderate, and 1.5 is extreme.
+        /// How widely delays vary: the standard deviation of the delay's natural logarithm. 0.5 is moderate, and 1.5 is
+        /// extreme.
         sigma: f64,
     },
     /// A Pareto distribution: most delays are near `min`, and a few are far longer.
@@ -46,7 +47,8 @@ pub enum Latency {
         /// The shortest delay.
         #[serde(with = "crate::span")]
         min: Duration,
-        /// The exponent, which must be above 0. A smaller value gives a heavier tail; below 1 the mean is infinite.
+        /// The shape parameter of the Pareto distribution, which must be above 0. A smaller value gives a heavier tail;
+        /// below 1 the mean is infinite.
         shape: f64,
     },
 }
@@ -57,7 +59,8 @@ pub(crate) const SHAPE_MIN: f64 = 0.01;
 const LONGEST: Duration = Duration::from_secs(3600);
 
 impl Latency {
-    /// Maps a uniform random number to a delay.
+    /// Samples a delay from this distribution. `number` supplies the randomness, and should be a uniformly random
+    /// `u64`. The same number always gives the same delay.
     #[must_use]
     pub fn delay(&self, number: u64) -> Duration {
         let share = unit(number);

@@ -112,14 +112,17 @@ pub type Arrivals = SmallVec<[Arrival; 1]>;
 #[deprecated(note = "renamed to `Arrivals`")]
 pub type Copies = Arrivals;
 
-/// The network between the hosts.
+/// The simulated network, which delays packets between hosts and applies *link faults*, such as packet loss and
+/// partitions.
 #[derive(Clone, Debug)]
 pub struct Net {
     /// The default one-way delay between two hosts. [`zones`](Self::zones) can override it.
     pub latency: Latency,
-    /// The one-way delay for each pair of zones, the same in both directions. Pairs that are not listed use `latency`.
+    /// The one-way delay for each pair of [zones](crate::Plan::zones) (groups of hosts, like racks or regions), the
+    /// same in both directions. Pairs that are not listed use `latency`.
     pub zones: HashMap<(u32, u32), Latency>,
-    /// The zone of each host, indexed by host ID. Hosts beyond the end of the list are in zone 0.
+    /// The [network zone](crate::Plan::zones) of each host, indexed by host ID. Hosts beyond the end of the list are in
+    /// zone 0.
     pub zone_of: Vec<u32>,
     /// The host that owns each address.
     pub addresses: Addresses,
@@ -164,7 +167,7 @@ impl Net {
         }
     }
 
-    /// Returns the zone of a host.
+    /// Returns the number of the [network zone](crate::Plan::zones) (a group of hosts, like a rack) that a host is in.
     #[must_use]
     pub fn zone(&self, host: HostId) -> u32 {
         self.zone_of.get(host).copied().unwrap_or(0)
@@ -204,8 +207,8 @@ impl Net {
         self.spared.contains(&from) && self.spared.contains(&to)
     }
 
-    /// Returns `true` unless a fault blocks traffic from host `from` to host `to`. `carriage` selects datagrams or
-    /// streams.
+    /// Returns `true` unless a fault blocks traffic from one host to another. `from` is the sender, and `to` is the
+    /// receiver. `carriage` is the kind of traffic to check: datagrams or streams.
     #[must_use]
     pub fn passes(&self, from: HostId, to: HostId, carriage: Transport) -> bool {
         self.is_spared(from, to)
@@ -217,8 +220,8 @@ impl Net {
         !self.is_spared(from, to) && self.conditions.iter().any(|(_, condition)| condition.rejects(from, to))
     }
 
-    /// Returns the ID of a fault that is queuing packets from host `from` to host `to` for delivery when the fault
-    /// ends, or `None` if there is no such fault.
+    /// Returns the ID of the fault that is holding back packets on a link, if any. Such a fault queues packets until it
+    /// ends. `from` is the sending host, and `to` is the receiving host.
     #[must_use]
     pub fn held_by(&self, from: HostId, to: HostId) -> Option<ConditionId> {
         if self.is_spared(from, to) {
@@ -239,9 +242,11 @@ impl Net {
         if self.looks_inside() { Contents::of(payload, config) } else { Contents::default() }
     }
 
-    /// Applies latency and link faults to a packet sent at `now`, and returns its deliveries, each with its delay.
-    /// There is normally one, but faults can duplicate a packet. An empty result means that the datagram is lost, or
-    /// that the stream is reset.
+    /// Decides what happens to a packet, given the latency and the active link faults. `parcel` is the packet, and
+    /// `now` is the time at which it is sent.
+    ///
+    /// Returns each copy that will arrive, with its delay. There is normally one, but faults can duplicate a packet. An
+    /// empty result means that a datagram is lost, or that the packet's stream is reset.
     pub fn carry(&mut self, now: Time, parcel: &Parcel<'_>) -> Arrivals {
         let base = self.base_delay(parcel.from, parcel.to, parcel.number);
         let mut copies: Arrivals = smallvec::smallvec![Arrival { delay: base, damage: Damage::None }];
