@@ -34,7 +34,7 @@ pub enum Cause {
     Stream(SocketAddr),
 }
 
-/// How a probe ended.
+/// The result of a probe, in which this node pings another member (the target) and waits for an acknowledgment (ack).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProbeResult {
@@ -44,11 +44,11 @@ pub enum ProbeResult {
     AckedByStream,
     /// No ack came in time.
     Failed {
-        /// Number of members that pinged the target for this node, and reported in time that they got no ack either.
-        /// Such a report is called a nack.
+        /// Number of nacks (negative acks) received in time. When a direct ping fails, this node asks other members to
+        /// ping the target. Those members send a nack if they get no response either.
         nacks: u8,
-        /// Number of members that were asked to ping the target for this node and to send a nack (negative ack) if it
-        /// did not respond.
+        /// Number of nacks (negative acks) that this node expected. When a direct ping fails, this node asks other
+        /// members to ping the target, and to send a nack if they get no response either.
         expected: u8,
     },
 }
@@ -71,8 +71,9 @@ pub enum Decision {
         /// The probe's sequence number.
         seq: u32,
     },
-    /// This node is starting a probe outside its round-robin schedule, to detect a failure sooner. The target is a
-    /// suspected member, or this node's neighbor on a hash ring of member names.
+    /// This node is pinging a member ahead of that member's regular turn, to detect a failure sooner. The member is
+    /// either already suspected, or one that this node watches because they are neighbors when names are sorted by
+    /// hash.
     ExtraProbe {
         /// The name of the member being probed.
         target: Arc<str>,
@@ -93,7 +94,7 @@ pub enum Decision {
         /// Whether the probe was answered, and how.
         result: ProbeResult,
     },
-    /// A member's SWIM state changed.
+    /// This node's failure detector changed a member's [`State`], for example from alive to suspect.
     State {
         /// The member's name.
         member: Arc<str>,
@@ -114,10 +115,11 @@ pub enum Decision {
         before: Status,
         /// The new status.
         after: Status,
-        /// The Lamport time of the change.
+        /// The Lamport time of the member's latest known join or leave announcement.
         ltime: LamportTime,
     },
-    /// A member became suspected, or another member confirmed the suspicion and shortened its timeout.
+    /// This node began to suspect that a member has failed, or learned that another member shares the suspicion. Such
+    /// confirmations shorten the wait before the suspected member is declared dead.
     Suspicion {
         /// The suspected member.
         member: Arc<str>,
@@ -128,7 +130,8 @@ pub enum Decision {
         /// Time left for the member to refute the suspicion before it is declared dead.
         remaining: Duration,
     },
-    /// A member that raised or confirmed a suspicion found the suspect's TCP port closed.
+    /// A member that is suspected of having failed refused a TCP connection from one of the members that suspect it.
+    /// This is evidence that the suspected member has crashed and is not merely slow.
     PortClosed {
         /// The suspected member.
         member: Arc<str>,
@@ -143,7 +146,8 @@ pub enum Decision {
         /// Time left for the member to refute the suspicion before it is declared dead.
         remaining: Duration,
     },
-    /// A suspicion ran out without a refutation: the member is declared dead.
+    /// A member suspected of having failed did not prove in time that it is alive, so this node declares the member
+    /// dead.
     SuspicionOver {
         /// The suspected member.
         member: Arc<str>,
@@ -158,34 +162,36 @@ pub enum Decision {
         /// The member's old address, which did not respond.
         addr: SocketAddr,
     },
-    /// This node received a message that called it suspect, dead or left, or that had incorrect details about it. It
-    /// refuted the claim by announcing that it is alive, with a higher incarnation number.
+    /// This node refuted a false claim about itself, by announcing that it is alive with a higher [`Incarnation`]
+    /// number. The claim either called this node suspect, dead or left, or gave incorrect details about it.
     Refuted {
-        /// The name of the member that made the claim about this node. An `alive` message does not name its author, so
-        /// in that case this is the local node's name.
+        /// The name of the member that made the false claim about this node. If `accusation` is [`State::Alive`], the
+        /// message does not identify its author, and this field holds this node's own name.
         from: Arc<str>,
-        /// The state that this node was claimed to be in. [`State::Alive`] means an `alive` message with incorrect
-        /// details.
+        /// The state that the refuted message claimed this node was in. [`State::Alive`] means that the state was
+        /// right, but other details about this node were wrong.
         accusation: State,
         /// The incarnation number that the refuted message gave for this node.
         accused: Incarnation,
         /// The new, higher incarnation number that this node announced.
         incarnation: Incarnation,
     },
-    /// This node's score for its own health changed. 0 is healthy, and a higher score makes the node probe more slowly.
+    /// This node's estimate of its own health changed. The score is 0 when healthy, and rises on signs that this node
+    /// itself is slow or poorly connected. A higher score makes the node probe other members more slowly.
     Awareness {
         /// The previous health score.
         before: u32,
         /// The new health score, which is always less than [`Awareness::max`](crate::config::Awareness::max).
         after: u32,
     },
-    /// A message was removed from the gossip queue.
+    /// This node stopped gossiping a message, and removed it from the outgoing queue.
     BroadcastFinished {
         /// The name of the member that the message is about, or `None` for Serf messages such as user events.
         member: Option<Arc<str>>,
         /// Number of packets that carried the message.
         transmits: u32,
-        /// Whether the message was superseded or evicted before it reached its retransmit limit.
+        /// `true` if the message was removed early, because a newer message replaced it or it was evicted from the
+        /// queue. `false` if it was sent the full number of times.
         dropped: bool,
     },
     /// This node's failure detector (SWIM) stopped tracking a member that died or left a while ago.

@@ -12,8 +12,8 @@ use crate::trie::{self, Pool, Trie};
 
 /// An immutable snapshot of a node's member list. Cloning takes constant time.
 ///
-/// Members with [`Status::None`], such as those removed from the list, are tracked only for the protocol's own use.
-/// They are visible only through [`View::all`].
+/// The node also keeps hidden entries, for example for members that were removed from the list. These entries have
+/// [`Status::None`], and only [`View::all`] includes them.
 #[derive(Clone, Debug, Default)]
 pub struct View {
     members: Trie<Member>,
@@ -84,8 +84,8 @@ impl View {
     /// order depends only on `key` and the member names. When a member is added or removed, the others keep their
     /// order. To find the member that owns a key, use [`owner`](Self::owner), which skips members that have left.
     ///
-    /// Views on different members can disagree for more than a minute, so two members may both consider themselves the
-    /// owner. Each call computes one hash per member.
+    /// Member lists on different nodes can disagree for more than a minute, so two nodes may each rank themselves first
+    /// for the same key. Each call computes one hash per member.
     ///
     /// ```
     /// # use tidings_core::{Config, Node, Time};
@@ -104,8 +104,8 @@ impl View {
     /// first member in [`ranked`](Self::ranked) that has not left and that `filter` accepts. Members that can reach
     /// each other eventually agree on the owner, regardless of when they joined.
     ///
-    /// A failed member keeps its keys, because it may only be cut off. To hand its keys to the other members,
-    /// [remove](crate::Command::Remove) it. Tidings does not move any data when a key gets a new owner.
+    /// A failed member remains the owner, because it may still be running behind a network partition. To reassign its
+    /// keys, [remove](crate::Command::Remove) the member. Tidings does not move any data when a key gets a new owner.
     ///
     /// ```
     /// # use tidings_core::{Config, Node, Time};
@@ -134,14 +134,15 @@ impl View {
         self.iter().map(move |member| Ranked { rank: hash::bytes(seed, member.name().as_bytes()), member })
     }
 
-    /// Returns the underlying trie, which also contains members with [`Status::None`]. Use it to look up members by
-    /// position or to compute the difference between two views.
+    /// Returns the [`Trie`] that stores the members, for looking them up by position or comparing two views. The trie
+    /// includes entries that the other methods hide ([`Status::None`]), such as removed members.
     #[must_use]
     pub const fn all(&self) -> &Trie<Member> {
         &self.members
     }
 
-    /// Returns whether both views share the same memory, which implies that they have the same members.
+    /// Returns whether both views point to the same member list in memory, as a cheap check that nothing has changed.
+    /// Views with equal members can still return `false`.
     #[must_use]
     pub fn same(&self, other: &View) -> bool {
         self.members.same(&other.members)
@@ -152,8 +153,8 @@ impl View {
         self.on_rings as usize
     }
 
-    /// Returns whether [fast failure detection](crate::config::Suspicion::fast) is in effect: all members that are
-    /// alive or suspect take part in it.
+    /// Returns whether [fast failure detection](crate::config::Suspicion::fast) is in effect. That is the case only if
+    /// every alive or suspect member in this view has the feature enabled.
     #[must_use]
     pub fn has_fast_detection(&self) -> bool {
         self.with_fast_detection as usize == self.members.live()

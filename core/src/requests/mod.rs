@@ -63,9 +63,11 @@ impl RequestId {
     }
 }
 
-/// A command to send, respond to or cancel a request, passed as [`Command::Request`](crate::Command::Request). The
-/// local node replies to [`Ask`](Self::Ask) and [`Send`](Self::Send) with the new request's ID. It replies to the other
-/// commands with [`Reply::Done`](crate::Reply::Done), even if the request has already ended.
+/// A command to send, respond to or cancel a direct request between two members. Pass it to the local node as
+/// [`Command::Request`](crate::Command::Request).
+///
+/// The node replies to [`Ask`](Self::Ask) and [`Send`](Self::Send) with the new request's ID. The other commands get
+/// [`Reply::Done`](crate::Reply::Done), even if the request has already ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestCommand {
@@ -80,9 +82,10 @@ pub enum RequestCommand {
         /// How long the member has to accept the request, capped at 6 seconds. The response may take longer.
         within: Duration,
     },
-    /// Send a request like [`Ask`](Self::Ask), but with a timeout that also covers the response. A node can send a
-    /// request to itself, in which case both sides see the same [`RequestId`]. The stream is reused if another request
-    /// to the member follows within 3 seconds.
+    /// Send a request like [`Ask`](Self::Ask), but with a timeout for the whole exchange, including the response. The
+    /// connection stays open for 3 seconds afterward, so that another request to the same member can reuse it.
+    ///
+    /// `member` may be this node's own name. The outgoing and the incoming request then have the same [`RequestId`].
     Send {
         /// The name of the member that the request is addressed to.
         member: String,
@@ -91,8 +94,8 @@ pub enum RequestCommand {
         /// Maximum time to wait for the whole response, capped at 15 minutes.
         timeout: Duration,
     },
-    /// Acknowledge a [`RequestEvent::Part`], which lets the peer send another. This provides flow control: only a few
-    /// parts can be unacknowledged at a time.
+    /// Acknowledge one chunk of a response ([`RequestEvent::Part`]), so that the responding member can send another.
+    /// That member pauses once a few chunks are unacknowledged.
     Read(RequestId),
     /// Answer another member's request.
     Answer {
@@ -101,7 +104,8 @@ pub enum RequestCommand {
         /// The response body, of any length.
         body: Bytes,
     },
-    /// Notify another member that its request was not executed, and never will be.
+    /// Reject an incoming request. The sender gets [`RequestError::Refused`], which promises that the request was not
+    /// executed and never will be.
     Refuse {
         /// The ID of the incoming request.
         id: RequestId,
@@ -161,10 +165,10 @@ pub use self::RequestEvent as RequestNews;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// Requests are disabled on this node.
+    /// This node cannot send requests, because `requests.enabled` is not set in its configuration.
     #[error("requests to other members are disabled: `requests.enabled` is not set")]
     Off,
-    /// The request is too large, and was not sent.
+    /// The request was not sent, because its body exceeds 1.5 MiB.
     #[error("the request has {size} bytes; at most {max} are allowed")]
     TooLarge {
         /// Size of the request in bytes.
@@ -180,7 +184,8 @@ pub enum RequestError {
         /// Why the member could not be reached.
         reason: String,
     },
-    /// The target member rejected the request, or this node reached one of its limits. The request was not executed.
+    /// The target member rejected the request, or this node already has too many requests in progress. The request was
+    /// not executed.
     #[error("node \"{member}\" rejected the request: {reason}")]
     Refused {
         /// The name of the member that the request is addressed to.

@@ -1,6 +1,8 @@
-//! The Serf layer on top of SWIM: member status, user events, queries, coordinates and snapshots.
+//! Cluster features compatible with HashiCorp Serf: member status, user events, queries, network coordinates, and
+//! snapshot files for restarts.
 //!
-//! This layer receives membership changes from the SWIM layer, and uses SWIM's gossip to send its own messages.
+//! These features are built on the [SWIM membership protocol](crate::swim), which reports membership changes to this
+//! layer and gossips its messages.
 
 // | source | contents |
 // |---|---|

@@ -1,7 +1,8 @@
-//! Membership and failure detection: SWIM with Lifeguard.
+//! Tracks the members of a cluster and detects their failures, using the SWIM gossip protocol. The Lifeguard extensions
+//! to SWIM make a slow node less likely to declare healthy members dead.
 //!
-//! The node passes this layer decoded messages and expired timers. This
-//! layer reports membership changes to the Serf layer.
+//! A [`Node`](crate::Node) drives this layer with decoded messages and expired timers. Membership changes go to the
+//! [Serf layer](crate::serf), which reports them to the application.
 
 // | source | contents |
 // |---|---|

@@ -14,16 +14,19 @@ impl Node {
         layers.chain(self.requests.iter().flat_map(|requests| requests.holdings(config)))
     }
 
-    /// Returns whether this node remembers the gossip update `id` as already received or superseded. Only updates
-    /// spread by [ring gossip](crate::config::Gossip::rings) have such IDs. Intended for simulators.
+    /// Returns whether this node remembers receiving a gossip update, or a newer update that replaces it. Simulators
+    /// use this to check that updates reach every node.
+    ///
+    /// `id` is the hash by which nodes refer to the update in [ring gossip](crate::config::Gossip::rings), the mode
+    /// that sends updates to fixed neighbors instead of random members.
     #[must_use]
     pub fn knows_update(&self, id: u64) -> bool {
         self.swim.rings.knows(id)
     }
 
-    /// Returns when the oldest buffered intent (join or leave announcement) about an unknown member arrived, or `None`
-    /// if there is none. A periodic cleanup drops intents older than
-    /// [`recent_intent_timeout`](crate::config::Members::recent_intent_timeout).
+    /// Returns when the oldest buffered *intent* arrived, or `None` if there is none. An intent announces that a member
+    /// is joining or leaving, and is buffered if this node does not know the member yet. A periodic cleanup drops
+    /// intents older than [`recent_intent_timeout`](crate::config::Members::recent_intent_timeout).
     #[must_use]
     pub fn oldest_intent(&self) -> Option<Time> {
         self.serf.oldest_intent()

@@ -47,8 +47,8 @@ impl ViewPool {
         ViewPool(None)
     }
 
-    /// Returns the number of pieces of member lists and service registries ([`Trie`](crate::Trie) nodes) in the pool,
-    /// including those no longer in use.
+    /// Returns the number of [`Trie`](crate::Trie) nodes in the pool, including those no longer in use. Member lists
+    /// and service registries are stored as tries, so this indicates how much shared data the pool holds.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |shared| {
@@ -57,7 +57,7 @@ impl ViewPool {
         })
     }
 
-    /// Returns whether the pool holds no pieces of member lists or service registries.
+    /// Returns whether the pool holds no shared member list or service registry data.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -85,7 +85,8 @@ impl Shared {
 
 impl Node {
     /// Behaves like [`handle_input`](Self::handle_input), but saves memory and time when one process runs many nodes.
-    /// Nodes that use the same `pool` share identical member lists and encoded push/pull state.
+    /// Nodes that use the same `pool` keep a single copy of identical member lists, and of the encoded form in which
+    /// they send those lists to peers.
     ///
     /// # Errors
     /// Fails in the same cases as [`handle_input`](Self::handle_input).

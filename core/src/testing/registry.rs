@@ -11,7 +11,8 @@ use crate::registry::record::Record;
 use crate::trie::Trie;
 
 impl RegistryView {
-    /// Merges several views into one, keeping the newest version of each record. All views must use the same hash seed.
+    /// Merges several registry views into one, keeping the newest version of each record. The views must come from
+    /// nodes with the same [`Config::hash_seed`](crate::Config::hash_seed).
     #[must_use]
     pub fn union<'a>(views: impl IntoIterator<Item = &'a RegistryView>) -> RegistryView {
         let mut all = RegistryView::default();
@@ -33,7 +34,8 @@ impl RegistryView {
         all
     }
 
-    /// Creates a view from `records`, which must have been created with the same `hash_seed`.
+    /// Creates a registry view that contains `records`. `hash_seed` seeds the hash function that orders the records
+    /// (see [`Config::hash_seed`](crate::Config::hash_seed)). Every record must have been created with that seed.
     #[must_use]
     pub fn of(hash_seed: u64, records: impl IntoIterator<Item = Record>) -> RegistryView {
         let records: Trie<Record> = records.into_iter().collect();
@@ -64,8 +66,9 @@ impl Node {
         result
     }
 
-    /// Replaces the node's registry records with `all`, sharing its memory, to set up a simulation quickly. `all`
-    /// should be the [union](RegistryView::union) of every node's records. Does nothing if the registry is disabled.
+    /// Replaces the node's service registry records, so that a simulation need not wait for gossip to spread them. The
+    /// view `all` holds the new records, and should be the [union](RegistryView::union) of every node's records. Its
+    /// memory is shared, not copied. Does nothing if the registry is disabled.
     pub fn knows(&mut self, all: &RegistryView) {
         let Some(registry) = &mut self.registry else { return };
         debug_assert_eq!(registry.table.seed(), all.seed, "records made for different seeds");

@@ -33,7 +33,7 @@ impl Identity {
 
 impl View {
     /// Builds the view that nodes with these configurations would have after joining each other. Build it once, and
-    /// pass it to [`Node::converged`] for each node.
+    /// pass it to [`Node::converged`] for each node. `hash_seed` must equal each node's [`Config::hash_seed`].
     #[must_use]
     pub fn converged<'a>(hash_seed: u64, configs: impl IntoIterator<Item = &'a Config>) -> View {
         let mut view = View::new(hash_seed, "".into());

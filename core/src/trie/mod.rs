@@ -90,14 +90,15 @@ impl<R: Record> Trie<R> {
         self.root.sum.count as usize
     }
 
-    /// Returns the number of records that their type defines as *live*. A member is live if it is alive or suspect.
+    /// Returns the number of *live* records. Each record type defines what live means. In a trie of cluster members,
+    /// the live records are the members that are alive or suspect.
     #[must_use]
     pub const fn live(&self) -> usize {
         self.root.sum.live as usize
     }
 
-    /// Returns the number of records that their type defines as *marked*. A member is marked if it is alive or suspect,
-    /// and runs a service registry.
+    /// Returns the number of *marked* records, a subset that each record type defines for fast counting and lookup. In
+    /// a trie of cluster members, these are the alive or suspect members that run a service registry.
     #[must_use]
     pub const fn marked(&self) -> usize {
         self.root.sum.marked as usize
@@ -122,8 +123,9 @@ impl<R: Record> Trie<R> {
         self.root.node.same(&other.root.node)
     }
 
-    /// Returns the record with this key, or `None` if there is none. `hash` must be the key's seeded hash, as returned
-    /// by the record's `hash` method.
+    /// Returns the record with this key, or `None` if there is none. `hash` is the hash of `key`, computed with the
+    /// same function and seed as for the stored records. To find a member by name alone, use
+    /// [`View::get`](crate::View::get).
     #[must_use]
     pub fn get(&self, hash: u64, key: &R::Key) -> Option<&R> {
         self.get_by(hash, |it| it.cmp(key))
@@ -135,7 +137,8 @@ impl<R: Record> Trie<R> {
         self.root.get_by(hash, compare)
     }
 
-    /// Inserts a record, and returns the one with the same key that it replaces.
+    /// Inserts `record`, and returns the previous record with the same key, if any. `pool` is an optional cache that
+    /// lets many tries share the memory of identical subtrees.
     ///
     /// Inserting a record equal to the existing one changes nothing and copies nothing.
     pub fn upsert(&mut self, record: R, pool: Option<&mut Pool<R>>) -> Option<R> {
@@ -162,7 +165,8 @@ impl<R: Record> Trie<R> {
         }
     }
 
-    /// Removes and returns a record, given its key and the key's hash.
+    /// Removes and returns the record with this key, if any. `hash` is the hash of `key`, as for [`get`](Self::get).
+    /// `pool` is an optional cache that lets many tries share the memory of identical subtrees.
     pub fn remove(&mut self, hash: u64, key: &R::Key, pool: Option<&mut Pool<R>>) -> Option<R> {
         let old = self.get(hash, key)?.clone();
         let change = Summary::ZERO.minus(Summary::of(&old));
@@ -170,13 +174,14 @@ impl<R: Record> Trie<R> {
         Some(old)
     }
 
-    /// Replaces trie nodes with identical ones from `pool`, to save memory after changes made without the pool. After a
-    /// batch of changes, this is much cheaper than using the pool for each change.
+    /// Saves memory by sharing identical subtrees with the other tries that use `pool`, a cache of subtrees. The
+    /// records do not change. Calling this once after many changes is much cheaper than passing the pool to each
+    /// [`upsert`](Self::upsert) or [`remove`](Self::remove).
     pub fn share(&mut self, pool: &mut Pool<R>) {
         self.root.share(0, pool);
     }
 
-    /// Returns all records in the order of (hash, key).
+    /// Iterates over all records, sorted by the hash of their key and then by the key.
     #[must_use]
     pub fn iter(&self) -> Iter<'_, R> {
         Iter::new(core::slice::from_ref(&self.root))
@@ -185,8 +190,8 @@ impl<R: Record> Trie<R> {
     /// Returns the number of bytes allocated by the trie itself, excluding allocator overhead and anything that the
     /// records point to.
     ///
-    /// `first_visit` is called with the address of each node, and returns whether the address is new. Use one set of
-    /// addresses for many tries to count shared nodes only once.
+    /// Tries can share tree nodes. To avoid counting one twice, `first_visit` is called with each tree node's memory
+    /// address, and must return `true` only the first time it sees that address.
     pub fn heap_bytes(&self, first_visit: &mut dyn FnMut(usize) -> bool) -> usize {
         self.root.node.heap_bytes(first_visit)
     }

@@ -8,7 +8,8 @@ use super::node::{Inner, LEAF_LIMIT, Node, SLOT_BITS, SLOTS, Subtree, Summary, s
 use super::{Record, Trie};
 
 impl<R: Record> Trie<R> {
-    /// Returns the record at zero-based position `rank` in (hash, key) order, or `None` if `rank` is out of range.
+    /// Returns the record at the zero-based index `rank` in [iteration order](Self::iter), or `None` if `rank` is out
+    /// of range.
     #[must_use]
     pub fn nth(&self, rank: usize) -> Option<&R> {
         self.root.nth(rank, |sum| sum.count, |_| true)
@@ -27,7 +28,8 @@ impl<R: Record> Trie<R> {
         self.root.nth(rank, |sum| sum.marked, R::marked)
     }
 
-    /// Returns the number of records before a key in the order of (hash, key). The key need not be present.
+    /// Returns the zero-based index that `key` has in [iteration order](Self::iter), or would have if it were inserted.
+    /// `hash` is the hash of `key`, as for [`get`](Self::get).
     #[must_use]
     pub fn rank(&self, hash: u64, key: &R::Key) -> usize {
         let mut node = &self.root.node;
@@ -50,10 +52,13 @@ impl<R: Record> Trie<R> {
         }
     }
 
-    /// Starts a walk, which visits records in a shuffled order: sorted by their key's hash XOR a random `mask`. Returns
-    /// the [live](Self::live) record at position `rank` in that order, or `None` if `rank` is out of range. Continue
-    /// with [`walk_next`](Self::walk_next). A uniformly random `rank` makes every live record equally likely to be
-    /// first.
+    /// Returns the starting record for a *walk*, an iteration in shuffled order. Continue with
+    /// [`walk_next`](Self::walk_next).
+    ///
+    /// `mask` is a random number that selects the order: records are sorted by their key's hash XOR `mask`. `rank` is
+    /// the zero-based position to start at, counting only [live](Self::live) records, such as members that are alive or
+    /// suspect. Pick `rank` at random to give each the same chance of being first. Returns `None` if `rank` is out of
+    /// range.
     #[must_use]
     pub fn walk_first(&self, mask: u64, rank: usize) -> Option<&R> {
         self.root.walk_nth::<true>(0, mask, rank)

@@ -12,13 +12,14 @@ pub type Incarnation = u32;
 pub enum State {
     /// The member is not suspected of having failed.
     Alive = 0,
-    /// The member missed a probe, and will be declared dead unless it refutes the suspicion in time.
+    /// The member did not respond to a ping, and will be declared dead unless it announces in time that it is alive.
     Suspect = 1,
-    /// The member was suspected and did not refute the suspicion in time.
+    /// The member was suspected of having failed, and did not announce in time that it is alive.
     Dead = 2,
     /// The member left the cluster gracefully.
     Left = 3,
-    /// The member died or left long enough ago that SWIM no longer tracks it, but it is still in the member list.
+    /// The member died or left long enough ago that the failure detector no longer tracks it. Only its entry in the
+    /// member list remains.
     Forgotten = 4,
 }
 
@@ -82,7 +83,8 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// Returns the versions that Tidings advertises with Serf protocol `delegate_cur`.
+    /// Returns the protocol versions that a Tidings node advertises. `delegate_cur` is the Serf protocol version that
+    /// the node uses. The other five values are fixed.
     #[must_use]
     pub const fn ours(delegate_cur: u8) -> Self {
         Versions {
@@ -98,7 +100,7 @@ impl Versions {
     /// Returns whether each protocol's current version is within its supported range, and `protocol_min` is not zero.
     ///
     /// Inconsistent versions indicate a corrupt or forged message. Accepting them could leave the cluster without a
-    /// common version, which would make every push/pull fail.
+    /// common version, so that nodes could no longer exchange member lists.
     #[must_use]
     pub const fn are_consistent(self) -> bool {
         self.protocol_min > 0

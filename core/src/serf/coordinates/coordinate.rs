@@ -1,7 +1,7 @@
 //! Network coordinates: a position for every node such that distances predict round-trip times
 //! (`core/docs/serf.md#coordinates`).
 //!
-//! The algorithm is Vivaldi with heights, adjustment terms and gravity. It matches Serf's, so Tidings and Serf
+//! Positions are computed with the same variant of the Vivaldi algorithm as in HashiCorp Serf, so Tidings and Serf
 //! coordinates can be compared. Distances are in seconds.
 
 use core::time::Duration;
@@ -41,14 +41,16 @@ const _: () = assert!(NUMBERS[3] + (DIMENSIONS - 1) * STRIDE + 8 == TEMPLATE.len
 /// between their nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Coordinate {
-    /// The Euclidean position, in seconds.
+    /// The node's position in an 8-dimensional space, in which distance represents round-trip time in seconds.
     pub vec: [f64; DIMENSIONS],
     /// The estimated relative error of this coordinate's predictions, from 0 (accurate) to 1.5.
     pub error: f64,
-    /// An offset in seconds that is added to each predicted round-trip time. It is half the recent mean prediction
-    /// error.
+    /// A correction in seconds that is added to each round-trip time predicted for this node. The value is half the
+    /// mean of (measured time - uncorrected prediction) over the last 20 measurements. It is halved because the nodes
+    /// at both ends add their corrections.
     pub adjustment: f64,
-    /// Latency of the node's access link in seconds, added to every distance.
+    /// The estimated delay of the node's own link to the network, in seconds. All of the node's traffic crosses that
+    /// link, so the delay is added to every predicted round-trip time.
     pub height: f64,
 }
 
@@ -59,7 +61,7 @@ pub enum BadCoordinate {
     /// The coordinate was encoded with this format version, which is not supported.
     #[error("unsupported coordinate version {0}, expected 1")]
     Version(u8),
-    /// The payload cannot be decoded.
+    /// The received bytes cannot be decoded as a coordinate.
     #[error("malformed coordinate: {0}")]
     Malformed(#[from] Malformed),
     /// The coordinate has this number of dimensions instead of [`DIMENSIONS`].
@@ -68,7 +70,7 @@ pub enum BadCoordinate {
     /// A number in the coordinate is NaN or infinite, or its `error` or `height` is negative.
     #[error("coordinate is not valid")]
     Invalid,
-    /// The measured round-trip time is longer than the limit of 10 s.
+    /// The round trip to the node that sent the coordinate took more than 10 s, too long to be a useful measurement.
     #[error("round-trip time is longer than 10 s")]
     RoundTrip,
 }
@@ -135,7 +137,7 @@ impl Coordinate {
         }
     }
 
-    /// Appends the coordinate to `out` in the 130-byte format used in probe acks.
+    /// Appends the coordinate's 130-byte encoding to `out`. Nodes send this encoding when they acknowledge a ping.
     pub fn encode(&self, out: &mut impl BufMut) {
         out.put_slice(&self.payload());
     }
@@ -167,8 +169,8 @@ impl Coordinate {
         (rest == TEMPLATE).then_some(Coordinate { vec, error, adjustment, height })
     }
 
-    /// Decodes a coordinate from the payload of a probe ack. Returns `None` for an empty payload, which nodes without
-    /// coordinates send.
+    /// Decodes the coordinate that a node attached to its acknowledgment of a ping. Returns `None` if `payload` is
+    /// empty, which means that the node sent no coordinate.
     ///
     /// # Errors
     /// Returns [`BadCoordinate`] if the payload cannot be decoded or the coordinate is not [valid](Self::is_valid).

@@ -1,4 +1,5 @@
-//! Updates the local coordinate from round trips, and caches those of other nodes (`core/docs/serf.md#coordinates`).
+//! Computes this node's network coordinate from measured round-trip times, and caches the coordinates of other nodes
+//! (`core/docs/serf.md#coordinates`).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -18,7 +19,8 @@ const GRAVITY_RHO: f64 = 150.0;
 /// Longer round trips are rejected.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(10);
 
-/// The local coordinate, and the cached coordinates of other nodes.
+/// Maintains this node's network [`Coordinate`] and caches the coordinates of other nodes. The distance between two
+/// coordinates estimates the round-trip time between their nodes.
 ///
 /// Allocates nothing before the first measurement, and then about 160 bytes per cached peer.
 #[derive(Clone, Debug)]
@@ -37,8 +39,9 @@ struct Own {
 }
 
 impl Client {
-    /// Creates a client at the origin that caches at most `peers_max` peer coordinates. A secret `hash_seed` prevents
-    /// hash flooding through node names.
+    /// Creates a client whose coordinate starts at the origin. `peers_max` is the maximum number of other nodes'
+    /// coordinates to cache. `hash_seed` seeds the cache's hash function. Keep the seed secret, so that an attacker
+    /// cannot slow the cache down with colliding node names.
     #[must_use]
     pub const fn new(peers_max: usize, hash_seed: u64) -> Self {
         Client { own: None, peers: Peers::new(peers_max, hash_seed), resets: 0 }
@@ -73,7 +76,7 @@ impl Client {
         self.peers.get(node).map(|peer| &peer.coordinate)
     }
 
-    /// Returns how many times the local coordinate became invalid and was reset.
+    /// Returns how many times this node's coordinate was reset to the origin because an update made it NaN or infinite.
     #[must_use]
     pub fn resets(&self) -> u64 {
         self.resets
@@ -84,9 +87,10 @@ impl Client {
         self.peers.remove(node);
     }
 
-    /// Updates the local coordinate from a measured round-trip time `rtt` to `node`, whose coordinate is `other`.
-    /// `random` must return uniform values in `[0, 1)`, and is called only to pick a direction to move in when two
-    /// positions coincide.
+    /// Updates this node's coordinate with one measurement. `rtt` is the measured round-trip time to the peer named
+    /// `node`, and `other` is that peer's coordinate.
+    ///
+    /// `random` must return uniform values in `[0, 1)`. It picks a direction to move in when two positions coincide.
     ///
     /// # Errors
     /// Fails without changing anything if `other` is invalid or `rtt` is longer than 10 s.

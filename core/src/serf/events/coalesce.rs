@@ -53,11 +53,12 @@ impl Window {
     }
 }
 
-/// Batches member events, keeping only each member's latest event. An event is dropped if it repeats the member's last
-/// reported status.
+/// Batches membership events, such as joins and failures, keeping only the latest event for each member. That event is
+/// dropped if it has the same kind as the last one delivered for the member. The exception is
+/// [`MemberEventKind::Update`], which may repeat.
 ///
-/// Events are delivered in [`MemberEventKind`] order, each with its members sorted by name. Each update is delivered
-/// once, whereas Serf repeats it with every later flush.
+/// A batch yields at most one event per [`MemberEventKind`], in the order of that enum's variants. Each event lists its
+/// members sorted by name. Unlike in Serf, later batches do not deliver the same update again.
 #[derive(Clone, Debug)]
 pub struct MemberCoalescer {
     window: Window,
@@ -68,8 +69,8 @@ pub struct MemberCoalescer {
 }
 
 impl MemberCoalescer {
-    /// Creates an empty coalescer that tracks at most `members_max` members. A batch that reaches this size is due
-    /// immediately.
+    /// Creates an empty coalescer. `rule` sets how long a batch collects events before it is due for delivery.
+    /// `members_max` limits how many members are tracked: a batch with that many members is due immediately.
     #[must_use]
     pub const fn new(rule: Coalesce, members_max: usize) -> Self {
         MemberCoalescer {
@@ -149,14 +150,14 @@ struct Newest {
 }
 
 impl UserCoalescer {
-    /// Creates an empty coalescer.
+    /// Creates an empty coalescer. `rule` sets how long a batch collects events before it is due for delivery.
     #[must_use]
     pub const fn new(rule: Coalesce) -> Self {
         UserCoalescer { window: Window::new(rule), pending: BTreeMap::new(), bytes: 0 }
     }
 
-    /// Adds an event to the current batch and returns `None`. An event that cannot be batched, such as one without the
-    /// `coalesce` flag, is returned for immediate delivery.
+    /// Adds `event` to the current batch and returns `None` if its `coalesce` flag is set. Otherwise, returns the event
+    /// for the caller to deliver immediately.
     pub fn handle(&mut self, now: Time, event: UserEvent) -> Option<UserEvent> {
         if !event.coalesce {
             return Some(event);

@@ -1,5 +1,5 @@
-//! The snapshot's record of delivered user events, which prevents duplicates after a restart
-//! (`core/docs/serf.md#snapshot`).
+//! Tracks which user events a node has delivered to its application. The record is saved in the node's snapshot file,
+//! so that a restart does not deliver them again (`core/docs/serf.md#snapshot`).
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -22,10 +22,10 @@ pub(crate) fn fingerprint(name: &str, payload: &[u8]) -> u64 {
     hash::mix(hash::bytes(0, name.as_bytes()), hash::bytes(0, payload))
 }
 
-/// The user events that the node delivered before it restarted, as recorded in its snapshot.
+/// The user events that a node delivered to its application before a restart, and must not deliver again.
 ///
-/// Drivers read this from the same file as [`Restored`](crate::Restored), and pass it to the node as
-/// [`config.events.told`](crate::config::Events::told).
+/// Before restarting a node, [read](Self::read) this value from the node's snapshot file, which also holds the
+/// [`Restored`](crate::Restored) state. Pass the value in [`config.events.told`](crate::config::Events::told).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeliveredEvents {
     /// Earlier events were delivered, or predate this node's participation. Zero: it has not participated.
@@ -41,8 +41,11 @@ pub struct DeliveredEvents {
 pub type Told = DeliveredEvents;
 
 impl DeliveredEvents {
-    /// Reads the delivered events from a snapshot file. If the file records that this node left the cluster, the events
-    /// before that point are discarded unless `rejoin` is set. Unrelated lines and an incomplete last line are skipped.
+    /// Reads the delivered events from the contents of a snapshot file. Unrelated lines and an incomplete last line are
+    /// skipped.
+    ///
+    /// `rejoin` is the node's [`rejoin_after_leave`](crate::Config::rejoin_after_leave) setting. If it is `false`,
+    /// events recorded before the node last left the cluster are discarded.
     ///
     /// If the file records only the Lamport time of the latest event, as Serf's snapshots do, all events up to that
     /// time count as delivered.
@@ -82,20 +85,22 @@ impl DeliveredEvents {
         Some(())
     }
 
-    /// Returns whether this event was already delivered, or was sent before this node first joined.
+    /// Returns whether the user event with this Lamport time, name and payload counts as already delivered. Events sent
+    /// before this node first joined the cluster also count.
     #[must_use]
     pub fn contains(&self, ltime: LamportTime, name: &str, payload: &[u8]) -> bool {
         ltime < self.from || self.is_noted((ltime, fingerprint(name, payload)))
     }
 
-    /// Returns the number of events recorded individually. Older events are covered by a cutoff time and are not
-    /// counted.
+    /// Returns the number of recent events that are recorded individually, at most 4096. Older events are not counted,
+    /// because they are recorded only as "everything before this Lamport time was delivered".
     #[must_use]
     pub fn len(&self) -> usize {
         self.notes.len()
     }
 
-    /// Returns whether [`len`](Self::len) is zero.
+    /// Returns whether no events are recorded individually. Older events may still count as delivered; see
+    /// [`len`](Self::len).
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.notes.is_empty()

@@ -17,7 +17,8 @@ pub enum IntentKind {
     Leave,
 }
 
-/// A join or leave announcement about a member that is not known yet.
+/// A gossiped announcement that a member is joining or leaving. If the announcement arrives before this node knows the
+/// member, it waits in [`RecentIntents`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Intent {
     /// Whether the member is joining or leaving.
@@ -28,7 +29,8 @@ pub struct Intent {
     pub received: Time,
 }
 
-/// A bounded buffer that holds the newest [`Intent`] for each member that this node does not know yet.
+/// A bounded buffer of *intents*: announcements that a member is joining or leaving. Gossip can deliver an intent
+/// before this node knows the member, so the buffer keeps the newest [`Intent`] for each unknown member.
 ///
 /// Intents are indexed by both name and age. An empty buffer allocates no memory.
 #[derive(Clone, Debug, Default)]
@@ -87,7 +89,7 @@ impl RecentIntents {
         }
     }
 
-    /// Forgets all intents received `timeout` or longer ago.
+    /// Removes every intent whose age at `now` is at least `timeout`.
     pub fn expire(&mut self, now: Time, timeout: Duration) {
         while self.by_age.first().is_some_and(|(received, _)| *received + timeout <= now) {
             if let Some((_, name)) = self.by_age.pop_first() {
@@ -106,7 +108,7 @@ impl RecentIntents {
         self.by_age.first().map(|(received, _)| *received)
     }
 
-    /// Returns the number of names with an intent.
+    /// Returns the number of buffered intents. There is at most one per member.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_name.len()

@@ -1,5 +1,5 @@
-//! Cluster-wide operations on gossip encryption keys: one node's response, and the summary of all responses
-//! (`core/docs/serf.md#keys`).
+//! Responses to cluster-wide requests that list, install, use or remove gossip encryption keys
+//! (`core/docs/serf.md#keys`). This module builds each node's response, and combines all responses into a report.
 //!
 //! The keyring itself is part of packet encryption.
 
@@ -23,7 +23,8 @@ const MESSAGE_MAX: usize = 1024;
 /// Limit of distinct keys counted. Members have a handful; more are forged.
 const KEYS_MAX: usize = 1024;
 
-/// The error for a gossip key operation on a node without encryption. The messages match Serf's.
+/// The error returned when a node is asked to list or change its gossip encryption keys, but has encryption disabled.
+/// The error text is the same as in HashiCorp Serf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NoKeyring {
     /// The node was asked to install, use or remove a gossip key.
@@ -46,8 +47,11 @@ pub struct KeyListing {
 }
 
 impl KeyListing {
-    /// Builds a listing with as many of `keys` (primary first) as fit in a response of `limit` bytes. `fits` must
-    /// return whether the encoded response for a candidate listing is small enough.
+    /// Builds a listing with as many gossip keys as fit in one response. `keys` must start with the primary key, which
+    /// the node encrypts with. `limit` is the maximum size of the response in bytes.
+    ///
+    /// `fits` must return whether a candidate listing is within that limit once encoded. Keys are dropped from the end
+    /// until the listing fits.
     ///
     /// Returns `None` if even a listing without keys does not fit.
     pub fn fitting<K: AsRef<[u8]>>(
@@ -74,7 +78,7 @@ impl KeyListing {
     }
 }
 
-/// One member's response to a gossip key operation.
+/// One member's response to a request to list or change its gossip encryption keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyAnswer<'a, K> {
     /// Whether the operation succeeded on the member.

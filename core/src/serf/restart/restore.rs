@@ -1,4 +1,5 @@
-//! Reading a snapshot (`core/docs/serf.md#snapshot`).
+//! Reads a snapshot file, in which a node saves its known members and Lamport clocks so that it can rejoin after a
+//! restart (`core/docs/serf.md#snapshot`).
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
@@ -13,10 +14,12 @@ use crate::lamport::LamportTime;
 /// Longer lines are ignored: a name and an address are far shorter.
 const LINE_MAX: usize = 1024;
 
-/// The state read from a snapshot file. Pass it to [`Node::restore`](crate::Node::restore) when restarting a node.
+/// The state that a node saved in its snapshot file, such as known members and Lamport clocks. Pass it to
+/// [`Node::restore`](crate::Node::restore) when restarting the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
-    /// Members to try to rejoin through, ordered by name; the node itself may be among them.
+    /// The names and addresses of the members last recorded as alive, sorted by name. The restarted node contacts them
+    /// to rejoin the cluster. The list may include the node itself.
     pub alive: Vec<(String, SocketAddr)>,
     /// The last saved Lamport time for joins and leaves. The restored clock starts after this time.
     pub clock: LamportTime,
@@ -24,23 +27,28 @@ pub struct Restored {
     pub event_clock: LamportTime,
     /// The last saved Lamport time for queries. Queries up to this time count as already seen.
     pub query_clock: LamportTime,
-    /// Whether the node left the cluster gracefully and has not recorded a live member since.
+    /// Whether the snapshot file shows that the node left the cluster gracefully. This is `false` again if a later line
+    /// records a member as alive.
     pub left: bool,
-    /// Number of lines that were skipped because they were invalid or exceeded the member limit.
+    /// Number of lines in the snapshot file that [`read`](Self::read) skipped, because they were invalid or would have
+    /// added more than `members_max` members.
     pub ignored: usize,
     /// Size of the snapshot file in bytes.
     pub size: u64,
-    /// The saved log of service and check registrations, or empty if there is none. The caller loads the log into this
-    /// field; [`read`](Self::read) leaves it empty.
+    /// The contents of the separate log file in which the node saves its service and health check registrations (see
+    /// [`Persist::Registry`](crate::Persist::Registry)). [`read`](Self::read) leaves this field empty, so fill it in if
+    /// that file exists.
     pub registrations: Bytes,
-    /// Whether the last line was incomplete and was dropped. If so, the file must be rewritten before anything is
-    /// appended.
+    /// Whether the snapshot file ended with an incomplete line, for example after a crash. That line is ignored, and
+    /// the file must be rewritten before anything is appended.
     pub torn: bool,
 }
 
 impl Restored {
-    /// Parses a snapshot file, keeping at most `members_max` members. If the file records that this node left the
-    /// cluster, everything before that point is discarded unless `rejoin` is set.
+    /// Parses the contents of a snapshot file, keeping at most `members_max` members.
+    ///
+    /// `rejoin` is the node's [`rejoin_after_leave`](crate::Config::rejoin_after_leave) setting. If it is `false`, the
+    /// members and clocks recorded before the node last left the cluster are discarded.
     ///
     /// Never fails: unrecognized lines are counted and skipped.
     #[must_use]

@@ -1,8 +1,9 @@
 //! The snapshot, which saves the live members and Lamport clocks so that a node can rejoin after a restart
 //! (`core/docs/serf.md#snapshot`).
 //!
-//! It is an append-only text file that is compacted when it grows too long. This module produces the lines, the driver
-//! writes them, and [`restore`](crate::serf::restart::restore) reads them.
+//! The snapshot is an append-only text file that is compacted when it grows too long. This module only produces the
+//! lines. The program that runs the node writes them to disk, and [`restore`](crate::serf::restart::restore) parses
+//! them after a restart.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -26,10 +27,11 @@ const SIZE_MIN: u64 = 128 << 10;
 /// File size per alive member that triggers compaction: twice a generous line.
 const SIZE_PER_MEMBER: u64 = 256;
 
-/// Writes the snapshot of a running node.
+/// Produces the contents of a node's snapshot file, which saves the live members and Lamport clocks so that the node
+/// can rejoin after a restart.
 ///
-/// After recording a change, call [`poll`](Self::poll) to get the data to write. Memory use grows with the number of
-/// live members, up to `members_max`.
+/// This type does no I/O. After recording a change, call [`poll`](Self::poll) to get the data to write. Memory use
+/// grows with the number of live members, up to the limit passed to [`new`](Self::new).
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     alive: BTreeMap<Arc<str>, SocketAddr>,
@@ -106,12 +108,18 @@ impl Snapshot {
         &self.alive
     }
 
-    /// Starts recording each delivered user event. `earlier` holds the events delivered before the last restart.
+    /// Makes the snapshot track delivered user events individually, instead of only the latest event's Lamport time.
+    /// Call this at startup, so that a restarted node can tell the events that it missed from those it already
+    /// delivered.
+    ///
+    /// `earlier` is the record [read](DeliveredEvents::read) from the existing file. The snapshot adds to that record,
+    /// and preserves it when the file is compacted.
     pub fn note_events(&mut self, earlier: DeliveredEvents) {
         self.delivered = Some(earlier);
     }
 
-    /// Records the Lamport time of a received user event.
+    /// Records the Lamport time of a received user event, so that the node's event clock resumes from there after a
+    /// restart.
     pub fn event(&mut self, now: Time, ltime: LamportTime) {
         match &mut self.delivered {
             _ if self.left => {}
@@ -176,8 +184,8 @@ impl Snapshot {
         Some(lines.into())
     }
 
-    /// Records the Lamport time of a received query. Call this for every query, including those that the application
-    /// never sees, such as gossip key operations.
+    /// Records the Lamport time of a received query, so that the node does not handle the query again after a restart.
+    /// Call this for every query, including internal ones that the application never sees.
     pub fn query(&mut self, now: Time, ltime: LamportTime) {
         if !self.left && ltime > self.query_clock {
             self.query_clock = ltime;
@@ -185,7 +193,8 @@ impl Snapshot {
         }
     }
 
-    /// Records that this node left gracefully. Unless `rejoin` was set, the node will not rejoin when it restarts.
+    /// Records that this node left the cluster gracefully. The node will not rejoin when it restarts, unless the
+    /// `rejoin` argument of [`new`](Self::new) was `true`.
     pub fn leave(&mut self, now: Time) {
         if self.left {
             return;
@@ -198,14 +207,16 @@ impl Snapshot {
         self.flush = true;
     }
 
-    /// Records the final Lamport time for joins and leaves, and makes the next [`poll`](Self::poll) request a flush.
+    /// Prepares the last write before the node stops. `clock` is the current Lamport time for joins and leaves, which
+    /// is saved. Call [`poll`](Self::poll) afterward to get the data to write and flush.
     pub fn shutdown(&mut self, now: Time, clock: LamportTime) {
         self.write_clock(now, clock);
         self.flush = true;
     }
 
-    /// Schedules a write of `clock`, the Lamport time for joins and leaves, if it has advanced.
-    /// [`poll_timeout`](Self::poll_timeout) returns when the write is due.
+    /// Schedules the node's Lamport clock for joins and leaves to be saved within 500 ms, if the clock has advanced
+    /// since it was last saved. `clock` is its current value. [`poll_timeout`](Self::poll_timeout) returns when the
+    /// write is due.
     pub fn observe_clock(&mut self, now: Time, clock: LamportTime) {
         if self.clock_due.is_none() && last_seen(clock) > self.clock {
             self.clock_due = Some(now + INTERVAL);
@@ -218,15 +229,17 @@ impl Snapshot {
         self.clock_due
     }
 
-    /// Records `clock`, the current Lamport time for joins and leaves, if the write scheduled by
-    /// [`observe_clock`](Self::observe_clock) is due. Late and extra calls are harmless.
+    /// Saves the node's Lamport clock for joins and leaves, if the deadline from [`poll_timeout`](Self::poll_timeout)
+    /// has been reached. `clock` is the clock's current value. Late and extra calls are harmless.
     pub fn handle_timeout(&mut self, now: Time, clock: LamportTime) {
         if self.clock_due.is_some_and(|due| due <= now) {
             self.write_clock(now, clock);
         }
     }
 
-    /// Returns the next write, if any: the lines since the last call, or the compacted file when it has grown too long.
+    /// Returns what the caller must write to the snapshot file, or `None` if nothing is pending. This is usually new
+    /// lines to append. If the file has grown too long or ends with an incomplete line, it is a replacement for the
+    /// whole file.
     #[must_use]
     pub fn poll(&mut self) -> Option<Persist> {
         if self.pending.is_empty() && !self.flush && !self.rewrite {
@@ -245,8 +258,11 @@ impl Snapshot {
         Some(Persist::Append { lines: lines.into(), flush })
     }
 
-    /// Returns contents to replace the snapshot file with: the current state, without its history. If this node has
-    /// left the cluster, the result does not record the leave itself, and lists members only if `rejoin` was set.
+    /// Returns a compact replacement for the snapshot file, which holds the current state without the history of
+    /// changes.
+    ///
+    /// The result never records that this node left the cluster. After [`leave`](Self::leave), the member list is empty
+    /// unless the `rejoin` argument of [`new`](Self::new) was `true`.
     #[must_use]
     pub fn compact(&self) -> Bytes {
         let mut lines = String::new();

@@ -39,7 +39,8 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Creates an identity, reading the member's supported features from `meta`.
+    /// Creates an identity. `meta` is the member's raw metadata: its encoded tags, followed by flags for the Tidings
+    /// features that it supports.
     #[must_use]
     pub fn new(name: Arc<str>, addr: SocketAddr, meta: Bytes, versions: Versions) -> Self {
         let mut digest = hash::bytes(0, name.as_bytes());
@@ -88,9 +89,11 @@ impl Identity {
         self.registry && takes_requests(&self.meta)
     }
 
-    /// Returns whether the member is known not to run a service registry. Members advertise a registry with a flag
-    /// after their tags in `meta`. If the tags leave no room for the flag, the answer is unknown, and both this method
-    /// and [`keeps_registry`](Self::keeps_registry) return `false`.
+    /// Returns whether the member definitely runs no service registry.
+    ///
+    /// This is not simply the opposite of [`keeps_registry`](Self::keeps_registry). A member advertises its registry
+    /// with a flag that shares the 512 bytes of [`meta`](Self::meta) with its tags. If the tags leave no room for the
+    /// flag, there is no way to tell, and both methods return `false`.
     #[must_use]
     pub fn lacks_registry(&self) -> bool {
         !self.registry && is_without(&self.meta)
@@ -110,7 +113,7 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// A cluster member as this node sees it: its identity, state and status.
+/// A cluster member as this node sees it: the member's name, address and tags, and whether it is alive.
 ///
 /// Equality compares all fields, not just the name.
 #[derive(Clone, Debug, PartialEq, Eq)]
