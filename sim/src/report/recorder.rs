@@ -88,7 +88,7 @@ pub struct Recording {
     pub failures: Vec<FailureEvent>,
     /// Number of "member failed" events in each class (real crash, false positive and so on), in the order of
     /// [`Alarm::ALL`](super::Alarm::ALL). All events are counted, even those that did not fit in the
-    /// [`failures`](Self::failures) list.
+    /// `failures` list.
     pub failure_counts: [u64; 5],
     /// Number of times that a member corrected gossip about itself, such as a suspicion that it had failed.
     pub refuted: u64,

@@ -86,7 +86,7 @@ mod tests {
         };
         let ((mut owner, mut cx), (mut duplicate, _), (mut peer, _)) =
             (start("a", 1), start("a", 2), start("b", 1));
-        owner.set_property(&mut cx, crate::Token(1), "key", Some("value"));
+        owner.set_property(&mut cx, crate::Token(1), "key", Some("value"), None);
         let head = duplicate.take_outbox().remove(0);
         for update in owner.take_outbox().into_iter().chain([head.clone()]) {
             peer.merge(&mut cx, update);
