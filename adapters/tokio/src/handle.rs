@@ -1,5 +1,6 @@
 //! The application's handle to a running node.
 
+pub(crate) mod properties;
 mod registry;
 mod requests;
 

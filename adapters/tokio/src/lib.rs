@@ -99,7 +99,6 @@ mod options;
 #[doc(hidden)]
 pub mod os;
 mod persist;
-mod properties;
 mod requests;
 mod resolve;
 pub mod runtime;
@@ -115,11 +114,11 @@ pub use crate::actor::ActorHandle;
 pub use crate::checks::{CheckReply, CheckRequest};
 pub use crate::error::{Error, SpawnError};
 pub use crate::events::{Events, Notice, QueryItem, QueryStream};
+pub use crate::handle::properties::{PropertyChange, PropertyWatch};
 pub use crate::handle::{Handle, Joined};
 pub use crate::metrics::SocketMetrics;
 pub use crate::options::Options;
 pub use crate::persist::{PersistReply, PersistRequest};
-pub use crate::properties::{PropertyChange, PropertyWatch};
 #[doc(hidden)]
 pub use crate::requests::MemberChannel;
 pub use crate::requests::{MemberAnswer, MemberReply, MemberRequest};

@@ -67,11 +67,15 @@ fn registrations_survive_a_crash_with_the_state_of_their_checks() {
     let info = NodeInfo { address: "10.9.9.9".into(), ..NodeInfo::default() };
     let write = Write { node: "db".into(), info: Some(info), ..Write::default() };
     agent.execute(RegistryCommand::Write(write)).unwrap();
-    let (before, digest) = (picture(&agent), agent.node.registry().records().digest());
+    let (before, registry) = (picture(&agent), agent.node.registry());
 
     let mut again = Agent::start_with(Some(&agent.disk), 0);
     assert_eq!(picture(&again), before);
-    assert_eq!(again.node.registry().records().digest(), digest, "nothing needs to be sent");
+    let mut changed = Vec::new();
+    registry.records().diff(again.node.registry().records(), |_, new| {
+        changed.push(new.is_some_and(|it| it.node().is_some() && it.key().node == it.key().owner));
+    });
+    assert_eq!(changed, [true], "only the node record, with the new generation, needs to be sent");
     assert!(again.catalog.node("db").is_some());
     // New writes are of a new generation, and the TTL restarts.
     again.register("4", vec![]);

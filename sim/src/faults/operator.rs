@@ -9,7 +9,6 @@ use super::inject::{Effect, Injector};
 use super::plan::{Faults, Undo};
 use super::process::{CONTACTS, rename};
 use super::{Pick, is_stranger};
-use crate::check::quiescence::is_alone;
 use crate::machine::host::Host;
 use crate::net::HostId;
 
@@ -69,7 +68,10 @@ impl<R> Injector<'_, R> {
     /// the run, because all members that know of the removal may still lose their state.
     pub(super) fn follow_up(&mut self, index: u32) {
         let old = &mut self.faults.retired[index as usize];
-        old.has_successor_joined |= self.hosts[old.host].node().is_some_and(|node| !is_alone(&node.stats()));
+        old.has_successor_joined |= self.hosts[old.host].node().is_some_and(|node| {
+            let stats = node.stats();
+            stats.members - stats.failed - stats.left > 1
+        });
         let (host, node) = (old.host, old.name.clone());
         if !old.has_successor_joined && self.runs_member(host) && !self.hosts[host].is_hampered() {
             self.effects.push(Effect::Join { host, contacts: self.running_contacts(host) });

@@ -6,8 +6,8 @@ use tidings_core::Command;
 use tidings_core::registry::command::RegistryCommand;
 
 use super::Handle;
+use super::properties::PropertyWatch;
 use crate::error::Error;
-use crate::properties::PropertyWatch;
 
 impl Handle {
     /// Registers or deregisters a service or health check, or updates a check's status. Every member that sets
