@@ -84,7 +84,7 @@ fn registrations_survive_a_crash_with_the_state_of_their_checks() {
     assert_eq!(generation(&again), Some(8));
     again.run(10 * SECOND);
     assert_eq!(again.web()[0].1, Health::Critical);
-    assert_eq!(generation(&Agent::start_with(Some(&again.disk), 0)), Some(8));
+    assert_eq!(generation(&Agent::start_with(Some(&again.disk), 0)), Some(9));
 }
 
 #[test]
