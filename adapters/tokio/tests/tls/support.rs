@@ -67,7 +67,7 @@ impl Ca {
         self.start_as(config, self.issue(LOCALHOST)).unwrap()
     }
 
-    /// Starts a member that trusts this CA, whoever issued its certificate.
+    /// Starts a member that trusts this CA. Its own certificate may come from another CA.
     pub(super) fn start_as(
         &self,
         config: Config,
