@@ -465,7 +465,7 @@ impl Node {
             }
             Notice::TransferFailed(id) => serf.on_transfer_over(cx, swim, id, true),
             Notice::RequestFailed { id, reason } => {
-                requests.iter_mut().for_each(|it| it.on_failed(cx, id, &reason));
+                requests.iter_mut().for_each(|it| it.on_failed(cx, swim, id, &reason));
             }
         }
     }

@@ -19,6 +19,7 @@
 mod channel;
 mod frames;
 mod open;
+mod pacing;
 mod reuse;
 mod state;
 

@@ -1,6 +1,7 @@
 //! One request under way: its stage, its deadline, and the frames that it sends.
 
 use alloc::string::ToString;
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -44,6 +45,8 @@ pub(super) struct OpenRequest {
 
 #[derive(Clone, Debug)]
 pub(super) enum Stage {
+    /// An outgoing request that waits for its turn to dial. It has no stream yet.
+    Queued { body: Bytes, addr: SocketAddr },
     /// An outgoing request that the server has not admitted yet.
     Opening { body: Bytes },
     /// An outgoing request that was sent, with the number of unread parts of its answer.

@@ -71,9 +71,11 @@ impl Requests {
                 open.id.stream.is_accepted() == accepted && only.is_none_or(|peer| *open.peer == *peer)
             });
             if counted.clone().count() >= usize::from(max) {
-                let idle = counted
-                    .find(|open| !accepted && open.reuse && matches!(open.stage, Stage::Idle))
-                    .ok_or(error)?;
+                if accepted {
+                    return Err(error);
+                }
+                let idle =
+                    counted.find(|open| open.reuse && matches!(open.stage, Stage::Idle)).ok_or(error)?;
                 self.end(cx, swim, idle.id.stream);
             }
         }

@@ -148,7 +148,7 @@ impl Requests {
                 Ok(Reply::Done)
             }
             RequestCommand::Drop(id) if self.is_local(id.stream) => {
-                self.on_failed(cx, id.stream, "the request was dropped");
+                self.on_failed(cx, swim, id.stream, "the request was dropped");
                 Ok(Reply::Done)
             }
             RequestCommand::Drop(id) => {
@@ -200,8 +200,14 @@ impl Requests {
             open.send_request(cx, swim, &mut self.rng, body);
             return Ok(open.id);
         }
+        if reuse {
+            let id = self.insert_outgoing(cx, swim, peer, Stage::Queued { body, addr }, timeout)?;
+            self.open.entry(id.stream).and_modify(|open| open.reuse = true);
+            cx.timers.set(Key::KeepAlive(id.stream), self.open[&id.stream].until);
+            self.dial_next(cx, swim, &member);
+            return Ok(id);
+        }
         let id = self.insert_outgoing(cx, swim, peer, Stage::Opening { body }, timeout)?;
-        self.open.entry(id.stream).and_modify(|open| open.reuse = reuse);
         swim.dial_request(cx, id.stream, addr, cx.now + within.min(SILENCE_MAX));
         Ok(id)
     }
@@ -326,6 +332,8 @@ impl Requests {
                 let body = core::mem::take(body);
                 (open.send_nonce, open.stage) = (tag, Stage::Sent { unread: 0 });
                 open.send_request(cx, swim, &mut self.rng, body);
+                let peer = open.peer.clone();
+                self.dial_next(cx, swim, &peer);
             }
             (FrameBody::Refused(why), Stage::Opening { .. } | Stage::Sent { unread: 0 }) => {
                 let error = RequestError::Refused { member: open.peer.to_string(), reason: why.into() };
@@ -399,10 +407,10 @@ impl Requests {
         }
     }
 
-    /// Sends a keep-alive. For a request to this node itself the timer is its time-out.
-    pub(crate) fn on_keepalive(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
-        if self.is_local(id) {
-            self.on_failed(cx, id, "it timed out");
+    /// Sends a keep-alive. For a request without a stream, the timer is its timeout.
+    pub(crate) fn on_keepalive(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+        if self.open.get(&id).is_some_and(|open| matches!(open.stage, Stage::Local | Stage::Queued { .. })) {
+            self.on_failed(cx, swim, id, "it timed out");
         } else if let Some(open) = self.open.get_mut(&id) {
             open.send(cx, swim, &mut self.rng, FrameBody::Alive);
             cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
@@ -410,7 +418,7 @@ impl Requests {
     }
 
     /// The stream of a request has failed.
-    pub(crate) fn on_failed(&mut self, cx: &mut Context, id: StreamId, reason: &str) {
+    pub(crate) fn on_failed(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, reason: &str) {
         let Some(open) = self.forget(cx, id) else { return };
         let reason = match open.timeout {
             _ if cx.now < open.until => reason.to_string(),
@@ -419,7 +427,10 @@ impl Requests {
         };
         let member = open.peer.to_string();
         let event = match open.stage {
-            Stage::Opening { .. } => RequestEvent::Failed(RequestError::NotReached { member, reason }),
+            Stage::Opening { .. } | Stage::Queued { .. } => {
+                self.dial_next(cx, swim, &member);
+                RequestEvent::Failed(RequestError::NotReached { member, reason })
+            }
             Stage::Sent { .. } | Stage::Local | Stage::Channel(_) => {
                 RequestEvent::Failed(RequestError::AnswerLost { member, reason })
             }
@@ -431,8 +442,10 @@ impl Requests {
     }
 
     pub(super) fn end(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
-        if self.forget(cx, id).is_some() {
-            swim.drop_stream(cx, id);
+        let Some(open) = self.forget(cx, id) else { return };
+        swim.drop_stream(cx, id);
+        if matches!(open.stage, Stage::Opening { .. }) {
+            self.dial_next(cx, swim, &open.peer);
         }
     }
 
