@@ -15,7 +15,7 @@ use tidings_core::{
     Answer, AnswerKind, Command, CommandError, Event, Input, Node, Output, QueryId, Reply, StreamAction,
     StreamEvent, StreamId, Time, Token,
 };
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::accept::{Acceptor, Incoming};
 use crate::actor::{ActorWork, AnyActor};
@@ -23,7 +23,7 @@ use crate::checks::Checks;
 use crate::clock::{Clock, Timer};
 use crate::completion::Completion;
 use crate::error::Error;
-use crate::events::{AnswerSender, Notice};
+use crate::events::{AnswerSender, Notice, Publisher};
 use crate::host::{Change, Host};
 use crate::persist::Records;
 use crate::requests::Requests;
@@ -51,7 +51,7 @@ pub(crate) struct Driver<R: Runtime> {
     pub(crate) records: Records,
     pub(crate) checks: Checks,
     pub(crate) between: Requests,
-    pub(crate) events: broadcast::Sender<Notice>,
+    pub(crate) events: Publisher,
     pub(crate) changes: watch::Sender<()>,
     pub(crate) requests: mpsc::Receiver<Request>,
     pub(crate) completions: mpsc::UnboundedReceiver<Completion>,
@@ -146,8 +146,7 @@ impl<R: Runtime> Driver<R> {
                 Notice::AddressRestored(ip)
             }
         };
-        // There may be no subscriber.
-        let _ = self.events.send(notice);
+        self.events.send(notice);
     }
 
     fn advertise(&mut self, addr: SocketAddr) {
@@ -409,8 +408,7 @@ impl<R: Runtime> Driver<R> {
             Output::Trace(trace) => {
                 #[cfg(feature = "tracing")]
                 tracing::trace!(cause = ?trace.cause, decision = ?trace.decision, "decided");
-                // There may be no subscriber.
-                let _ = self.events.send(Notice::Decision(Arc::from(trace)));
+                self.events.send(Notice::Decision(Arc::from(trace)));
             }
             _ => {}
         }
@@ -466,11 +464,11 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    fn deliver(&self, event: Event) {
+    fn deliver(&mut self, event: Event) {
         #[cfg(feature = "tracing")]
         tracing::debug!(?event, "event");
-        if self.events.receiver_count() > 0 {
-            let _ = self.events.send(Notice::Event(Arc::new(event)));
+        if self.events.has_subscribers() {
+            self.events.send(Notice::Event(Arc::new(event)));
         }
     }
 }

@@ -1,12 +1,16 @@
 //! Delivers events to subscribers, and query responses to callers. Neither can block the node.
 
+use std::future::poll_fn;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::{AnswerKind, Event, QueryId, Trace};
+use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::{broadcast, mpsc};
 
 /// An item in an [`Events`] subscription: a cluster event, or a notification about the node or the subscription.
@@ -54,28 +58,102 @@ pub enum Notice {
 /// ```
 #[derive(Debug)]
 pub struct Events {
-    receiver: broadcast::Receiver<Notice>,
+    lanes: [Lane; 2],
+}
+
+/// A notice and its position among all notices of the node.
+type Numbered = (u64, Notice);
+
+#[derive(Debug)]
+struct Lane {
+    receiver: broadcast::Receiver<Numbered>,
+    /// Received, but not returned yet.
+    head: Option<Numbered>,
 }
 
 impl Events {
-    pub(crate) fn new(receiver: broadcast::Receiver<Notice>) -> Self {
-        Events { receiver }
-    }
-
-    /// A subscription to a node that has stopped.
-    pub(crate) fn ended() -> Self {
-        Events { receiver: broadcast::channel(1).1 }
+    fn new(receivers: [broadcast::Receiver<Numbered>; 2]) -> Self {
+        Events { lanes: receivers.map(|receiver| Lane { receiver, head: None }) }
     }
 
     /// Waits for the next notice. Returns `None` once the node has stopped and all notices have been read.
     ///
     /// Cancel safe: nothing is lost when the future is dropped.
     pub async fn next(&mut self) -> Option<Notice> {
-        match self.receiver.recv().await {
-            Ok(notice) => Some(notice),
-            Err(broadcast::error::RecvError::Lagged(missed)) => Some(Notice::Missed(missed)),
-            Err(broadcast::error::RecvError::Closed) => None,
+        if self.lanes.iter().all(|lane| lane.head.is_none()) {
+            match self.receive().await {
+                (lane, Ok(notice)) => self.lanes[lane].head = Some(notice),
+                (_, Err(RecvError::Lagged(missed))) => return Some(Notice::Missed(missed)),
+                (_, Err(RecvError::Closed)) => {}
+            }
         }
+        // Whatever was sent before the notice at hand is in the other lane by now.
+        for lane in self.lanes.iter_mut().filter(|lane| lane.head.is_none()) {
+            match lane.receiver.try_recv() {
+                Err(TryRecvError::Lagged(missed)) => return Some(Notice::Missed(missed)),
+                received => lane.head = received.ok(),
+            }
+        }
+        let oldest =
+            self.lanes.iter_mut().min_by_key(|lane| lane.head.as_ref().map_or(u64::MAX, |it| it.0))?;
+        oldest.head.take().map(|(_, notice)| notice)
+    }
+
+    /// Waits for either lane, and returns its index.
+    async fn receive(&mut self) -> (usize, Result<Numbered, RecvError>) {
+        let [first, second] = &mut self.lanes;
+        let (mut first, mut second) = (pin!(first.receiver.recv()), pin!(second.receiver.recv()));
+        poll_fn(|cx| match first.as_mut().poll(cx) {
+            Poll::Ready(received) => Poll::Ready((0, received)),
+            Poll::Pending => second.as_mut().poll(cx).map(|received| (1, received)),
+        })
+        .await
+    }
+}
+
+/// The node's end of all subscriptions. Property events have a separate buffer, because one restart or sync can produce
+/// thousands of them, which would push out the membership events that explain them.
+#[derive(Debug)]
+pub(crate) struct Publisher {
+    lanes: [broadcast::Sender<Numbered>; 2],
+    sent: u64,
+}
+
+impl Publisher {
+    pub(crate) fn new(capacity: usize, has_properties: bool) -> (Self, Events) {
+        let lanes = [capacity, if has_properties { capacity } else { 1 }].map(broadcast::Sender::new);
+        let events = Events::new(lanes.each_ref().map(broadcast::Sender::subscribe));
+        (Publisher { lanes, sent: 0 }, events)
+    }
+
+    pub(crate) fn has_subscribers(&self) -> bool {
+        self.lanes[0].receiver_count() > 0
+    }
+
+    pub(crate) fn send(&mut self, notice: Notice) {
+        let is_property =
+            matches!(&notice, Notice::Event(event) if matches!(**event, Event::Property { .. }));
+        self.sent += 1;
+        // There may be no subscriber.
+        let _ = self.lanes[usize::from(is_property)].send((self.sent, notice));
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakPublisher {
+        WeakPublisher(self.lanes.each_ref().map(broadcast::Sender::downgrade))
+    }
+}
+
+/// Creates subscriptions without keeping them open after the node has stopped.
+#[derive(Clone, Debug)]
+pub(crate) struct WeakPublisher([broadcast::WeakSender<Numbered>; 2]);
+
+impl WeakPublisher {
+    pub(crate) fn subscribe(&self) -> Events {
+        Events::new(
+            self.0
+                .each_ref()
+                .map(|lane| lane.upgrade().unwrap_or_else(|| broadcast::Sender::new(1)).subscribe()),
+        )
     }
 }
 
@@ -238,6 +316,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_subscription_to_a_stopped_node_ends_at_once() {
-        assert!(Events::ended().next().await.is_none());
+        let stopped = Publisher::new(1, true).0.downgrade();
+        assert!(stopped.subscribe().next().await.is_none());
     }
 }

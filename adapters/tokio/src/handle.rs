@@ -15,10 +15,10 @@ use tidings_core::{
     Command, CommandError, Config, JoinFailure, KeyCommand, KeyReport, Metrics, Node, QueryId, QueryParams,
     RemovalReport, Reply, Seeds, Stats, Time, View,
 };
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::Error;
-use crate::events::{AnswerSender, Events, Notice, QueryStream, answers};
+use crate::events::{AnswerSender, Events, QueryStream, WeakPublisher, answers};
 use crate::metrics::SocketMetrics;
 use crate::requests::MemberAnswer;
 use crate::task::{CommandWaiter, EndWatcher, Request, Shared};
@@ -48,7 +48,7 @@ pub struct Joined {
 pub struct Handle {
     pub(crate) requests: mpsc::Sender<Request>,
     /// Weak, so that subscriptions end with the node and not with the last handle.
-    pub(crate) events: broadcast::WeakSender<Notice>,
+    pub(crate) events: WeakPublisher,
     pub(crate) ended: EndWatcher,
     /// Signalled after the view or the registry has changed. Closes when the node ends.
     pub(crate) changed: watch::Receiver<()>,
@@ -379,10 +379,7 @@ impl Handle {
     /// Subscribes to the node's future events. If the node has already stopped, the subscription yields nothing.
     #[must_use]
     pub fn subscribe(&self) -> Events {
-        match self.events.upgrade() {
-            Some(events) => Events::new(events.subscribe()),
-            None => Events::ended(),
-        }
+        self.events.subscribe()
     }
 
     /// Stops the node immediately, without leaving the cluster, and waits until its sockets and its actor's storage are

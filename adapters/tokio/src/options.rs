@@ -33,7 +33,8 @@ pub struct Options {
     /// the cluster; for that, call [`Handle::rejoin`](crate::Handle::rejoin).
     pub restored: Restored,
     /// Maximum number of unread events that a subscriber can have before it loses the oldest ones. The default is 1024.
-    /// All subscribers share one buffer, whose size is rounded up to a power of two.
+    /// All subscribers share one buffer, whose size is rounded up to a power of two. Property events have a second
+    /// buffer of the same size, so a burst of them never displaces other events.
     ///
     /// A [`QueryStream`](crate::QueryStream) also buffers up to this many items, or two per member if that is more.
     pub events_max: usize,

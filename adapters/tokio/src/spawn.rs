@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tidings_core::{Actor, Config, Node, Time};
-use tokio::sync::{Semaphore, broadcast, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::accept::Acceptor;
 use crate::actor::{ActorHandle, AnyActor, HostedActor};
@@ -14,7 +14,7 @@ use crate::checks::Checks;
 use crate::clock::{Clock, SharedClock, Timer};
 use crate::driver::{Driver, Waiters};
 use crate::error::SpawnError;
-use crate::events::Events;
+use crate::events::{Events, Publisher};
 use crate::handle::Handle;
 use crate::host::{Follow, Host};
 use crate::metrics::Counters;
@@ -148,7 +148,8 @@ fn create<R: Runtime>(
     let (requests, requested) = mpsc::channel(REQUESTS_MAX);
     let (completer, completions) = mpsc::unbounded_channel();
     let (ended, ender) = EndWatcher::new();
-    let (events, subscription) = broadcast::channel(options.events_max.clamp(1, 1 << 20));
+    let (events, subscription) =
+        Publisher::new(options.events_max.clamp(1, 1 << 20), config.registry.enabled);
     let shared = Arc::new(Shared {
         views: ArcSwap::from_pointee((Arc::new(node.view()), Arc::new(node.registry()))),
         counters: counters.clone(),
@@ -187,7 +188,7 @@ fn create<R: Runtime>(
     let task = supervise(driver.run(), unlocked, ender);
     #[cfg(feature = "tracing")]
     let task = tracing::Instrument::instrument(task, tracing::info_span!("node", name = %config.name));
-    Ok((handle, Events::new(subscription), task))
+    Ok((handle, subscription, task))
 }
 
 /// Opens the sockets, and completes the configuration with their address.
