@@ -9,7 +9,7 @@ use crate::error::{Malformed, Refusal};
 use crate::input::StreamId;
 use crate::node::Node;
 use crate::output::StreamAction;
-use crate::registry::anti_entropy::sync::PeerDigests;
+use crate::registry::anti_entropy::sync::{PeerDigests, plan_sync};
 use crate::serf::departures::{departed_digest, shares_departures};
 use crate::state_cache::{CacheKey, Counts, SentState};
 use crate::swim::claims::admission::datacenter_refusal;
@@ -252,7 +252,11 @@ impl Node {
             // The cluster has found this node first, and only replies list former members.
             swim.exchange(cx);
             swim.exchange_after_join(cx);
-            registry.iter_mut().for_each(|it| it.expect_absent_records());
+            if let Some(registry) = registry {
+                registry.expect_absent_records();
+                // In case both push/pulls fail.
+                plan_sync(cx);
+            }
         }
         theirs.digests.records.filter(|_| agree)
     }

@@ -70,7 +70,6 @@ impl Node {
     }
 
     /// The earlier name of [`is_synced`](Self::is_synced).
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `is_synced`")]
     #[must_use]
     pub fn has_compared_registry(&self) -> bool {
@@ -78,7 +77,7 @@ impl Node {
     }
 
     /// Returns whether this node has completed its first registry sync, in which it fetches all the properties and
-    /// services that one peer knows of. Until then, a missing property may just not have arrived yet.
+    /// services that a synced peer has. Until then, a missing property may just not have arrived yet.
     /// [`Event::Synced`](crate::Event::Synced) reports the change.
     ///
     /// Always returns `true` if this node's registry is disabled. Otherwise, the node must first meet another member.

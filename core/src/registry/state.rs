@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use super::check::Health;
 use super::command::{RegistryCommand, RegistryError};
@@ -63,14 +64,24 @@ pub(super) struct Sync {
     pub(super) compared: bool,
     /// The application has been told that `compared` is set.
     pub(super) is_reported: bool,
-    /// The next session must also compare the records of absent owners.
-    pub(super) includes_absent: bool,
-    /// The current session began after this node last learned of an absent owner.
-    pub(super) covers_absent: bool,
+    /// Peers whose sessions did not count as the first sync, because their own was still in progress.
+    pub(super) incomplete_peers: Vec<SocketAddr>,
+    pub(super) absent: AbsentRecords,
     /// A member that is back after a long time, with which all records are to be compared.
     pub(super) returned: Option<Text>,
     /// Sessions still to follow one that brought many records.
     pub(super) follow_ups: u32,
+}
+
+/// Whether this node has the records of absent owners, which ordinary sessions omit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum AbsentRecords {
+    #[default]
+    Complete,
+    /// The next session must include them.
+    Missing,
+    /// The latest session began after this node last learned of an absent owner.
+    Requested,
 }
 
 impl Registry {

@@ -20,6 +20,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use super::anti_entropy::baseline::Baseline;
 use super::anti_entropy::frames::{FRAME_FILL, Frame, NEED_PER_FRAME, read_updates};
@@ -63,6 +64,8 @@ pub(crate) struct SyncSession {
     halfway: bool,
     /// The peer opened this session to compare all records, not to fetch some.
     pub(crate) has_accepted_comparison: bool,
+    /// The peer's address, if the peer has not finished its own first sync.
+    pub(crate) incomplete_peer: Option<SocketAddr>,
     /// The first message, until the stream is connected.
     opening: Option<Vec<u8>>,
 }
@@ -171,6 +174,7 @@ impl SyncSession {
             awaited: false,
             halfway: false,
             has_accepted_comparison: false,
+            incomplete_peer: None,
             opening: None,
         }
     }
@@ -252,6 +256,7 @@ impl SyncSession {
             }
             // The credit crossed the last frame on its way.
             (Frame::Credit, _) => {}
+            (Frame::Incomplete, _) => {}
             (frame, Phase::Comparing) => self.on_comparing(frame, table, texts, out)?,
             _ => return Err(UNEXPECTED),
         }

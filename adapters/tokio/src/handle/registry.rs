@@ -159,7 +159,8 @@ impl Handle {
     }
 
     /// Waits until [`is_synced`](Self::is_synced) is true. Call this after [`join`](Self::join), which returns before any
-    /// property has arrived. On the first member of a cluster, this waits until a second member joins.
+    /// property has arrived. On the first member of a cluster, this waits until a second member joins. If the
+    /// registry is disabled, this returns immediately.
     ///
     /// # Errors
     /// Fails if the node stops first.

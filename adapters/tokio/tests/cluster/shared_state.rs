@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_lite::future::poll_once;
 use tidings_core::{CommandError, Config, Event, Node, Output, RequestError, Time};
 use tidings_tokio::memory::Network;
-use tidings_tokio::{Error, Handle, MemberRequest, Options, mpsc, node};
+use tidings_tokio::{Error, Handle, MemberRequest, Notice, Options, mpsc, node};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -141,6 +141,71 @@ async fn requests_reuse_connections_and_idle_ones_use_up_no_limit() {
     b.shutdown().await.unwrap();
     let _b = start(&network, 2, with_handler).await;
     assert_eq!(a.request("n2", "x", SECOND).await.unwrap(), "x");
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_that_join_together_are_synced_only_when_they_have_the_data() {
+    let network = Network::new();
+    let seed = start(&network, 1, with_registry).await;
+    for n in 0..2000 {
+        seed.set_property(format!("k/{n}"), "v".repeat(400)).await.unwrap();
+    }
+    let mut newcomers = JoinSet::new();
+    for n in 2..16 {
+        let mut config = Config::lan(format!("n{n}"), ([0; 4], 7946).into());
+        config.registry.enabled = true;
+        let (member, _, task) = node(config, Options::default(), network.host([10, 0, 0, n])).unwrap();
+        tokio::spawn(task);
+        member.join(vec![format!("10.0.0.{}", n - 1)], false).await.unwrap();
+        newcomers.spawn(async move {
+            member.synced().await.unwrap();
+            assert_eq!(member.list_properties("n1", "k/").len(), 2000, "n{n}");
+            member
+        });
+    }
+    newcomers.join_all().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn property_events_do_not_displace_or_overtake_other_events() {
+    let a = start(&Network::new(), 1, with_registry).await;
+    let mut events = a.subscribe();
+    for n in 0..3000 {
+        if n % 1000 == 0 {
+            a.user_event(n.to_string(), "", false).await.unwrap();
+        }
+        a.set_property(n.to_string(), "1").await.unwrap();
+    }
+    a.shutdown().await.unwrap();
+    let mut seen: Vec<u32> = Vec::new();
+    while let Some(notice) = events.next().await {
+        let Notice::Event(event) = notice else { continue };
+        match &*event {
+            Event::User(event) => seen.push(event.name.parse().unwrap()),
+            Event::Property { key, .. } => seen.push(key.parse().unwrap()),
+            _ => {}
+        }
+    }
+    assert_eq!((&seen[..3], seen.len()), (&[0, 1000, 3000 - 1024][..], 3 + 1024));
+    assert!(seen.is_sorted());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_requests_waits_for_connections() {
+    let network = Network::new();
+    let a = start(&network, 1, with_handler).await;
+    let b = start(&network, 2, |config, options| {
+        config.push_pull.concurrent_max = 40;
+        with_handler(config, options);
+    })
+    .await;
+    let burst = || {
+        let callers = vec![a.clone(); 250].into_iter().map(async |a| a.request("n2", "x", SECOND).await);
+        callers.collect::<JoinSet<_>>().join_all()
+    };
+    burst().await.into_iter().for_each(|response| assert_eq!(response.unwrap(), "x"));
+    b.shutdown().await.unwrap();
+    assert!(burst().await.iter().all(Result::is_err));
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! | 6 updates | updates; more frames of them follow | both |
 //! | 7 updates, the last | updates, perhaps none | both |
 //! | 8 credit | nothing: a frame of updates was taken in, and another one may be sent | both |
+//! | 8 incomplete | the byte 1: the sender's own first sync is in progress. Version 0.3.0 ignores it as a late credit | the accepter, first |
 //! | 9 fetch | keys with stamps (in a deletion's form) | the dialler |
 //! | 10 write | records to be written about the accepter, or the deletion of one | the dialler |
 //! | 11 written | why not (text); empty: it is in force | the accepter |
@@ -50,6 +51,7 @@ pub(crate) enum Frame<'a> {
     NeedAll,
     Updates { updates: &'a [u8], last: bool },
     Credit,
+    Incomplete,
     Fetch(&'a [u8]),
     Write(&'a [u8]),
     Written(&'a [u8]),
@@ -67,6 +69,7 @@ impl<'a> Frame<'a> {
             Frame::NeedAll => (NEED_ALL, &[][..]),
             Frame::Updates { updates, last } => (if last { UPDATES_LAST } else { UPDATES }, updates),
             Frame::Credit => (CREDIT, &[][..]),
+            Frame::Incomplete => (CREDIT, &[1][..]),
             Frame::Fetch(keys) => (FETCH, keys),
             Frame::Write(updates) => (WRITE, updates),
             Frame::Written(text) => (WRITTEN, text),
@@ -91,6 +94,7 @@ impl<'a> Frame<'a> {
             NEED | NEED_LAST => Frame::Need { digests: body, last: kind == NEED_LAST },
             NEED_ALL => Frame::NeedAll,
             UPDATES | UPDATES_LAST => Frame::Updates { updates: body, last: kind == UPDATES_LAST },
+            CREDIT if body == [1] => Frame::Incomplete,
             CREDIT => Frame::Credit,
             FETCH => Frame::Fetch(body),
             WRITE => Frame::Write(body),
@@ -121,6 +125,7 @@ mod tests {
     #[test]
     fn frames_are_read_as_they_were_written() {
         for frame in [
+            Frame::Incomplete,
             Frame::Hello { key: 7, records: 100_000, symbols: b"symbols" },
             Frame::More(513),
             Frame::Symbols(b"abc"),

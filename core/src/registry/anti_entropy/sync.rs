@@ -1,5 +1,6 @@
 //! Anti-entropy of the registry: schedules sessions, selects peers and manages the streams.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -13,7 +14,7 @@ use crate::event::Event;
 use crate::input::StreamId;
 use crate::output::StreamAction;
 use crate::registry::service::Text;
-use crate::registry::state::{Registry, Sync};
+use crate::registry::state::{AbsentRecords, Registry, Sync};
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::{FULL_KEY, SHARED_KEY};
 use crate::swim::Swim;
@@ -36,6 +37,10 @@ const FOLLOW_UPS: u32 = 4;
 const FULL_SESSIONS: usize = 4;
 /// The first sync keeps its key for this many failures, which usually just mean that the peers are busy.
 const FIRST_SYNC_TRIES: u32 = 16;
+/// If this many peers are all in their own first sync, the whole cluster is probably starting, and none will have more.
+const INCOMPLETE_PEERS_MAX: usize = 16;
+/// The delay before the next session grows by this much with each such peer.
+const INCOMPLETE_BACKOFF: Duration = Duration::from_millis(100);
 /// Bytes of a digest.
 const DIGEST: usize = 8;
 
@@ -46,6 +51,14 @@ pub(crate) struct PeerDigests<'a> {
     pub(crate) present: &'a [u8],
     /// Covers the records of absent owners, if they can be compared with this peer.
     pub(crate) absent: Option<u64>,
+}
+
+impl Sync {
+    /// Whether this node knows of records that it has not fetched since it started. It gives up if it cannot dial out.
+    fn is_catching_up(&self) -> bool {
+        let has_begun = self.current.is_some() || self.failures > 0 || !self.incomplete_peers.is_empty();
+        !self.compared && has_begun && self.failures < FIRST_SYNC_TRIES
+    }
 }
 
 impl Registry {
@@ -61,7 +74,7 @@ impl Registry {
 
     /// Records of absent owners are missing here. Only a session that this node opens from now on brings them.
     pub(crate) fn expect_absent_records(&mut self) {
-        (self.sync.includes_absent, self.sync.covers_absent) = (true, false);
+        self.sync.absent = AbsentRecords::Missing;
     }
 
     pub(crate) fn report_first_sync(&mut self, cx: &mut Context) {
@@ -80,18 +93,22 @@ impl Registry {
         theirs: PeerDigests<'_>,
     ) {
         let (digest, ours) = (theirs.present, self.digest());
-        let mut is_equal = digest == ours && !self.sync.includes_absent;
+        let mut is_equal = digest == ours && self.sync.absent == AbsentRecords::Complete;
         if let (Ok(digest), Some((there, here))) =
             (digest.try_into(), theirs.absent.zip(self.table.absent_digest()))
         {
             // Members begin to count an owner as absent at different times, so only the sums are comparable.
             is_equal =
                 u64::from_be_bytes(digest).wrapping_add(there) == u64::from_be_bytes(ours).wrapping_add(here);
-            self.sync.includes_absent = !is_equal && here != there;
+            if is_equal || here == there {
+                self.sync.absent = AbsentRecords::Complete;
+            } else if self.sync.absent == AbsentRecords::Complete {
+                self.expect_absent_records();
+            }
         }
         if is_equal {
-            // An equal digest proves nothing if the node has joined itself.
-            self.sync.compared |= self.table.records().len() > self.own.len();
+            // An equal digest proves nothing if the node has joined itself, or has only met other newcomers.
+            self.sync.compared |= self.table.records().len() > self.own.len() && !self.sync.is_catching_up();
         } else if digest.len() == DIGEST {
             self.sync_with(cx, swim, peer);
         } else if !self.sync.compared {
@@ -145,16 +162,21 @@ impl Registry {
             return self.dial_session(cx, swim, addr, FULL_KEY);
         }
         let me = swim.me.clone();
-        let peer = swim.members.random_marked(&mut cx.rng, 1, |member| *member.name() != *me);
+        let tried = &self.sync.incomplete_peers;
+        let mut peer =
+            swim.members.random_marked(&mut cx.rng, 1, |it| *it.name() != *me && !tried.contains(&it.addr()));
+        if peer.is_empty() && !tried.is_empty() {
+            peer = swim.members.random_marked(&mut cx.rng, 1, |it| *it.name() != *me);
+        }
         if let Some(peer) = peer.first() {
             self.sync_with(cx, swim, peer.addr());
         }
     }
 
     fn sync_with(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr) {
-        let Sync { failures, compared, includes_absent, .. } = self.sync;
+        let Sync { failures, compared, absent, .. } = self.sync;
         let tries = if compared { 1 } else { FIRST_SYNC_TRIES };
-        let key = if includes_absent && failures < tries && !bug!(cx, SkipsAbsentRecords) {
+        let key = if absent != AbsentRecords::Complete && failures < tries && !bug!(cx, SkipsAbsentRecords) {
             FULL_KEY
         } else if failures > 0 {
             // Records that collide under one key, by chance or by design, differ under another.
@@ -177,7 +199,9 @@ impl Registry {
         self.held_back.forget_missed();
         self.sync.sessions.insert(id, SyncSession::compare(&mut self.table, key));
         self.sync.current = Some(id);
-        self.sync.covers_absent = self.sync.includes_absent;
+        if self.sync.absent == AbsentRecords::Missing {
+            self.sync.absent = AbsentRecords::Requested;
+        }
         cx.metrics.registry_syncs += 1;
     }
 
@@ -204,6 +228,9 @@ impl Registry {
         }
         swim.streams.set_purpose(id, Purpose::Registry);
         self.sync.sessions.insert(id, SyncSession::accept());
+        if self.sync.is_catching_up() && matches!(Frame::decode(message), Ok(Frame::Hello { .. })) {
+            send(cx, swim, id, &Frame::Incomplete.encode(), false);
+        }
         self.on_frame(cx, swim, id, message);
     }
 
@@ -219,6 +246,9 @@ impl Registry {
             .until
             .get_or_insert(cx.now + cx.config.stream.timeout.saturating_mul(SESSION_TIMEOUT_FACTOR));
         cx.timers.set(Key::Stream(id), (cx.now + cx.config.stream.timeout).min(until));
+        if Frame::decode(message) == Ok(Frame::Incomplete) {
+            session.incomplete_peer = Some(peer);
+        }
         let mut out = Vec::new();
         let updates = match session.on_frame(message, &mut self.table, &mut self.texts, &mut out) {
             Ok(updates) => updates,
@@ -255,20 +285,35 @@ impl Registry {
         // Records flow both ways, so it does not matter which side opened the session.
         // But the records of unknown members are held back, so this node must have received a member list.
         self.sync.compared |= complete
-            && !self.sync.includes_absent
+            && self.sync.absent == AbsentRecords::Complete
+            && !self.sync.is_catching_up()
             && cx.metrics.push_pulls > 0
-            && session.is_some_and(|it| it.has_accepted_comparison);
+            && session.as_ref().is_some_and(|it| it.has_accepted_comparison);
         if self.sync.current == Some(id) {
             self.sync.current = None;
             self.sync.failures = if complete { 0 } else { self.sync.failures.saturating_add(1) };
-            if complete && (self.sync.covers_absent || !self.sync.includes_absent) {
-                (self.sync.compared, self.sync.includes_absent) = (true, false);
-                self.plan_next_follow_up(cx);
-            } else {
+            if !complete || self.sync.absent == AbsentRecords::Missing {
                 plan_sync(cx);
+            } else if session
+                .and_then(|it| it.incomplete_peer)
+                .is_some_and(|it| self.needs_another_peer(swim, it))
+            {
+                plan_sync_after(cx, INCOMPLETE_BACKOFF * self.sync.incomplete_peers.len() as u32);
+            } else {
+                (self.sync.compared, self.sync.absent) = (true, AbsentRecords::Complete);
+                self.sync.incomplete_peers = Vec::new();
+                self.plan_next_follow_up(cx);
             }
         }
         self.on_fetch_ended(cx, swim, id);
+    }
+
+    /// Records a session with a peer that may lack records. Each member has its own, so asking them all is enough too.
+    fn needs_another_peer(&mut self, swim: &Swim, peer: SocketAddr) -> bool {
+        let tried = &mut self.sync.incomplete_peers;
+        tried.push(peer);
+        let distinct = tried.iter().collect::<BTreeSet<_>>().len();
+        !self.sync.compared && tried.len() < INCOMPLETE_PEERS_MAX && distinct < swim.others_with_registry()
     }
 
     /// A stream of the registry has failed.
