@@ -41,8 +41,8 @@ pub struct Config {
     /// Port that the node listens on, also used for join addresses that have no port. The default, 0, means the port of
     /// `advertise`. `tidings-tokio` sets this field for you.
     pub port: u16,
-    /// Serf protocol version, 2 to 5 (default 5). Below 4 the node sends no queries; below 3 other members see only the
-    /// tag `role`.
+    /// The version of the Serf protocol that this node speaks, from 2 to 5. The default is 5. Sending queries requires
+    /// version 4 or later. With version 2, the only tag that the node shares with other members is `role`.
     pub protocol: u8,
     /// This node's tags, default none. The encoded tags must fit in 512 bytes.
     pub tags: Tags,

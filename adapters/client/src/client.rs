@@ -247,8 +247,8 @@ impl Client {
         self.inner.request_body(&Request::ListRouters).await
     }
 
-    /// Imports entries into the agent's routing table, which maps service names to their providers' addresses. The
-    /// argument is typically the result of calling [`routers`](Self::routers) on another agent.
+    /// Adds routes to the agent. Each [`Router`] lists the addresses at which one service is available. To copy
+    /// routes between agents, call [`routers`](Self::routers) on one agent and pass the result to the other.
     ///
     /// # Errors
     /// The same errors as [`micro_apps`](Self::micro_apps).

@@ -50,7 +50,7 @@ pub struct Step {
     pub at: Time,
     /// The name of the member on which the event happened.
     pub member: String,
-    /// What the member decided or received, in a sentence.
+    /// A human-readable description of the decision that the member made, or the message that it received.
     pub what: String,
     /// Supporting details, such as the packets involved and what happened to them.
     pub details: Vec<String>,

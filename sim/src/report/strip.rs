@@ -68,7 +68,7 @@ pub enum Truth {
     Down,
 }
 
-/// One member's state over the course of a run.
+/// One row of a report's timeline chart. It shows how one member's state changed during the run.
 #[derive(Clone, Debug)]
 pub struct Row {
     /// The name of the member.
