@@ -12,6 +12,7 @@ mod control;
 mod datacenters;
 mod dns;
 mod doctor;
+mod drop_in;
 mod filter;
 mod first_steps;
 mod from_files;
