@@ -52,7 +52,7 @@ await 'Log data' b.log; cat b.log
 #[test]
 fn unusable_templates_get_advice_and_no_dns_lookup() {
     let script = r#"
-tidings agent -bind='{{ GetPrivateInterfaces | attr "address" }}'
+tidings agent -bind='{{ range GetPrivateInterfaces }}{{ end }}'
 tidings agent -bind='{{ GetInterfaceIP "eth0" }}'
 tidings agent -check-config -retry-join='{{ $secret := "S3CRET" }}'
 dns_queries
@@ -69,4 +69,16 @@ dns_queries
         ],
     );
     assert!(!output.contains("S3CRET"), "{output}");
+}
+
+#[test]
+fn a_pipeline_must_select_one_bind_address() {
+    let script = r#"
+pipeline='GetPrivateInterfaces | include "network" "10.0.0.0/8" | sort "-size"'
+tidings agent -bind="{{ $pipeline | join \"address\" \" \" }}"
+tidings agent -bind="{{ $pipeline | attr \"address\" }}" > a.log &
+await 'Log data' a.log; cat a.log
+"#;
+    let Some(output) = host::run(&format!("{HOST}{script}")) else { return };
+    assert_has(&output, &["selects 2 addresses, but this setting takes one", "Bind addr: '10.1.0.5:7946'"]);
 }
