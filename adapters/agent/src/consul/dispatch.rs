@@ -3,7 +3,7 @@
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
 
-use super::agent::control;
+use super::agent::{control, keyring};
 use super::api::ConsulApi;
 use super::catalog::reading;
 use super::query::execution;
@@ -67,6 +67,7 @@ impl ConsulApi {
             .admit(gate, head)
             .or_else(|| access.refuse_page(gate, head))
             .or_else(|| kv::refuse_body(head, self.registry.limits))
+            .or_else(|| keyring::refuse_like_control(head, |control| self.refuse_head(control)))
     }
 }
 
@@ -259,8 +260,12 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
     let key = authorize::cache_key(&request.caller, request.params.name(&request.path, &["pretty", "token"]));
     // Read the index first, so that stale data is never cached under a newer one.
     let stamp = stamp(&api.catalog.snapshot(), part);
+    // A remote datacenter would take a change of the header for a change of the response.
+    let reports_cache = request.params.has("cached") && request.forwarded_by.is_none();
+    let mark =
+        |answer: Response, result: &str| if reports_cache { answer.with("x-cache", result) } else { answer };
     if let Some(answer) = api.cache.get(stamp, &key) {
-        return answer;
+        return mark(answer, "HIT");
     }
     let queue = queue();
     let build = async {
@@ -268,11 +273,11 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
         if queue.is_some()
             && let Some(answer) = api.cache.get(stamp, &key)
         {
-            return answer;
+            return mark(answer, "HIT");
         }
         let answer = audit::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
         api.cache.put(stamp, key, &answer);
-        answer
+        mark(answer, "MISS")
     };
     bulk::poll_in(queue, build).await
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::Method;
 
-use super::agent::{self, control, host, metrics, overview_feed, problems, services};
+use super::agent::{self, control, host, keyring, metrics, overview_feed, problems, services};
 use super::api::ConsulApi;
 use super::catalog::{self, coordinates, overview, registration};
 use super::parameters::{ACL, SEGMENT, Unsupported};
@@ -170,6 +170,7 @@ const ROUTES: &[Endpoint] = &[
     route!(ANY "/v1/status/redundancy", Nothing, status::redundancy),
     route!(GET "/v1/operator/raft/configuration", Read(Operator), raft::configuration),
     route!(GET "/v1/operator/autopilot/health", Read(Operator), raft::health),
+    route!(ANY "/v1/operator/keyring", InHandler, keyring::keyring),
     route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes)
         .scanning(|_| Watch::Nodes)
         .crossing(SELDOM)
@@ -191,6 +192,8 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/health/ingress/*", Nothing, unsupported::mesh)
         .watching(|_| Watch::Nodes)
         .crossing(WATCHED),
+    route!(GET "/v1/connect/ca/roots", Nothing, unsupported::mesh_certificates),
+    route!(GET "/v1/agent/connect/ca/*", Nothing, unsupported::mesh_certificates),
     route!(ANY "/v1/agent/token/*", Write(Agent), acl::agent_token),
     route!(ANY "/v1/acl/*", InHandler, acl_blocking::acl).rejecting(ACL),
     route!(ANY "/v1/internal/acl/authorize", InHandler, acl::authorize),

@@ -9,3 +9,10 @@ use crate::web::response::Response;
 pub(super) async fn mesh(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     reading::read(api, &request.params, |_| (1, "[]".into()))
 }
+
+/// Fails as Consul does when its service mesh is turned off, so that a proxy's log shows why it gets no certificates.
+pub(super) async fn mesh_certificates(_: &ConsulApi, _: &Request) -> Response {
+    Response::refused(
+        "Connect must be enabled in order to use this endpoint, and Tidings has no service mesh",
+    )
+}

@@ -302,3 +302,24 @@ fn commands_make_tokens_and_take_them_from_files() {
     let path = node.dir.path().join("ci.token");
     assert_eq!(plain.command(&["members"], &[("CONSUL_HTTP_TOKEN_FILE", path.to_str().unwrap())]).0, 0);
 }
+
+#[test]
+fn web_pages_cannot_read_the_gossip_keys() {
+    let node = Node::start(
+        "a",
+        &json!({"encrypt_key": "AAAAAAAAAAAAAAAAAAAAAA==", "http_hosts": ["ours.example"]}),
+        &[],
+    );
+    for (header, status) in [
+        (("Host", "rebound.example:8500"), 403),
+        (("Origin", "http://other.example"), 403),
+        (("Host", "ours.example:8500"), 200),
+        (("Host", "localhost"), 200),
+        // Go's client sends this over a Unix socket.
+        (("Host", ""), 200),
+    ] {
+        let response =
+            read_answer(&mut open(node.http, NO_TOKEN, "GET", "/v1/operator/keyring", &[header], ""));
+        assert_eq!(response.status, status, "{header:?}");
+    }
+}

@@ -71,6 +71,10 @@ const ROUTES: &str = r#"
 /v1/status/redundancy | GET /v1/status/redundancy | - | 503
 /v1/operator/raft/configuration | GET /v1/operator/raft/configuration | operator:read | 404
 /v1/operator/autopilot/health | GET /v1/operator/autopilot/health | operator:read | 404
+/v1/operator/keyring | GET /v1/operator/keyring | keyring:read | 500
+/v1/operator/keyring | POST /v1/operator/keyring {"Key":"AAAAAAAAAAAAAAAAAAAAAA=="} | keyring:write | 500
+/v1/operator/keyring | PUT /v1/operator/keyring {"Key":"AAAAAAAAAAAAAAAAAAAAAA=="} | keyring:write | 500
+/v1/operator/keyring | DELETE /v1/operator/keyring {"Key":"AAAAAAAAAAAAAAAAAAAAAA=="} | keyring:write | 500
 /v1/coordinate/nodes | GET /v1/coordinate/nodes | node:read | accessbox
 /v1/coordinate/node/* | GET /v1/coordinate/node/accessbox | node:read | 200
 /v1/coordinate/datacenters | GET /v1/coordinate/datacenters | - | 200
@@ -82,6 +86,8 @@ const ROUTES: &str = r#"
 /v1/query/* | GET /v1/query/find-web/execute | node+service:read | accessbox
 /v1/query/* | PUT /v1/query/QUERY {"Name":"find-web","Service":{"Service":"web"}} | query:write | 200
 /v1/query/* | DELETE /v1/query/QUERY | query:write | 200
+/v1/connect/ca/roots | GET /v1/connect/ca/roots | - | 500
+/v1/agent/connect/ca/* | GET /v1/agent/connect/ca/leaf/web | - | 500
 /v1/catalog/connect/* | GET /v1/catalog/connect/web | - | 200
 /v1/health/connect/* | GET /v1/health/connect/web | - | 200
 /v1/health/ingress/* | GET /v1/health/ingress/web | - | 200

@@ -225,7 +225,6 @@ fn the_rights_that_suffice_are_those_of_consul() {
         "/v1/session/destroy/00000000-0000-4000-8000-00000000dead: session:write",
         "/v1/query: query:read query:write",
         "/v1/query/find-web/explain: query:read query:write",
-        "/v1/operator/keyring: ",
     ];
     assert_eq!(differing, expected);
 }

@@ -18,7 +18,7 @@ pub(crate) fn has(path: &str) -> bool {
     argument(path).trim_start_matches('/').starts_with(&PATH[1..])
 }
 
-fn operator(api: &ConsulApi) -> Result<&Operator, Response> {
+pub(super) fn operator(api: &ConsulApi) -> Result<&Operator, Response> {
     let off = "control commands over HTTP are disabled on this agent (see 'http_control')";
     let operator = api.operator.as_ref().filter(|_| api.config.rules.has_control());
     operator.ok_or_else(|| Response::error(StatusCode::FORBIDDEN, off))
@@ -61,7 +61,7 @@ pub(crate) async fn operate(api: &ConsulApi, request: &Request) -> Result<Respon
     })
 }
 
-fn refusal(error: OperationError) -> Response {
+pub(super) fn refusal(error: OperationError) -> Response {
     let status = match error {
         OperationError::Denied(denied) => return denied.into(),
         OperationError::Unknown(_) => StatusCode::NOT_FOUND,

@@ -3,6 +3,7 @@
 
 pub(crate) mod control;
 pub(crate) mod host;
+pub(crate) mod keyring;
 pub(crate) mod latest_overview;
 pub(crate) mod metrics;
 pub(crate) mod overview_feed;
@@ -79,6 +80,8 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
             "EnableRemoteScriptChecks": api.registry.allowed.scripts,
             "NodeID": id,
             "NodeName": name,
+            "SerfAdvertiseAddrLAN": format!("tcp://{}", node.advertised()),
+            "SerfBindAddrLAN": format!("tcp://{bind}"),
             "SerfPortLAN": bind.port(),
             "ServerMode": true,
             "Version": VERSION,

@@ -11,6 +11,7 @@ use tidings_core::CommandError;
 use tidings_core::registry::catalog::{CatalogEntry, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::registry::service::Text;
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use tidings_tokio::Error;
 use tokio::time::Instant;
@@ -36,13 +37,28 @@ pub(crate) async fn run_command(api: &ConsulApi, caller: &Caller, command: Regis
     if let Err(denied) = authorize::registry::require(api, caller, &command).await {
         return denied.into();
     }
+    let change = describe(&command);
     match api.catalog.node().register(command).await {
         Ok(()) => {
+            if let Some((action, id)) = change {
+                api.control.log().debug("agent", format_args!("{action} {:?}", &*id));
+            }
             api.catalog.catch_up().await;
             Response::done()
         }
         Err(Error::Command(CommandError::Registry(error))) => refusal(api, &error),
         Err(error) => Response::refused(error.to_string()),
+    }
+}
+
+/// What to log about a command, and the ID that it applies to. Status updates are too frequent to log.
+fn describe(command: &RegistryCommand) -> Option<(&'static str, Text)> {
+    match command {
+        RegistryCommand::Register { id, .. } => Some(("Registered service", id.clone())),
+        RegistryCommand::Deregister(id) => Some(("Deregistered service", id.clone())),
+        RegistryCommand::RegisterCheck(spec) => Some(("Registered check", spec.id.clone())),
+        RegistryCommand::DeregisterCheck(id) => Some(("Deregistered check", id.clone())),
+        _ => None,
     }
 }
 
