@@ -13,18 +13,36 @@ use tidings_replica::Role;
 use super::agent::VERSION;
 use super::api::ConsulApi;
 use crate::store::StoreError;
-use crate::store::health::{ReplicaReport, ReplicaRow};
+use crate::store::health::{ReplicaReport, ReplicaRow, SingleHost};
 use crate::util::{duration, env};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
 pub(super) async fn configuration(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
-    let report = report(api, request.params.consistency().map_err(Response::bad)? == "stale").await?;
+    let is_stale = request.params.consistency().map_err(Response::bad)? == "stale";
+    if let Some(host) = single_server(api, is_stale).await? {
+        let server =
+            json!({"Node": host.node, "ProtocolVersion": "3", "Leader": host.is_alive, "Voter": true});
+        return Ok(Response::json(json!({"Servers": [identified(api, &host.node, server)], "Index": 0})));
+    }
+    let report = report(api, is_stale).await?;
     let servers = servers(api, &report, |row| json!({"Node": row.node, "ProtocolVersion": "3"}));
     Ok(Response::json(json!({"Servers": servers, "Index": report.leader_status.membership_position})))
 }
 
 pub(super) async fn health(api: &ConsulApi, _: &Request) -> Result<Response, Response> {
+    if let Some(SingleHost { node, is_failing, .. }) = single_server(api, false).await? {
+        let server = json!({
+            "Name": node,
+            "SerfStatus": Status::Alive.to_string(),
+            "Version": VERSION,
+            "LastContact": "0s",
+            "Healthy": !is_failing,
+            "Leader": true,
+            "Voter": true,
+        });
+        return Ok(health_response(!is_failing, 0, &[identified(api, &node, server)]));
+    }
     let (report, view) = (report(api, false).await?, api.control.node().view());
     let servers = servers(api, &report, |row| {
         let contact = row.contact.unwrap_or_default();
@@ -41,9 +59,24 @@ pub(super) async fn health(api: &ConsulApi, _: &Request) -> Result<Response, Res
             "StableSince": stable_since.to_rfc3339_opts(SecondsFormat::Secs, true),
         })
     });
-    let status = if report.is_healthy() { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
-    let body = json!({"Healthy": report.is_healthy(), "FailureTolerance": report.failure_tolerance, "Servers": servers});
-    Ok(Response { status, ..Response::json(body) })
+    Ok(health_response(report.is_healthy(), report.failure_tolerance, &servers))
+}
+
+fn health_response(is_healthy: bool, failure_tolerance: u8, servers: &[Value]) -> Response {
+    let status = if is_healthy { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
+    let body = json!({"Healthy": is_healthy, "FailureTolerance": failure_tolerance, "Servers": servers});
+    Response { status, ..Response::json(body) }
+}
+
+/// The store host, if it stands in for a single Consul server. Monitoring expects a quorum of one in that case.
+async fn single_server(api: &ConsulApi, is_stale: bool) -> Result<Option<SingleHost>, StoreError> {
+    if !api.registry.consul.is_on {
+        return Ok(None);
+    }
+    match api.store.single_host().await {
+        Some(host) if !host.is_alive && !is_stale => Err(StoreError::NoLeader),
+        host => Ok(host),
+    }
 }
 
 /// As in Consul, only a stale request succeeds without a leader.
@@ -57,14 +90,19 @@ async fn report(api: &ConsulApi, is_stale: bool) -> Result<Arc<ReplicaReport>, R
 
 /// The voters and learners, each with the fields of `describe` and those that both endpoints have.
 fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRow) -> Value) -> Vec<Value> {
-    let (catalog, view) = (api.catalog.snapshot(), api.control.node().view());
     let server = |row: &ReplicaRow| {
-        let mut server = describe(row);
-        server["ID"] = catalog.node(&row.node).and_then(|it| it.info()).map_or("", |info| &info.id).into();
-        server["Address"] = view.get(&row.node).map(|it| it.addr().to_string()).unwrap_or_default().into();
+        let mut server = identified(api, &row.node, describe(row));
         server["Leader"] = (report.leader.as_ref() == Some(&row.node)).into();
         server["Voter"] = row.is_voter.into();
         server
     };
     report.replicas.iter().filter(|it| it.is_voter || it.role == Some(Role::Learner)).map(server).collect()
+}
+
+/// Adds a node's ID and address to its entry.
+fn identified(api: &ConsulApi, node: &str, mut server: Value) -> Value {
+    let (catalog, view) = (api.catalog.snapshot(), api.control.node().view());
+    server["ID"] = catalog.node(node).and_then(|it| it.info()).map_or("", |info| &info.id).into();
+    server["Address"] = view.get(node).map(|it| it.addr().to_string()).unwrap_or_default().into();
+    server
 }

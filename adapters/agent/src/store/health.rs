@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tidings_replica::Role;
 use tokio::time::Instant;
 
+use super::StoreBackend;
 pub(crate) use super::replicated::status::{ReplicaReport, ReplicaRow};
 use super::service::StoreService;
 use super::tracker::{Location, StoreState};
@@ -20,7 +21,31 @@ pub(crate) enum ReplicaHealth {
     NotAReplica,
 }
 
+/// The agent that hosts a store without replicas.
+pub(crate) struct SingleHost {
+    pub(crate) node: String,
+    pub(crate) is_alive: bool,
+    /// Its last write to the disk failed. Only the host itself knows this.
+    pub(crate) is_failing: bool,
+}
+
 impl StoreService {
+    /// `None`: there is no store, or it is replicated or in etcd.
+    pub(crate) async fn single_host(&self) -> Option<SingleHost> {
+        self.tracker.started().await;
+        let Location { state, replication: None, .. } = self.tracker.location() else { return None };
+        let node = match (&state, self.backend.as_deref()) {
+            (_, Some(StoreBackend::Etcd(_))) => return None,
+            (StoreState::Here { .. } | StoreState::Private, _) => self.agent.name(),
+            _ => state.host()?,
+        };
+        Some(SingleHost {
+            node: node.to_owned(),
+            is_alive: !matches!(state, StoreState::Away(_)),
+            is_failing: matches!(state, StoreState::Here { write_error: Some(_) }),
+        })
+    }
+
     pub(crate) fn replica_health(&self) -> ReplicaHealth {
         let Some(status) = self.replica().map(|it| it.status()) else { return ReplicaHealth::NotAReplica };
         let Location { id, replication: Some(replication), .. } = self.tracker.location() else {

@@ -1,13 +1,14 @@
 //! The parts of Consul's API that its commands and monitoring need.
 
 use std::net::SocketAddr;
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tidings_test_support::wait::until_async;
 
-use crate::support::Process;
-use crate::support::program::start_tidings;
 use crate::support::web::{get, put, send};
+use crate::support::{Process, is_here, own_addr, skipped, start_tidings};
 
 const KEYRING: &str = "/v1/operator/keyring";
 const OLD_KEY: &str = "b2xkLW9sZC1vbGQtb2xkLQ==";
@@ -103,5 +104,85 @@ async fn cached_reads_report_whether_the_response_was_reused() {
             assert_eq!(response.headers.get("x-cache").map(String::as_str), expected);
             assert_eq!(response.json()[0]["ServicePort"], port);
         }
+    }
+}
+
+/// A client that connects from 10.0.0.1 counts as another host.
+const REMOTE_READS: &str = r#"
+ip link set lo up && ip addr add 10.0.0.1/32 dev lo
+"$TIDINGS" agent -bind=127.0.0.1 -encrypt="$KEY" -https-addr=0.0.0.0:8501 -http-cert-file=crt -http-key-file=key > log &
+until grep -qs 'Log data' log; do sleep 0.05; done
+for url in 10.0.0.1:8501/v1/agent/self 10.0.0.1:8501/v1/operator/keyring 127.0.0.1:8501/v1/operator/keyring; do
+    curl -sk --noproxy '*' -o /dev/null -w '%{http_code} ' "https://$url"
+done
+"#;
+
+#[test]
+fn another_host_that_may_only_read_does_not_get_the_gossip_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let isolated = |script: &str| {
+        let mut command = Command::new("unshare");
+        command.args(["--net", "--pid", "--fork", "--kill-child", "timeout", "60", "sh", "-ec", script]);
+        command.current_dir(&dir).env("TIDINGS", env!("CARGO_BIN_EXE_tidings")).env("KEY", OLD_KEY).output()
+    };
+    if !isolated("ip link set lo up").is_ok_and(|output| output.status.success()) {
+        return skipped("namespaces", "this machine does not allow network namespaces");
+    }
+    if !is_here("curl", "--version", "curl") {
+        return;
+    }
+    let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    std::fs::write(dir.path().join("crt"), issued.cert.pem()).unwrap();
+    std::fs::write(dir.path().join("key"), issued.signing_key.serialize_pem()).unwrap();
+    assert_eq!(String::from_utf8_lossy(&isolated(REMOTE_READS).unwrap().stdout), "200 403 200 ");
+}
+
+fn consul_agent(name: &str, is_server: bool) -> Agent {
+    let (gossip, http) = (own_addr(), own_addr());
+    let settings = json!({
+        "node_name": name, "server": is_server, "bootstrap": is_server, "data_dir": "data", "log_level": "debug",
+        "bind_addr": gossip.ip(), "client_addr": http.ip(),
+        "ports": {"serf_lan": gossip.port(), "http": http.port(), "dns": -1},
+    });
+    Agent::run(&settings, "-consul -config-file=config.json")
+}
+
+#[tokio::test]
+async fn a_single_server_and_its_client_report_their_roles() {
+    const HEALTH: &str = "/v1/operator/autopilot/health";
+    let (server, client) = (consul_agent("server", true), consul_agent("client", false));
+    client.join(&server).await;
+    for (agent, is_server) in [(&server, true), (&client, false)] {
+        until_async("the server is known", async || {
+            get(agent.http, HEALTH).await.status == 200
+                && agent.json("/v1/catalog/service/consul").await[0]["Node"] == "server"
+        })
+        .await;
+        assert_eq!(agent.json("/v1/agent/services").await, json!({}));
+        for path in ["service/consul", "health/service/name/consul"] {
+            assert_eq!(get(agent.http, &format!("/v1/agent/{path}")).await.status, 404);
+        }
+        let own = agent.json("/v1/agent/self").await;
+        assert_eq!(own["Config"]["Server"], is_server);
+        assert_eq!(own["Stats"]["consul"]["leader"], is_server.to_string());
+        assert_eq!(own["Member"]["Tags"]["role"], if is_server { "consul" } else { "node" });
+        let voters = agent.json("/v1/operator/raft/configuration").await["Servers"].take();
+        assert_eq!(json!([voters[0]["Node"], voters[0]["Leader"], voters[1]]), json!(["server", true, null]));
+    }
+    server.process.signal("TERM");
+    until_async("the outage shows", async || get(client.http, HEALTH).await.status == 500).await;
+    assert_eq!(client.json("/v1/operator/raft/configuration?stale").await["Servers"][0]["Leader"], false);
+}
+
+#[tokio::test]
+async fn only_consuls_configuration_changes_existing_responses() {
+    let ours = Agent::start("a", &json!({"store": true, "data_dir": "data", "log_level": "debug"}));
+    for (agent, is_listed, tags) in [(ours, true, json!([])), (consul_agent("a", true), false, Value::Null)] {
+        put(agent.http, "/v1/agent/service/register", r#"{"Name": "consul"}"#).await;
+        agent.process.wait_for("Registered service \"consul\"", 1);
+        assert_eq!(agent.json("/v1/agent/services").await["consul"].is_object(), is_listed);
+        let read = r#"[{"Check": {"Verb": "get", "Check": {"Node": "a", "CheckID": "serfHealth"}}}]"#;
+        let response = put(agent.http, "/v1/txn", read).await.json();
+        assert_eq!(response["Results"][0]["Check"].get("ServiceTags"), Some(&tags));
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod latest_overview;
 pub(crate) mod metrics;
 pub(crate) mod overview_feed;
 pub(crate) mod problems;
+mod role;
 pub(crate) mod services;
 
 use std::net::SocketAddr;
@@ -55,7 +56,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
         (meta, own.map_or(0, |it| it.services().count()), own.map_or(0, |it| it.checks().count()))
     };
     let stats = node.stats().await.unwrap_or_default();
-    let leader = api.store.counts_as_leader().to_string();
+    let (is_server, leader) = (role::is_server(api), role::is_leader(api).to_string());
     let datacenters = 1 + api.federation.routes().by_distance().len();
     Response::json(json!({
         "Config": {
@@ -63,7 +64,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
             "NodeName": name,
             "NodeID": id,
             "Revision": "",
-            "Server": true,
+            "Server": is_server,
             "Version": VERSION,
             "TidingsVersion": OWN_VERSION,
             "TidingsCommit": COMMIT,
@@ -83,7 +84,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
             "SerfAdvertiseAddrLAN": format!("tcp://{}", node.advertised()),
             "SerfBindAddrLAN": format!("tcp://{bind}"),
             "SerfPortLAN": bind.port(),
-            "ServerMode": true,
+            "ServerMode": is_server,
             "Version": VERSION,
         },
         "Coord": coordinate.as_ref().map(json::coordinate),
@@ -95,7 +96,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
                 "own_records_max": config.registry.own_records_max.to_string(),
             },
             "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
-            "consul": { "server": "true", "leader": leader, "known_datacenters": datacenters.to_string() },
+            "consul": { "server": is_server.to_string(), "leader": leader, "known_datacenters": datacenters.to_string() },
             "serf_lan": stats::common(&stats),
         },
         "Meta": meta,
@@ -138,7 +139,7 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
     let catalog = api.catalog.snapshot();
     let info = catalog.node(member.name()).and_then(|node| node.info());
     for (key, value) in [
-        ("role", "consul"),
+        ("role", role::tag(api, catalog.node(member.name()))),
         ("segment", ""),
         ("build", BUILD),
         ("dc", json::datacenter(info, &api.registry.datacenter)),
@@ -169,6 +170,7 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Result<Respon
         let Some(gateway) = api.federation.gateway() else { return Ok(Response::json(Value::Null)) };
         let in_pool = |it: &Member| {
             let mut entry = member(api, it);
+            entry["Tags"]["role"] = json!(it.tags().get("role").unwrap_or("consul"));
             entry["Tags"]["dc"] = json!(datacenter_of(it.name()).unwrap_or_default());
             entry
         };

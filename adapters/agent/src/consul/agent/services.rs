@@ -16,6 +16,7 @@ use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use tidings_tokio::Error;
 use tokio::time::Instant;
 
+use super::role::is_catalog_only;
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::{self, RegistrationError};
@@ -191,6 +192,7 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Respo
             let value = json::own_service(id, service);
             // Hide the store's own service: a client would take it for a foreign registration.
             (!is_reserved(id)
+                && !is_catalog_only(api, id)
                 && request.caller.sees(Resource::Service, &*service.name)
                 && filter.passes(&value))
             .then_some((id, value))
@@ -202,7 +204,7 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Respo
 
 fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Denied> {
     let found = own(api, |node| {
-        let service = node.service(id)?.record().service()?;
+        let service = node.service(id).filter(|_| !is_catalog_only(api, id))?.record().service()?;
         Some((service.name.clone(), json::value(&json::own_service(id, service))))
     });
     let (name, found) = found.flatten().unzip();
@@ -340,7 +342,7 @@ pub(crate) async fn health_by_name(api: &ConsulApi, request: &Request) -> Respon
     let named = own(api, |node| {
         let named = node.services().filter_map(|shown| {
             let service = shown.record().service()?;
-            (*service.name == *name)
+            (*service.name == *name && !is_catalog_only(api, shown.id()))
                 .then(|| (shown.id().to_string(), json::value(&json::own_service(shown.id(), service))))
         });
         named.collect::<Vec<_>>()

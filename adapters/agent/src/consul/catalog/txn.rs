@@ -164,7 +164,12 @@ async fn carry_out(
         results.extend(remaining.map(|(_, step)| {
             let name = ["Node", "Service", "Check"][step.kind as usize];
             let found = record(&catalog, step, &api.registry.datacenter);
-            json!({ name: found.map_or_else(|| json!(step.object), |record| record.json) })
+            let mut result = found.map_or_else(|| json!(step.object), |record| record.json);
+            // Consul returns `null` here, but clients that were written for Tidings may rely on the list.
+            if api.registry.consul.is_on && result["ServiceTags"] == json!([]) {
+                result["ServiceTags"] = Value::Null;
+            }
+            json!({ name: result })
         }));
     }
     Ok(results)
