@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -51,6 +52,8 @@ struct Inner {
     store: StoreTracker,
     /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
     backend: OnceLock<Weak<StoreBackend>>,
+    /// A leave only stops this agent, because it would remove the store.
+    keeps_store: AtomicBool,
     tags_file: Option<PathBuf>,
     /// The current tags. The protocol version determines which of them other members see.
     tags: Mutex<BTreeMap<String, String>>,
@@ -70,7 +73,18 @@ impl Control {
         let (tags, tags_lock) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
         let gate = Gate::new(&node.config().name, log.clone());
         let (join_state, store, backend) = (Arc::default(), StoreTracker::default(), OnceLock::new());
-        Control(Arc::new(Inner { node, log, gate, join_state, store, backend, tags_file, tags, tags_lock }))
+        Control(Arc::new(Inner {
+            node,
+            log,
+            gate,
+            join_state,
+            store,
+            backend,
+            keeps_store: false.into(),
+            tags_file,
+            tags,
+            tags_lock,
+        }))
     }
 
     /// The agent's access control. Its servers authorize their clients; these commands do not.
@@ -186,6 +200,10 @@ impl Control {
     /// As [`leave`](Self::leave). With `force`, the agent leaves even if the store needs it.
     pub(crate) async fn hand_over_and_leave(&self, force: bool) -> Result<Left, Error> {
         let mut left = Left::default();
+        if self.stops_instead_of_leaving() {
+            left.warning = Some("this server hosts the store, so it stops but remains a member".to_owned());
+            return Ok(left);
+        }
         if let Some(replica) = self.backend().as_deref().and_then(StoreBackend::replicated) {
             let departed = task::select! {
                 departed = replica.prepare_leave() => departed,
@@ -210,6 +228,15 @@ impl Control {
             left.warning.iter().for_each(|text| self.0.log.warn("store", format_args!("Leaving: {text}")));
         }
         self.leave_at_once().await.map(|()| left)
+    }
+
+    /// Keeps a leave from removing the store on this host. Consul's service units stop a server with `consul leave`.
+    pub(crate) fn keep_store_on_leave(&self) {
+        self.0.keeps_store.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn stops_instead_of_leaving(&self) -> bool {
+        self.0.keeps_store.load(Ordering::Relaxed) && self.0.store.hosts_needed_store()
     }
 
     /// Leaves without asking the store's leader.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::caller::Caller;
-use super::secret::{Credentials, Identity};
+use super::secret::{Credentials, Identity, Proof};
 use super::tokens::Tokens;
 use crate::log::{Level, Log, RateLimitedLog};
 use crate::util::mutex::lock;
@@ -60,6 +60,7 @@ struct Inner {
     current: Mutex<Option<(Arc<Tokens>, u64)>>,
     /// The names in `http_hosts`.
     hosts: Mutex<Vec<String>>,
+    default_token: Mutex<Option<Proof>>,
     is_gossip_encrypted: AtomicBool,
     log: Log,
     refusals: RateLimitedLog,
@@ -75,6 +76,7 @@ impl Gate {
             node: node.to_owned(),
             current: Mutex::default(),
             hosts: Mutex::default(),
+            default_token: Mutex::default(),
             is_gossip_encrypted: AtomicBool::new(false),
             refusals: RateLimitedLog::new(log.clone(), "access", "refusals"),
             log,
@@ -121,6 +123,22 @@ impl Gate {
     pub(crate) fn is_valid(&self, identity: Identity) -> bool {
         let is_valid = |tokens: Arc<Tokens>| tokens.find(identity).is_some_and(|token| !token.has_expired());
         matches!(identity, Identity::Proof(_)) && self.tokens().is_some_and(is_valid)
+    }
+
+    pub(crate) fn set_default_token(&self, proof: Option<Proof>) {
+        *lock(&self.0.default_token) = proof;
+    }
+
+    /// Gives `default_token` to a client of this agent that has no token. Never use it for a forwarded request: the anonymous
+    /// clients of other hosts would get this host's permissions.
+    pub(crate) fn or_default_token(&self, credentials: Credentials) -> Credentials {
+        let Some(proof) = *lock(&self.0.default_token) else { return credentials };
+        match self.tokens() {
+            Some(tokens) if tokens.is_anonymous(credentials.identity) => {
+                Credentials { identity: Identity::Proof(proof), ..credentials }
+            }
+            _ => credentials,
+        }
     }
 
     pub(crate) fn set_hosts(&self, hosts: Vec<String>) {

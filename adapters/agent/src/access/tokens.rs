@@ -210,6 +210,16 @@ impl Tokens {
         Ok(rules)
     }
 
+    /// Whether a client falls back to the token `anonymous`.
+    pub(super) fn is_anonymous(&self, identity: Identity) -> bool {
+        match identity {
+            Identity::Proof(_) | Identity::Host => false,
+            Identity::Anonymous => true,
+            Identity::Certificate => !self.by_name.contains_key(CERTIFICATE),
+            Identity::Dns => !self.by_name.contains_key(DNS),
+        }
+    }
+
     /// The token of a client, expired or not; `None`: its secret is unknown.
     pub(super) fn find(&self, identity: Identity) -> Option<&Arc<Token>> {
         let named = |name| self.by_name.get(name).or_else(|| self.by_name.get(ANONYMOUS));

@@ -26,6 +26,7 @@ mod tag;
 pub(crate) mod terminal;
 mod token;
 mod top;
+mod translation;
 mod version;
 
 use std::ffi::OsString;
@@ -131,6 +132,15 @@ const COMMANDS: &[Command] = &[
     client!(NameThenVerbatim, lock, "lock", "Runs a command under a distributed lock"),
     client!(Own, maint, "maint", "Controls maintenance mode for a node or service"),
     client!(Serf, members, "members", "Lists the members of a cluster"),
+    Command {
+        name: "migrate config",
+        synopsis: "Prints the translation of Consul's configuration",
+        usage: translation::usage,
+        flag_style: |_| FlagStyle::Own,
+        #[cfg(test)]
+        flags: Vec::new,
+        run: translation::print,
+    },
     client!(Serf, monitor, "monitor", "Stream logs and events from an agent"),
     client!(Own, nodes, "nodes", "Lists the nodes in the catalog"),
     client!(Own, check::PassFlags, check::pass, "pass", "Marks TTL checks as passing"),
@@ -229,6 +239,9 @@ fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -
     }
     match args.split_first() {
         Some((first, words)) if first == "help" => return help::run(words, terminal),
+        Some((first, words @ [_, ..])) if first == "validate" && crate::start::is_named_consul() => {
+            return translation::validate(words);
+        }
         Some((first, words)) if first == complete::NAME => return complete::run(words, terminal),
         _ => {}
     }

@@ -16,7 +16,8 @@ use super::settings::sections::{AccessSettings, Block};
 use super::settings::values::Settings;
 use crate::access::rules::{self, Fault, entries};
 use crate::access::{
-    GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name, deny_mistake,
+    ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name,
+    deny_mistake,
 };
 use crate::util::listen::is_off;
 use crate::util::quote::{EscapedText, redacted};
@@ -39,6 +40,7 @@ impl AccessSettings {
 pub struct AccessConfig {
     pub(crate) tokens: Option<Arc<Tokens>>,
     pub(crate) hosts: Vec<String>,
+    pub(crate) default_token: Option<Proof>,
     /// The names of the tokens that have expired, each with its file and line.
     expired: Vec<(String, String)>,
     /// Warnings about `deny` rules that probably miss their target.
@@ -86,6 +88,8 @@ impl AccessConfig {
                 config.expired.push((stanza.name.to_owned(), stanza.place(&["expires".to_owned()])));
             }
         }
+        config.default_token =
+            Some(&*settings.access.default_token).filter(|it| !["", ANONYMOUS].contains(it)).map(Proof::of);
         Ok(AccessConfig { tokens: Some(Arc::new(tokens)), ..config })
     }
 
@@ -98,6 +102,19 @@ impl AccessConfig {
             notice(&format!("Warning: token {name:?} has expired ({place})"));
         }
         self.rule_warnings.iter().for_each(|warning| notice(warning));
+        match (&self.tokens, self.default_token) {
+            (None, _) if !settings.access.default_token.is_empty() => {
+                notice("Warning: 'default_token' has no effect without 'access'")
+            }
+            (Some(tokens), Some(proof))
+                if !tokens.by_name.values().any(|it| it.spec.hashes.contains(&proof.hash())) =>
+            {
+                notice(
+                    "Warning: 'default_token' matches no token in 'access', so requests without a token will be denied",
+                );
+            }
+            _ => {}
+        }
         let has_port = !is_off(&settings.rpc_addr) && socket_path(&settings.rpc_addr).is_none();
         if self.tokens.is_some() && has_port && settings.rpc_auth.is_empty() {
             notice(

@@ -24,6 +24,7 @@ pub(crate) fn configuration(bytes: &[u8]) {
     }
     drop(decode_key(text));
     drop(hcl::parse(text));
+    super::consul::fuzz(text);
     address_template(text);
     let Ok(settings) = file::decode(text) else { return };
     for address in [&settings.bind, &settings.advertise, &settings.http_addr] {

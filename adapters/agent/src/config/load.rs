@@ -1,11 +1,18 @@
 //! Loads the keyring file and the tags file into a resolved configuration.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
+
+use bytes::Bytes;
 
 use super::error::ConfigError;
 use super::resolve::AgentConfig;
+use super::settings::sections::ConsulMode;
 use super::{keys, tags};
 use crate::log::Level;
+use crate::util::errors::FileError;
+use crate::util::files;
 
 impl AgentConfig {
     /// Reads the keyring and tags files into the configuration. Log lines about it go to `log`.
@@ -36,11 +43,20 @@ impl AgentConfig {
                 log(Level::Info, format!("Restored {count} tag(s) from {}", path.display()));
             }
         }
+        let seed = self
+            .prepare_consul_data_dir()
+            .map_err(|error| ConfigError::Setting { key: "data_dir", reason: error.to_string() })?;
         self.check_keyring_alone()?;
         if let Some(path) = &self.keyring_file {
             let loaded = keys::load_keyring(path).map_err(ConfigError::setting("keyring_file"))?;
             if let Some(warning) = loaded.set_aside(path, &keys::render_keyring(&loaded.value)) {
                 log(Level::Warn, warning);
+            }
+            if seed.is_some_and(|key| !loaded.value.contains(&key)) {
+                log(
+                    Level::Warn,
+                    format!("Ignoring the configured gossip key, because {} has other keys", path.display()),
+                );
             }
             self.core.security.keys = loaded.value;
             let count = self.core.security.keys.len();
@@ -50,6 +66,34 @@ impl AgentConfig {
             }
         }
         Ok(())
+    }
+
+    /// Marks the data directory of a translated configuration. As in Consul, the gossip key only seeds a keyring file there,
+    /// so that a rotation survives restarts. Returns that key.
+    fn prepare_consul_data_dir(&mut self) -> Result<Option<Bytes>, FileError> {
+        let (mode, security) = (&self.registry.consul, &mut self.core.security);
+        let Some(dir) = self.registry.data_dir.as_ref().filter(|_| mode.is_on) else { return Ok(None) };
+        let (marker, keyring) = (dir.join(ConsulMode::MARKER), dir.join("keyring"));
+        if !marker.exists() {
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(dir)
+                .map_err(|error| FileError::new("mkdir", dir, error))?;
+            files::replace_now(&marker, b"")?;
+        }
+        if !mode.saves_keyring || self.keyring_file.is_some() {
+            return Ok(None);
+        }
+        if !keyring.exists() {
+            // An invalid key is reported later. Saving it would keep a corrected one from taking effect.
+            if !security.keys.first().is_some_and(|key| matches!(key.len(), 16 | 24 | 32)) {
+                return Ok(None);
+            }
+            files::replace_now(&keyring, keys::render_keyring(&security.keys).as_bytes())?;
+        }
+        (self.keyring_file, security.persist_keyring) = (Some(keyring), true);
+        Ok(security.keys.pop())
     }
 
     /// Validates the files that [`load_files`](Self::load_files) reads, without changing them.

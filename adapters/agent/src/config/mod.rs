@@ -3,6 +3,7 @@
 //! Every setting is a row in `settings/mod.rs`: start there to add one.
 
 mod access;
+mod consul;
 mod control;
 mod definitions;
 mod dns;
@@ -30,8 +31,8 @@ pub use self::definitions::{Defined, Definition, DefinitionKind};
 pub use self::dns::{DnsConfig, ServiceTtl, Soa, Truncation};
 pub use self::error::ConfigError;
 pub(crate) use self::input::file::parse_as;
-pub(crate) use self::input::flags::RejectedFlags;
 pub use self::input::flags::{FlagError, Flags};
+pub(crate) use self::input::flags::{Invocation, RejectedFlags};
 pub(crate) use self::input::log_format::LogFormatArguments;
 pub use self::keys::{decode_key, render_keyring};
 pub use self::listeners::{HttpConfig, RestConfig};
@@ -48,6 +49,8 @@ pub use self::seeds::SeedCommand;
 pub(crate) use self::seeds::{SeedHost, SeedList, host_and_port, seed_host};
 pub(crate) use self::settings::DEFAULT_DATACENTER;
 pub use self::settings::dns_settings::DnsSettings;
+#[doc(hidden)]
+pub use self::settings::sections::ConsulMode;
 pub use self::settings::sections::{
     AccessSettings, ControlSettings, HttpSettings, MdnsSettings, WanSettings,
 };

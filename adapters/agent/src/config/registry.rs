@@ -15,6 +15,7 @@ use super::error::ConfigError;
 use super::keys::decode_key;
 use super::listeners::{self, HttpConfig, RestConfig};
 use super::settings::row;
+use super::settings::sections::ConsulMode;
 use super::settings::values::Settings;
 use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
@@ -80,6 +81,9 @@ pub struct RegistryConfig {
     pub defines: bool,
     /// Serves lookups from an incomplete catalog while the agent cannot join, instead of failing them.
     pub serve_before_join: bool,
+    /// Set if the settings were translated from Consul's.
+    #[doc(hidden)]
+    pub consul: ConsulMode,
     /// Metadata of this node in the catalog.
     pub node_meta: BTreeMap<String, String>,
 }
@@ -124,6 +128,7 @@ impl RegistryConfig {
             limits: settings.http.limits()?,
             discard_output: settings.discard_check_output,
             serve_before_join: settings.serve_before_join,
+            consul: settings.consul.clone(),
             defines: !settings.definitions.is_empty(),
             node_meta: settings.node_meta.clone(),
         };

@@ -85,7 +85,8 @@ impl Api for ConsulApi {
     fn large_body(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Response> {
         if head.path == SNAPSHOT && head.method == Method::PUT {
             // Before the body is read, or any client could fill the memory and keep restores waiting.
-            let caller = self.control.gate().identify(credentials(head));
+            let gate = self.control.gate();
+            let caller = gate.identify(gate.or_default_token(credentials(head)));
             caller.check(Need::Write(Resource::Acl), "").map_err(|denied| {
                 caller.record(format_args!("PUT {SNAPSHOT}"), format_args!(""), true, &denied);
                 Response::from(denied).refused_by(self.name())
@@ -108,7 +109,8 @@ impl Api for ConsulApi {
         path == "/v1/control/query"
     }
 
-    async fn answer(&self, request: Request) -> Response {
+    async fn answer(&self, mut request: Request) -> Response {
+        request.credentials = self.control.gate().or_default_token(request.credentials);
         answer(self, request).await
     }
 }

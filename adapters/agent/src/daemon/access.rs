@@ -7,6 +7,7 @@ use crate::control::Control;
 
 pub(super) fn install(gate: &Gate, access: &AccessConfig) {
     gate.set_hosts(access.hosts.clone());
+    gate.set_default_token(access.default_token);
     if let Some(tokens) = &access.tokens {
         gate.install(tokens.clone());
     }

@@ -92,7 +92,12 @@ impl MainLoop<'_> {
         loop {
             let signal = task::select! {
                 signal = signals.next() => signal,
-                () = agent.process.left() => return Exit { status: 0, left: true },
+                () = agent.process.left() => {
+                    if agent.control().stops_instead_of_leaving() {
+                        self.stop_store(agent).await;
+                    }
+                    return Exit { status: 0, left: true };
+                }
                 Some(reply) = reloads.recv() => {
                     // The client may have disconnected.
                     let _ = reply.send(self.reload(agent).await.map_err(|error| error.to_string()));
@@ -168,9 +173,13 @@ impl MainLoop<'_> {
                 "This agent holds a replica of the store, so it is stopping without leaving the cluster";
             return self.log.info("agent", format_args!("{text}"));
         }
-        let text = "This agent hosts the store, so it is stopping without leaving the cluster. To leave the cluster \
-            and remove the store, use `tidings leave`";
-        self.log.info("agent", format_args!("{text}"));
+        let text = "This agent hosts the store, so it is stopping without leaving the cluster";
+        let advice = if self.config.registry.consul.is_on {
+            ""
+        } else {
+            ". To leave the cluster and remove the store, use `tidings leave`"
+        };
+        self.log.info("agent", format_args!("{text}{advice}"));
         agent.parts.announce_store_stop(agent.control()).await;
         if agent.control().node().view().len() > 1 {
             tokio::time::sleep(self.config.core.leave.propagate_delay).await;

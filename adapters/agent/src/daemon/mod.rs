@@ -139,6 +139,9 @@ impl Agent {
         let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
         let control = Control::new(node.clone(), log.clone(), tags, tags_file);
         expect_joins(control.join_state(), config, &members, is_embedded);
+        if config.registry.consul.is_on && config.registry.store == Some(crate::config::StoreConfig::Disk) {
+            control.keep_store_on_leave();
+        }
         access::install(control.gate(), &config.registry.access);
         let security = &config.core.security;
         control.gate().set_gossip_encrypted(!security.keys.is_empty() && security.verify_outgoing);

@@ -79,7 +79,7 @@ pub(super) async fn look_up(
             return Err(Rcode::NxDomain);
         }
     }
-    let client = Credentials::DNS;
+    let client = lookups.gate.or_default_token(Credentials::DNS);
     let found = async {
         Ok(match (target, datacenter) {
             (QueryTarget::Query(name), None) => {

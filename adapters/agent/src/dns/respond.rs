@@ -118,7 +118,7 @@ impl Responder {
             let refusal = self.ready(&request, transport, Reply::failed(Rcode::BadVers));
             return (refusal, Some(QueryKind::Refused));
         }
-        let caller = &self.gate.identify(Credentials::DNS);
+        let caller = &self.gate.identify(self.gate.or_default_token(Credentials::DNS));
         let domain = self.zone.domain_of(&request.name);
         let found = self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
             lookup.answer(&request.name, request.kind)
@@ -209,7 +209,7 @@ impl Responder {
         mut missing: Vec<ListedTarget>,
     ) -> Reply {
         let Some(lookups) = &self.lookups else { return Reply::failed(Rcode::ServFail) };
-        let caller = self.gate.identify(Credentials::DNS);
+        let caller = self.gate.identify(self.gate.or_default_token(Credentials::DNS));
         let client = Client { caller, source: pending.source(), deadline: Instant::now() + listed::TIMEOUT };
         let mut listings = Listings::default();
         if let Some(target @ (datacenter, _)) = queried {

@@ -38,7 +38,11 @@ pub(crate) fn restore(
     log: &Log,
 ) -> Result<(Writer, SnapshotMembers), DataError> {
     if config.registry.is_on() {
-        let id = data.map_or_else(|| Ok(crate::util::uuid::random()?), DataDir::node_id)?;
+        let id = match (&config.registry.consul.node_id, data) {
+            (Some(id), _) => id.clone(),
+            (None, Some(data)) => data.node_id()?,
+            (None, None) => crate::util::uuid::random()?,
+        };
         core.registry.node.get_or_insert_default().id = id.as_str().into();
     }
     if let Some(data) = data {

@@ -14,7 +14,7 @@ use tidings_tokio::Error;
 
 use crate::catalog::join_state::JoinMethod;
 use crate::config::{
-    FlagError, Flags, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
+    FlagError, Flags, Invocation, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
 };
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
@@ -49,6 +49,11 @@ pub fn run(words: &[OsString]) -> u8 {
     status
 }
 
+/// Whether the program was started as `consul`, through a link or a copy.
+pub(crate) fn is_named_consul() -> bool {
+    std::env::args_os().next().is_some_and(|program| std::path::Path::new(&program).ends_with("consul"))
+}
+
 fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     let lossy = || words.iter().map(|word| word.to_string_lossy());
     let log_format = LogFormatArguments::scan(lossy());
@@ -66,7 +71,9 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
         outputs.out.error(&format!("Argument {} is not valid UTF-8", at + 1));
         return 1;
     }
-    let flags = match Flags::parse_with_hint(lossy()) {
+    let invocation =
+        Invocation { is_named_consul: is_named_consul(), variable: &|name| std::env::var(name).ok() };
+    let flags = match Flags::parse_with_hint(lossy(), invocation) {
         Ok(flags) => flags,
         Err(error) => {
             use_format_of_files();
@@ -148,6 +155,11 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         task::spawn(child_process::reap_orphans());
     }
     let console = &outputs.out;
+    if settings.consul.is_on {
+        console.headline(
+            "Running Consul's configuration in Tidings; `tidings migrate config` prints the translation",
+        );
+    }
     let mut config =
         resolve_with_levels(&settings, &mut |level, notice| console.headline_with(level, notice, &[]))?;
     check_start_join(&settings)?;

@@ -222,7 +222,12 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
 }
 
 /// Services or checks: one as an object, several as a list of objects, under either key.
-fn fill_definitions(key: &str, field: &mut Vec<Definition>, value: &Value, errors: &mut Vec<String>) {
+pub(crate) fn fill_definitions(
+    key: &str,
+    field: &mut Vec<Definition>,
+    value: &Value,
+    errors: &mut Vec<String>,
+) {
     let kind_of = if key.starts_with("service") { DefinitionKind::Service } else { DefinitionKind::Check };
     let mut put = |name: String, item: &Value| match item {
         Value::Object(_) => {

@@ -1,11 +1,14 @@
 //! The flags of `agent`. It takes no positional arguments.
 
+mod consul;
 mod usage;
 
 use std::path::PathBuf;
 
+pub(crate) use self::consul::Invocation;
 use super::sources::{self, Source};
 use super::unknown;
+use crate::config::consul::{Arguments, Translation};
 use crate::config::error::{ConfigError, DURATION_HINT};
 use crate::config::settings::row::{self, Setting, Slot};
 use crate::config::settings::values::Settings;
@@ -16,7 +19,7 @@ use crate::util::quote::{Quoted, may_hold_secret, redacted};
 use crate::util::{duration, go, text};
 
 /// Name, value placeholder and help of the flags that are not settings. All others are in `settings.rs`.
-const FILE_FLAGS: [(&str, &str, &str); 3] = [
+const FILE_FLAGS: [(&str, &str, &str); 5] = [
     ("check-config", "", "Validate the configuration and exit"),
     (
         "config-dir",
@@ -24,6 +27,12 @@ const FILE_FLAGS: [(&str, &str, &str); 3] = [
         "Load the *.json and *.hcl files in this directory, in alphabetical order; repeatable",
     ),
     ("config-file", "file", "JSON or HCL configuration file; later files override earlier ones; repeatable"),
+    ("consul", "", "Read the flags and configuration files as Consul's, and translate them"),
+    (
+        "consul-overlay",
+        "path",
+        "File or directory of Tidings settings to apply on top of Consul's; implies -consul; repeatable",
+    ),
 ];
 
 pub(crate) struct Flag {
@@ -54,6 +63,8 @@ pub struct Flags {
     settings: Settings,
     /// The configuration is only to be checked.
     is_check: bool,
+    /// If set, the configuration is Consul's, and `sources` and `settings` are empty.
+    consul: Option<Arguments>,
 }
 
 /// Why parsing the flags stopped.
@@ -102,11 +113,12 @@ fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
 }
 
 fn unknown_flag(word: &str, name: &str) -> String {
+    let known = Flags::all().into_iter().map(|flag| flag.name);
     if name.contains([' ', ':']) {
         // A flag and its value were passed as one argument.
-        return unknown::flag_error(&without_value(word.trim_start_matches('-')));
+        return unknown::flag_error(&without_value(word.trim_start_matches('-')), known);
     }
-    unknown::flag_error(name)
+    unknown::flag_error(name, known)
 }
 
 /// A mistyped flag for an error message. Its value is omitted if it may be a secret.
@@ -123,12 +135,18 @@ impl Flags {
     /// # Errors
     /// The first invalid argument, or all unknown flags.
     pub fn parse<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> Result<Flags, FlagError> {
-        Flags::parse_with_hint(words).map_err(|rejected| rejected.error)
+        let invocation = Invocation { is_named_consul: false, variable: &|_| None };
+        Flags::parse_with_hint(words, invocation).map_err(|rejected| rejected.error)
     }
 
     pub(crate) fn parse_with_hint<S: AsRef<str>>(
         words: impl IntoIterator<Item = S>,
+        invocation: Invocation<'_>,
     ) -> Result<Flags, RejectedFlags> {
+        let words = Vec::from_iter(words);
+        if let Some(flags) = consul::parse(&Vec::from_iter(words.iter().map(S::as_ref)), invocation) {
+            return Ok(flags?);
+        }
         let (mut flags, known) = (Flags::default(), Flags::all());
         let mut words = words.into_iter();
         let mut previous = None;
@@ -183,6 +201,7 @@ impl Flags {
         match name {
             "config-file" => self.sources.push(Source::File(PathBuf::from(&value))),
             "config-dir" => self.sources.push(Source::Dir(PathBuf::from(&value))),
+            "consul" => _ = boolean()?,
             "check-config" => self.is_check = boolean()?,
             _ => {}
         }
@@ -224,11 +243,24 @@ impl Flags {
     /// # Errors
     /// A file cannot be read or understood.
     pub fn read(&self) -> Result<Settings, ConfigError> {
-        sources::read(&self.sources, &self.settings, &mut Err)
+        match self.translate() {
+            Some(translation) => Ok(translation?.settings),
+            None => sources::read(&self.sources, &self.settings, &mut Err),
+        }
+    }
+
+    /// Returns `None` if the configuration is not Consul's.
+    pub(crate) fn translate(&self) -> Option<Result<Translation, ConfigError>> {
+        self.consul.as_ref().map(Arguments::translate)
     }
 
     /// Like `read`, but skips invalid files and returns their errors.
     pub(crate) fn read_all(&self) -> (Settings, Vec<ConfigError>) {
+        if self.consul.is_some() {
+            return self
+                .read()
+                .map_or_else(|error| (Settings::default(), vec![error]), |it| (it, Vec::new()));
+        }
         let mut problems = Vec::new();
         let settings = sources::read(&self.sources, &self.settings, &mut |problem| {
             problems.push(problem);

@@ -16,12 +16,21 @@ const DEPTH_MAX: usize = 64;
 /// # Errors
 /// A syntax error with its position, or an expression.
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
+    parse_with(text, false)
+}
+
+/// Like [`parse`], but `${` is ordinary text, as it is for Consul. Scripts use it for shell variables.
+pub(crate) fn parse_verbatim(text: &str) -> Result<Value, String> {
+    parse_with(text, true)
+}
+
+fn parse_with(text: &str, is_verbatim: bool) -> Result<Value, String> {
     // Line ends close comments, and become part of heredocs, which may be scripts.
     let text = &*text.replace("\r\n", "\n").replace('\r', "\n");
     if text.trim_start().starts_with('{') {
         return text::json(text).map_err(|error| text::explained(text, &error));
     }
-    let mut parser = Parser { text, at: 0, depth: 0 };
+    let mut parser = Parser { text, at: 0, depth: 0, is_verbatim };
     let map = parser.entries(None)?;
     Ok(map.into())
 }
@@ -31,6 +40,7 @@ struct Parser<'a> {
     /// Byte offset into the text.
     at: usize,
     depth: usize,
+    is_verbatim: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -222,7 +232,7 @@ impl<'a> Parser<'a> {
                 self.at = start;
                 return self.wrong("missing closing quote for the string that starts");
             };
-            if c == '$' || c == '%' {
+            if matches!(c, '$' | '%') && !self.is_verbatim {
                 out.push_str(self.template(key)?);
                 continue;
             }
@@ -302,6 +312,9 @@ impl<'a> Parser<'a> {
         let common = if is_indented { filled.map(indent).min().unwrap_or(0) } else { 0 };
         let text: String =
             lines.iter().map(|line| format!("{}\n", line.get(common..).unwrap_or_default())).collect();
+        if self.is_verbatim {
+            return Ok(text);
+        }
         if text.replace("$${", "").contains("${") {
             return self.wrong(computed(key));
         }

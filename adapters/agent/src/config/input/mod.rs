@@ -1,7 +1,6 @@
 //! Reads settings from flags and from JSON or HCL files.
 
 mod assignments;
-pub(crate) mod consul;
 pub(crate) mod file;
 pub(crate) mod flags;
 pub(crate) mod hcl;

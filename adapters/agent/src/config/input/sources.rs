@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use serde_json::Value;
+
 use super::assignments::Assignments;
 use super::file::{self, SettingsError, has_extension};
 use super::unknown::keys_hint;
@@ -27,6 +29,16 @@ pub(crate) fn read(
     flags: &Settings,
     failed: &mut dyn FnMut(ConfigError) -> Result<(), ConfigError>,
 ) -> Result<Settings, ConfigError> {
+    read_each(sources, flags, failed, &mut |_| {})
+}
+
+/// Like [`read`], and passes the content of each valid file to `on_file`.
+pub(crate) fn read_each(
+    sources: &[Source],
+    flags: &Settings,
+    failed: &mut dyn FnMut(ConfigError) -> Result<(), ConfigError>,
+    on_file: &mut dyn FnMut(&Value),
+) -> Result<Settings, ConfigError> {
     let mut settings = Settings::default();
     let (mut files, mut assignments) = (Vec::new(), Assignments::default());
     for source in sources {
@@ -42,7 +54,8 @@ pub(crate) fn read(
         }
         for file in files.drain(..) {
             match read_file(&file, &mut assignments) {
-                Ok(mut read) => {
+                Ok((mut read, content)) => {
+                    on_file(&content);
                     settings.file_warnings.append(&mut read.file_warnings);
                     settings.merge(read);
                 }
@@ -73,7 +86,7 @@ pub(crate) fn is_enabled(sources: &[Source], key: &str) -> bool {
     })
 }
 
-fn read_file(path: &Path, assignments: &mut Assignments) -> Result<Settings, ConfigError> {
+fn read_file(path: &Path, assignments: &mut Assignments) -> Result<(Settings, Value), ConfigError> {
     let text = file::read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
     let invalid = |reason, hint| ConfigError::Decode { path: path.to_owned(), reason, hint };
     let value = file::parse_as(
@@ -94,24 +107,28 @@ fn read_file(path: &Path, assignments: &mut Assignments) -> Result<Settings, Con
     }
     // A failed deployment leaves a file empty, but never leaves `{}`.
     if value.as_object().is_some_and(serde_json::Map::is_empty) && !text.trim_start().starts_with('{') {
-        settings.file_warnings.push(format!(
-            "Warning: '{}' has no settings. If the file was meant to contain encryption keys or ACL rules, restore \
-             them, or the agent will run without them. If the file is not needed, remove it",
-            path.display()
-        ));
+        settings.file_warnings.push(empty_file_warning(path));
     }
     assignments.add(path, &value, &mut settings);
-    Ok(settings)
+    Ok((settings, value))
+}
+
+pub(crate) fn empty_file_warning(path: &Path) -> String {
+    format!(
+        "Warning: '{}' has no settings. If the file was meant to contain encryption keys or ACL rules, restore \
+         them, or the agent will run without them. If the file is not needed, remove it",
+        path.display()
+    )
 }
 
 #[derive(Default)]
-struct ConfigFiles {
-    configuration: Vec<PathBuf>,
+pub(crate) struct ConfigFiles {
+    pub(crate) configuration: Vec<PathBuf>,
     /// Skipped files that a user may expect to be read.
-    others: Vec<PathBuf>,
+    pub(crate) others: Vec<PathBuf>,
 }
 
-fn list(dir: &Path) -> Result<ConfigFiles, String> {
+pub(crate) fn list(dir: &Path) -> Result<ConfigFiles, String> {
     let failed = |error: io::Error| FileError::new("open", dir, error).to_string();
     let mut listed = ConfigFiles::default();
     for entry in fs::read_dir(dir).map_err(failed)? {

@@ -1,7 +1,6 @@
 //! Advice for unknown keys and flags, which Serf's error texts only name.
 
-use super::consul;
-use super::flags::Flags;
+use crate::config::consul::table as consul;
 use crate::config::settings::row;
 use crate::util::quote::EscapedText;
 use crate::util::spelling::{did_you_mean, nearest};
@@ -32,7 +31,7 @@ pub(crate) fn keys_hint(unknown_keys: &[String]) -> Option<String> {
 
 fn key_advice(key: &str, known: &[&str]) -> Option<String> {
     if let Some(advice) = consul::advice_for_key(key) {
-        return Some(advice.to_owned());
+        return Some(advice);
     }
     let flag = key.replace('_', "-");
     let of_flag = row::all().find(|setting| setting.flag.is_some_and(|(name, _)| name == flag));
@@ -45,13 +44,13 @@ fn object_of(key: &str) -> &str {
 }
 
 /// Go's error for an unknown flag of the agent, followed by advice if there is any.
-pub(crate) fn flag_error(name: &str) -> String {
+pub(crate) fn flag_error(name: &str, known: impl Iterator<Item = &'static str>) -> String {
     let setting = row::find(&name.replace('-', "_"));
     let advice = match (consul::advice_for_flag(name), setting.map(|it| (it.key, it.flag))) {
         (Some(advice), _) => format!("; this is a Consul flag: {advice}"),
         (None, Some((_, Some((flag, _))))) => format!("; did you mean -{flag}?"),
         (None, Some((key, None))) => format!("; set `{key}` in a configuration file instead"),
-        (None, None) => did_you_mean(name, "-", Flags::all().iter().map(|flag| flag.name)),
+        (None, None) => did_you_mean(name, "-", known),
     };
     format!("flag provided but not defined: -{name}{advice}")
 }
@@ -88,13 +87,19 @@ mod tests {
     #[test]
     fn an_unknown_flag_is_answered_with_ours() {
         for (name, advice) in [
-            ("http-port", "; this is a Consul flag: use -http-addr=HOST:PORT"),
+            (
+                "http-port",
+                "; this is a Consul flag: give each port in its address: -http-addr, -https-addr, -dns-addr, -bind or -wan-bind",
+            ),
             ("retry-jion", "; did you mean -retry-join?"),
             ("node_name", "; did you mean -node?"),
             ("rpc-auth", "; set `rpc_auth` in a configuration file instead"),
             ("zzz", ""),
         ] {
-            assert_eq!(flag_error(name), format!("flag provided but not defined: -{name}{advice}"));
+            assert_eq!(
+                flag_error(name, ["retry-join"].into_iter()),
+                format!("flag provided but not defined: -{name}{advice}")
+            );
         }
     }
 }

@@ -85,6 +85,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "keyring_file" => Text(keyring_file),
             "JSON file with the gossip keys; the agent updates it when the keys change",
             flag("keyring-file", "file");
+        "accept_gossip_encryption" => Bool(consul.accepts_gossip_encryption),
+            "In an [overlay](../docs/consul-mode.md#security), accept gossip encryption in place of Consul's TLS \
+             between agents";
         "encrypt_verify_incoming" => Switch(control.encrypt_verify_incoming),
             "Reject incoming unencrypted gossip when a gossip key is set", default("true"), reloadable();
         "encrypt_verify_outgoing" => Switch(control.encrypt_verify_outgoing),
@@ -201,6 +204,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "access" => Access(access.blocks),
             "[ACL policies and tokens](../docs/access.md). Adding an `access` block enables access control, even if \
              the block is empty", reloadable();
+        "default_token" => Text(access.default_token),
+            "Secret of the token that this agent uses for DNS queries, and for HTTP clients that send no token",
+            reloadable();
         "http_hosts" => Texts(access.hosts),
             "Additional hostnames whose web pages may send write requests without a token. To prevent DNS rebinding, \
              the agent otherwise accepts such requests only from pages at an IP address, `localhost` or the node's \

@@ -66,6 +66,7 @@ pub struct WanSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessSettings {
     pub(crate) blocks: Vec<Block>,
+    pub(crate) default_token: String,
     /// `http_hosts`
     pub(crate) hosts: Vec<String>,
 }
@@ -77,4 +78,20 @@ pub(crate) struct Block {
     pub(crate) file: PathBuf,
     /// The text of that file, in which an error's line is looked up.
     pub(crate) text: String,
+}
+
+/// What a translation of Consul's configuration needs beyond ordinary settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConsulMode {
+    pub(crate) is_on: bool,
+    pub(crate) is_server: bool,
+    /// The gossip key only seeds a keyring file in the data directory.
+    pub(crate) saves_keyring: bool,
+    pub(crate) accepts_gossip_encryption: bool,
+    pub(crate) node_id: Option<String>,
+}
+
+impl ConsulMode {
+    /// An empty file in the data directory of an agent that has run Consul's configuration.
+    pub(crate) const MARKER: &str = "consul-mode";
 }

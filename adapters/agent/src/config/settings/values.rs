@@ -9,7 +9,7 @@ use tidings_core::ConfigError as CoreError;
 
 use super::dns_settings::DnsSettings;
 use super::row::{self, Setting, Slot};
-use super::sections::{AccessSettings, ControlSettings, HttpSettings, MdnsSettings, WanSettings};
+use super::sections::{AccessSettings, ConsulMode, ControlSettings, HttpSettings, MdnsSettings, WanSettings};
 use super::timings::{self, TimingSettings};
 use crate::config::definitions::Definition;
 use crate::config::error::ConfigError;
@@ -171,6 +171,9 @@ pub struct Settings {
     pub node_meta: BTreeMap<String, String>,
     /// Services and checks, in the order in which they were read.
     pub definitions: Vec<Definition>,
+    /// Set if the settings were translated from Consul's.
+    #[doc(hidden)]
+    pub consul: ConsulMode,
     /// Files in configuration directories that were skipped because of their names.
     pub unread: Vec<PathBuf>,
     /// Warnings about files that are empty or contradict each other.

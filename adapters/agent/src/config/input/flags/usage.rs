@@ -23,6 +23,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Health checks and event handlers", "enable-local-script-checks enable-script-checks event-handler"),
     ("Multiple datacenters", "wan-bind wan-advertise wan-join wan-encrypt"),
     ("Logging", "log-level log-json syslog"),
+    ("Consul's configuration", "consul consul-overlay"),
     ("Blued-compatible apps", "rest-addr service-ttl"),
 ];
 
