@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::BoxFuture;
 use crate::dial::{self, DialError};
-use crate::tls::{Connection, Security};
+use crate::tls::{self, Connection, Identity, Security, Trust};
 
 type Sender = SendRequest<Full<Bytes>>;
 
@@ -31,6 +31,9 @@ pub struct Client(Arc<Inner>);
 struct Inner {
     addr: String,
     security: Option<Security>,
+    /// The name that the server's certificate must have, if it is not the host of `addr`.
+    server_name: Option<String>,
+    verifies: bool,
     headers: HeaderMap,
     answer_max: usize,
     /// With the moment at which each was used last.
@@ -118,18 +121,54 @@ impl Client {
     #[must_use]
     pub fn new(addr: impl Into<String>, security: Option<Security>, answer_max: usize) -> Client {
         let (addr, headers, idle) = (addr.into(), HeaderMap::new(), Mutex::default());
-        Client(Arc::new(Inner { addr, security, headers, answer_max, idle }))
+        Client(Arc::new(Inner {
+            addr,
+            security,
+            server_name: None,
+            verifies: true,
+            headers,
+            answer_max,
+            idle,
+        }))
     }
 
     /// A client that adds a header to each request. The value is never logged.
     #[must_use]
-    pub fn with_header(&self, name: HeaderName, mut value: HeaderValue) -> Client {
-        value.set_sensitive(true);
-        let Inner { addr, security, headers, answer_max, .. } = &*self.0;
-        let mut headers = headers.clone();
-        headers.insert(name, value);
-        let (addr, security, answer_max) = (addr.clone(), security.clone(), *answer_max);
-        Client(Arc::new(Inner { addr, security, headers, answer_max, idle: Mutex::default() }))
+    pub fn with_header(&self, name: HeaderName, value: HeaderValue) -> Client {
+        self.with_headers(HeaderMap::from_iter([(name, value)]))
+    }
+
+    /// Like [`with_header`](Self::with_header), for several headers, each of which may have several values.
+    #[must_use]
+    pub fn with_headers(&self, mut headers: HeaderMap) -> Client {
+        headers.values_mut().for_each(|value| value.set_sensitive(true));
+        self.derive(|inner| inner.headers.extend(headers))
+    }
+
+    /// A client that expects this name in the server's certificate, instead of the host of its address.
+    #[must_use]
+    pub fn with_server_name(&self, name: &str) -> Client {
+        self.derive(|inner| inner.server_name = Some(name.to_owned()))
+    }
+
+    /// A client that accepts any server certificate, so anyone on the network path can pose as the server.
+    #[must_use]
+    pub fn without_verification(&self) -> Client {
+        self.derive(|inner| inner.verifies = false)
+    }
+
+    /// A client with changed settings and its own connections.
+    fn derive(&self, change: impl FnOnce(&mut Inner)) -> Client {
+        let mut inner = Inner {
+            addr: self.0.addr.clone(),
+            security: self.0.security.clone(),
+            server_name: self.0.server_name.clone(),
+            headers: self.0.headers.clone(),
+            idle: Mutex::default(),
+            ..*self.0
+        };
+        change(&mut inner);
+        Client(Arc::new(inner))
     }
 
     /// The server's `host:port`.
@@ -275,7 +314,11 @@ impl Client {
             (None, Some(security)) => {
                 let stream = dial::tcp(addr, deadline).await?;
                 let host = addr.rsplit_once(':').map_or(&**addr, |(host, _)| host);
-                security.connect(stream, host, b"http/1.1").await.map_err(HttpError::Tls)?
+                let host = self.0.server_name.as_deref().unwrap_or(host);
+                let trust = security.ca.as_deref().map_or(Trust::System, Trust::File);
+                let trust = if self.0.verifies { trust } else { Trust::Anybody };
+                let identity = security.identity.as_ref().map(|(cert, key)| Identity { cert, key });
+                tls::connect_as(stream, host, trust, identity, b"http/1.1").await.map_err(HttpError::Tls)?
             }
         };
         let (sender, connection) =

@@ -18,7 +18,7 @@ const DOMAIN_MAX: usize = 128;
 /// Configuration of the DNS server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsConfig {
-    /// Where the server listens, on UDP and TCP.
+    /// The first address on which the server listens, on UDP and TCP.
     pub addr: SocketAddr,
     /// A second domain with the same names, in lower case.
     pub alt_domain: Option<String>,
@@ -122,18 +122,15 @@ impl DnsConfig {
     /// The first invalid setting.
     pub(super) fn new(settings: &Settings) -> Result<Option<DnsConfig>, ConfigError> {
         let dns = &settings.dns;
-        let text = match (dns.addr.as_str(), settings.dev) {
-            ("", false) if dns.recursors.is_empty() => return Ok(None),
-            ("", false) => {
+        let addrs = addresses(settings)?;
+        let addr = match addrs.first() {
+            Some(addr) => *addr,
+            None if dns.recursors.is_empty() => return Ok(None),
+            None => {
                 let reason = "-recursor requires the DNS server: set -dns-addr to enable it".to_owned();
                 return Err(ConfigError::Setting { key: "recursors", reason });
             }
-            ("", true) => "127.0.0.1",
-            (text, _) => text,
         };
-        let addr = net::resolve_with_port(text, DNS_PORT)
-            .map_err(|error| format!("Invalid DNS address: {error}"))
-            .map_err(ConfigError::setting("dns_addr"))?;
         let alt_domain = match dns.alt_domain.as_str() {
             "" => None,
             text => Some(
@@ -151,7 +148,7 @@ impl DnsConfig {
         Ok(Some(DnsConfig {
             addr,
             alt_domain,
-            recursors: recursors(&dns.recursors, addr).map_err(ConfigError::setting("recursors"))?,
+            recursors: recursors(&dns.recursors, &addrs).map_err(ConfigError::setting("recursors"))?,
             recursor_timeout: row::time("dns_config.recursor_timeout", dns.recursor_timeout),
             node_ttl: seconds(dns.node_ttl)
                 .map_err(|what| format!("Invalid 'dns_config.node_ttl': {what}"))
@@ -179,6 +176,15 @@ impl DnsConfig {
     }
 }
 
+/// The addresses in `dns_addr`.
+pub(super) fn addresses(settings: &Settings) -> Result<Vec<SocketAddr>, ConfigError> {
+    let text = if settings.dev && settings.dns.addr.is_empty() { "127.0.0.1" } else { &settings.dns.addr };
+    let resolve = |text: &str| {
+        net::resolve_with_port(text, DNS_PORT).map_err(|error| format!("Invalid DNS address: {error}"))
+    };
+    net::resolve_all(text, resolve).map_err(ConfigError::setting("dns_addr"))
+}
+
 /// The domain in lower case without a trailing dot; `None` if it is invalid.
 pub(super) fn domain_name(text: &str) -> Option<String> {
     let domain = text.strip_suffix('.').unwrap_or(text).to_lowercase();
@@ -187,14 +193,14 @@ pub(super) fn domain_name(text: &str) -> Option<String> {
     (domain.len() <= DOMAIN_MAX && domain.split('.').all(label)).then_some(domain)
 }
 
-fn recursors(texts: &[String], own: SocketAddr) -> Result<Vec<SocketAddr>, String> {
+fn recursors(texts: &[String], own: &[SocketAddr]) -> Result<Vec<SocketAddr>, String> {
     let one = |text: &String| {
         let addr = net::resolve_with_port(text, RECURSOR_PORT)
             .map_err(|error| format!("Invalid recursor address: {error}"))?;
         if addr.ip().is_unspecified() {
             return Err(format!("Invalid recursor address: '{text}' must include a specific host"));
         }
-        if addr == own {
+        if own.contains(&addr) {
             return Err(format!("Invalid recursor address: '{text}' is this agent's own DNS address"));
         }
         Ok(addr)

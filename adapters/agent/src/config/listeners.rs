@@ -2,7 +2,7 @@
 //! (`adapters/agent/docs/security.md#tls`).
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings_client::socket_path;
@@ -12,7 +12,7 @@ use super::error::ConfigError;
 use super::net;
 use super::settings::row;
 use super::settings::values::Settings;
-use crate::web::{Https, Rules};
+use crate::web::{Endpoint, Rules};
 
 const HTTP_PORT: u16 = 8500;
 const HTTPS_PORT: u16 = 8501;
@@ -21,7 +21,7 @@ const REST_PORT: u16 = 8341;
 /// Configuration of the HTTP server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpConfig {
-    /// Where it listens; port 0 of the loopback if that is a socket file. With both `http_addr` and `https_addr`, this
+    /// Its first address; port 0 of the loopback if that is a socket file. With both `http_addr` and `https_addr`, this
     /// is the plain HTTP address.
     pub addr: SocketAddr,
     /// The token that every request needs; `None`: none.
@@ -49,30 +49,40 @@ impl HttpConfig {
         }
     }
 
-    /// The TCP address in `http_addr`; `None`: that setting is empty or names a socket file.
-    pub(crate) fn http_addr(&self) -> Option<SocketAddr> {
-        (self.rules.socket().is_none() && self.rules.https() != Some(Https::Only)).then_some(self.addr)
+    /// Everything that the server listens on, with `http_addr` first.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        let mut all = self.rules.endpoints().to_vec();
+        // A program that embeds the agent may have set `addr` itself.
+        match all.first_mut() {
+            Some(Endpoint::Http(addr) | Endpoint::Https(addr)) => *addr = self.addr,
+            Some(Endpoint::Socket(_)) => {}
+            None => all.push(Endpoint::Http(self.addr)),
+        }
+        all
     }
 
-    /// The address in `https_addr`, if it is set.
-    pub(crate) fn https_addr(&self) -> Option<SocketAddr> {
-        self.rules.https().map(|https| match https {
-            Https::Only => self.addr,
-            Https::Also(addr) => addr,
-        })
+    /// Whether `http_addr` serves TLS, which it does if there is a certificate but no `https_addr`.
+    pub(crate) fn has_tls_on_http_addr(&self) -> bool {
+        self.tls.is_some() && !self.rules.endpoints().iter().any(Endpoint::is_https)
     }
 
     /// Warns if `https_addr` is set, but other hosts can still bypass TLS or read without credentials.
-    pub(super) fn warn_if_exposed(&self, settings: &Settings, has_acls: bool, notice: &mut dyn FnMut(&str)) {
-        let Some(https) = self.https_addr() else { return };
-        if let Some(http) = self.http_addr().filter(|addr| !addr.ip().is_loopback()) {
+    pub(crate) fn warn_if_exposed(&self, settings: &Settings, has_acls: bool, notice: &mut dyn FnMut(&str)) {
+        let endpoints = self.endpoints();
+        if !endpoints.iter().any(Endpoint::is_https) {
+            return;
+        }
+        for http in endpoints.iter().filter(|it| !it.is_https()).filter_map(Endpoint::exposed_addr) {
             notice(&format!(
                 "Warning: 'http_addr' ({http}) serves plain HTTP to other hosts, so their tokens and data cross the \
                  network unencrypted. Move those clients to 'https_addr', and set 'http_addr' to 127.0.0.1:{}",
                 http.port()
             ));
         }
-        if !https.ip().is_loopback() && self.token.is_none() && !has_acls && !settings.http_open {
+        if self.token.is_some() || has_acls || settings.http_open || settings.http_require_client_cert {
+            return;
+        }
+        for https in endpoints.iter().filter(|it| it.is_https()).filter_map(Endpoint::exposed_addr) {
             notice(&format!(
                 "Warning: any host that can reach 'https_addr' ({https}) can read everything, including KV keys. \
                  Configure ACLs (`access`) or set 'http_token'"
@@ -107,20 +117,26 @@ pub(super) fn http(settings: &Settings) -> Result<Option<HttpConfig>, ConfigErro
             "-http-client-ca-file requires TLS: set -http-cert-file and -http-key-file as well".to_owned();
         return Err(ConfigError::Setting { key: "http_client_ca_file", reason });
     }
-    let https_addr = https_addr(settings, tls.is_some()).map_err(ConfigError::setting("https_addr"))?;
+    if settings.http_require_client_cert && client_ca.is_none() {
+        let reason = "-http-require-client-cert requires the CAs to trust: set -http-client-ca-file as well"
+            .to_owned();
+        return Err(ConfigError::Setting { key: "http_require_client_cert", reason });
+    }
+    let https = net::resolve_all(&settings.https_addr, |text| https_endpoint(settings, text, tls.is_some()));
+    let https = https.map_err(ConfigError::setting("https_addr"))?;
     // Without `https_addr`, the certificate applies to `http_addr`.
-    let http_has_tls = tls.is_some() && https_addr.is_none();
-    let socket = http_socket(settings, http_has_tls).map_err(ConfigError::setting("http_addr"))?;
-    let (addr, https) = match https_addr {
-        Some(addr) if text.is_empty() => (addr, Some(Https::Only)),
-        _ => {
-            let text = if socket.is_some() { "127.0.0.1:0" } else { text };
-            let addr = guarded_address(settings, "HTTP", text, HTTP_PORT, http_has_tls);
-            (addr.map_err(ConfigError::setting("http_addr"))?, https_addr.map(Https::Also))
-        }
-    };
+    let http_has_tls = tls.is_some() && https.is_empty();
+    let http = net::resolve_all(text, |text| match socket_path(text) {
+        Some(path) => socket_endpoint(settings, path, http_has_tls)
+            .map_err(|problem| format!("Invalid HTTP address: {text}: {problem}")),
+        None => guarded_address(settings, "HTTP", text, HTTP_PORT, http_has_tls).map(Endpoint::Http),
+    });
+    let endpoints = [http.map_err(ConfigError::setting("http_addr"))?, https].concat();
+    let Some(first) = endpoints.first() else { return Ok(None) };
+    let addr = first.tcp_addr().unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0)));
     let ui = settings.ui || settings.dev;
-    let rules = rules.with_access(settings.http_open, client_ca).with_socket(socket).with_https(https);
+    let rules = rules.with_access(settings.http_open, client_ca).with_endpoints(endpoints);
+    let rules = rules.with_required_client_cert(settings.http_require_client_cert);
     let rules = rules.with_control(settings.control.http_control != Some(false));
     Ok(Some(HttpConfig { addr, token: token(settings), tls, pretty: settings.dev, ui, rules }))
 }
@@ -141,22 +157,17 @@ fn tls_files(settings: &Settings) -> Result<Option<(PathBuf, PathBuf)>, ConfigEr
     }
 }
 
-fn https_addr(settings: &Settings, has_certificate: bool) -> Result<Option<SocketAddr>, String> {
-    if settings.https_addr.is_empty() {
-        return Ok(None);
-    }
-    let addr = guarded_address(settings, "HTTPS", &settings.https_addr, HTTPS_PORT, true)?;
+fn https_endpoint(settings: &Settings, text: &str, has_certificate: bool) -> Result<Endpoint, String> {
+    let addr = guarded_address(settings, "HTTPS", text, HTTPS_PORT, true)?;
     if !has_certificate {
         return Err(
             "-https-addr requires a certificate: set -http-cert-file and -http-key-file as well".to_owned()
         );
     }
-    Ok(Some(addr))
+    Ok(Endpoint::Https(addr))
 }
 
-/// The socket file on which HTTP is served, if its address names one.
-fn http_socket(settings: &Settings, tls: bool) -> Result<Option<PathBuf>, String> {
-    let Some(path) = socket_path(&settings.http_addr) else { return Ok(None) };
+fn socket_endpoint(settings: &Settings, path: &Path, tls: bool) -> Result<Endpoint, &'static str> {
     let problem = if !path.is_absolute() {
         "the socket path must be absolute, as in unix:///run/tidings.sock"
     } else if socket2::SockAddr::unix(path).is_err() {
@@ -166,9 +177,9 @@ fn http_socket(settings: &Settings, tls: bool) -> Result<Option<PathBuf>, String
     } else if tls {
         "TLS is not supported on a Unix socket; set -https-addr, or remove -http-cert-file and -http-key-file"
     } else {
-        return Ok(Some(path.to_owned()));
+        return Ok(Endpoint::Socket(path.to_owned()));
     };
-    Err(format!("Invalid HTTP address: {}: {problem}", settings.http_addr))
+    Err(problem)
 }
 
 pub(super) fn rest(settings: &Settings) -> Result<Option<RestConfig>, ConfigError> {
@@ -302,7 +313,7 @@ mod tests {
                 ..Settings::default()
             };
             let config = http(&settings).map_err(|error| error.to_string())?.unwrap();
-            let addrs = [config.http_addr(), config.https_addr()];
+            let addrs: Vec<_> = config.endpoints().iter().map(Endpoint::tcp_addr).collect();
             let mut lines: Vec<String> = addrs.iter().flatten().map(SocketAddr::to_string).collect();
             config.warn_if_exposed(&settings, false, &mut |line| lines.push(line.to_owned()));
             Ok::<_, String>(lines.join(" "))

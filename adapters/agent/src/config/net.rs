@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
 use if_addrs::Interface;
+use tidings_client::socket_path;
 use tidings_net::text::is_numeric;
 
 use super::template;
@@ -10,6 +11,61 @@ use crate::util::quote::may_hold_secret;
 
 /// The gossip port where none is given.
 pub(super) const GOSSIP_PORT: u16 = 7946;
+
+/// Maximum number of addresses in one setting.
+const ADDRESSES_MAX: usize = 64;
+
+/// Splits a list of addresses at whitespace outside `{{ }}`. The path of a Unix socket may contain spaces, so it extends
+/// to the next word that is clearly an address.
+pub(crate) fn split_addresses(text: &str) -> Vec<&str> {
+    let is_address = |word: &str| {
+        word.contains(':')
+            || word.starts_with(['/', '{'])
+            || word == "localhost"
+            || word.parse::<IpAddr>().is_ok()
+    };
+    let mut found: Vec<std::ops::Range<usize>> = Vec::new();
+    let (mut start, mut is_in_template) = (0, false);
+    for (at, c) in text.char_indices().chain([(text.len(), ' ')]) {
+        let rest = &text[at..];
+        is_in_template =
+            rest.starts_with("{{") || is_in_template && !rest.starts_with("}}") && !rest.is_empty();
+        if is_in_template || !c.is_ascii_whitespace() {
+            continue;
+        }
+        match found.last_mut() {
+            _ if start == at => {}
+            Some(last) if socket_path(&text[last.clone()]).is_some() && !is_address(&text[start..at]) => {
+                last.end = at
+            }
+            _ => found.push(start..at),
+        }
+        start = at + 1;
+    }
+    found.into_iter().map(|range| &text[range]).collect()
+}
+
+/// Resolves each address of a list, and drops repetitions.
+///
+/// # Errors
+/// The list is too long, or has an invalid address.
+pub(super) fn resolve_all<T: PartialEq>(
+    text: &str,
+    resolve: impl Fn(&str) -> Result<T, String>,
+) -> Result<Vec<T>, String> {
+    let given = split_addresses(text);
+    if given.len() > ADDRESSES_MAX {
+        return Err(format!("Cannot listen on {} addresses: the limit is {ADDRESSES_MAX}", given.len()));
+    }
+    let mut resolved = Vec::new();
+    for text in given {
+        let address = resolve(text)?;
+        if !resolved.contains(&address) {
+            resolved.push(address);
+        }
+    }
+    Ok(resolved)
+}
 
 /// A gossip address given as `host`, `host:port`, `[v6]`, `[v6]:port`, a bare IPv6 literal or an address template.
 ///
@@ -158,6 +214,20 @@ mod tests {
         ];
         for (text, expected) in cases {
             assert_eq!(resolve_address(text).unwrap().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn lists_are_split_outside_templates_and_socket_paths() {
+        let cases: [&[&str]; 5] = [
+            &[],
+            &["a", "[::1]:1", ":2"],
+            &["{{ GetInterfaceIP \"lo\" }}:1", "b", "{{ unclosed c"],
+            &["unix:///my files/a  b.sock"],
+            &["unix:///a b", "127.0.0.1", "/c", "unix:///d", "host:1"],
+        ];
+        for expected in cases {
+            assert_eq!(split_addresses(&expected.join("  ")), expected);
         }
     }
 

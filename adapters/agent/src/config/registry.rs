@@ -1,7 +1,7 @@
 //! Configuration of the registry, its servers and its storage.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tidings_core::Config;
 use tidings_core::registry::node::NodeInfo;
 
 use super::access::AccessConfig;
-use super::dns::{DnsConfig, domain_name};
+use super::dns::{self, DnsConfig, domain_name};
 use super::error::ConfigError;
 use super::keys::decode_key;
 use super::listeners::{self, HttpConfig, RestConfig};
@@ -21,7 +21,7 @@ use crate::catalog::{Allowed, check_meta, pairs};
 use crate::store::announce::RESERVED;
 use crate::store::{EtcdConfig, ReplicaConfig};
 use crate::util::{duration, go};
-use crate::web::Limits;
+use crate::web::{Endpoint, Limits};
 
 /// The name is used as a DNS label.
 const DATACENTER_MAX: usize = 63;
@@ -56,6 +56,8 @@ pub struct RegistryConfig {
     pub rest: Option<RestConfig>,
     /// The DNS server; `None`: it is off.
     pub dns: Option<DnsConfig>,
+    /// The addresses of the DNS server after the first, which is in `dns`.
+    pub more_dns_addrs: Vec<SocketAddr>,
     /// Directory for persistent data; `None`: registrations are lost at exit.
     pub data_dir: Option<PathBuf>,
     /// The key-value store; `None`: this agent has none.
@@ -115,6 +117,7 @@ impl RegistryConfig {
             http: listeners::http(settings)?,
             rest: listeners::rest(settings)?,
             dns: DnsConfig::new(settings)?,
+            more_dns_addrs: dns::addresses(settings)?.into_iter().skip(1).collect(),
             data_dir: Some(&settings.data_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
             store: store(settings)?,
             store_quota: store_quota(settings)?,
@@ -167,6 +170,7 @@ impl RegistryConfig {
             ("-http-open", settings.http_open, http || rest, "-http-addr or -rest-addr"),
             ("-http-cert-file", !settings.http_cert_file.is_empty(), http, "-http-addr"),
             ("-http-client-ca-file", !settings.http_client_ca_file.is_empty(), http, "-http-addr"),
+            ("-http-require-client-cert", settings.http_require_client_cert, http, "-https-addr"),
             ("-service-ttl", settings.service_ttl != 0, rest, "-rest-addr"),
             ("store_key", !settings.store_key.is_empty(), is_replica, "-store=3 or -store=5"),
             ("store_heartbeat", !settings.store_heartbeat.is_zero(), is_replica, "-store=3 or -store=5"),
@@ -196,6 +200,25 @@ impl RegistryConfig {
         served || self.data_dir.is_some() || self.defines || self.wan.gateway.is_some()
     }
 
+    pub(crate) fn http_endpoints(&self) -> Vec<Endpoint> {
+        self.http.as_ref().map(HttpConfig::endpoints).unwrap_or_default()
+    }
+
+    pub(crate) fn dns_addrs(&self) -> Vec<SocketAddr> {
+        self.dns.as_ref().map(|dns| [&[dns.addr], &self.more_dns_addrs[..]].concat()).unwrap_or_default()
+    }
+
+    pub(crate) fn answers_dns_at(&self, ip: IpAddr) -> bool {
+        self.dns_addrs().iter().any(|addr| is_reached_at(addr.ip(), ip))
+    }
+
+    /// The TCP addresses of the HTTP, REST and DNS servers, each with its configuration key.
+    pub(crate) fn tcp_addrs(&self) -> Vec<(&'static str, SocketAddr)> {
+        let http = self.http_endpoints().into_iter().filter_map(|it| Some((it.key(), it.tcp_addr()?)));
+        let rest = self.rest.iter().map(|rest| ("rest_addr", rest.addr));
+        http.chain(rest).chain(self.dns_addrs().into_iter().map(|addr| ("dns_addr", addr))).collect()
+    }
+
     /// Applies this to the core's configuration. Generation and node ID are set at start.
     pub(super) fn fill_core(&self, core: &mut Config) {
         if !self.is_on() {
@@ -212,10 +235,7 @@ impl RegistryConfig {
             meta: pairs(&meta),
             tagged_addresses: self.wan.tagged_addresses(),
             datacenter: self.datacenter.as_str().into(),
-            answers_dns: self
-                .dns
-                .as_ref()
-                .is_some_and(|dns| is_reached_at(dns.addr.ip(), core.advertise.ip())),
+            answers_dns: self.answers_dns_at(core.advertise.ip()),
             ..NodeInfo::default()
         }));
     }

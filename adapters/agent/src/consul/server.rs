@@ -32,48 +32,27 @@ use crate::store::api::call::{Context, Snapshots};
 use crate::store::serve::StoreServer;
 use crate::store::service::StoreService;
 use crate::tls::{CertificateError, Certificates};
-use crate::util::errors::ListenError;
-use crate::util::listen::{self, RpcListener};
+use crate::util::listen;
 use crate::util::socket::Listener;
 use crate::util::threads::NodeThread;
-use crate::util::{env, task, unix_time};
-use crate::web::{Style, serve, serve_with_https};
+use crate::util::{task, unix_time};
+use crate::web::{BoundEndpoint, Endpoint, Listeners, Style};
 
 /// Loads the server's TLS certificates, if it has any.
 pub(crate) fn load_certificates(config: &HttpConfig) -> Result<Option<Arc<Certificates>>, CertificateError> {
     let Some((cert, key)) = &config.tls else { return Ok(None) };
-    Ok(Some(Arc::new(Certificates::load_with_clients(cert, key, config.rules.client_ca())?)))
+    let (clients, is_required) = (config.rules.client_ca(), config.rules.requires_client_cert());
+    Ok(Some(Arc::new(Certificates::load_with_clients(cert, key, clients, is_required)?)))
 }
 
 /// The HTTP server before the node runs. The default has no socket, and only answers requests that other agents forward.
 #[derive(Default)]
 pub(crate) struct Bound {
-    /// The socket of `http_addr`.
-    http: Option<RpcListener>,
-    /// The socket of `https_addr`.
-    https: Option<RpcListener>,
-    certificates: Option<Arc<Certificates>>,
+    pub(crate) sockets: Vec<BoundEndpoint>,
+    pub(crate) certificates: Option<Arc<Certificates>>,
 }
 
 impl Bound {
-    pub(crate) fn build(
-        config: &HttpConfig,
-        certificates: Option<Arc<Certificates>>,
-        socket_mode: u32,
-    ) -> Result<Bound, ListenError> {
-        env::simulated!(_ => Ok(Bound::default()));
-        let http = match config.rules.socket() {
-            Some(path) => Some(listen::unix(path, socket_mode)?),
-            None => config.http_addr().map(bind_tcp).transpose()?,
-        };
-        Ok(Bound { http, https: None, certificates })
-    }
-
-    /// Also binds `https_addr`, if it is set.
-    pub(crate) fn with_https(self, config: &HttpConfig) -> Result<Bound, ListenError> {
-        Ok(Bound { https: config.https_addr().map(bind_tcp).transpose()?, ..self })
-    }
-
     pub(crate) fn serve(
         self,
         registry: &RegistryConfig,
@@ -82,7 +61,7 @@ impl Bound {
         dns: Option<&dns::Server>,
         store: store::StoreHandle,
         members: MemberRequests,
-    ) -> std::io::Result<Server> {
+    ) -> Server {
         let setup = Setup {
             config: registry.http.clone().unwrap_or_else(HttpConfig::unserved),
             registry: registry.clone(),
@@ -96,22 +75,8 @@ impl Bound {
             reload: operator.process.reloads.clone(),
             store,
         };
-        let listeners = Listeners {
-            http: self.http.map(Listener::new).transpose()?,
-            https: self.https.map(Listener::new).transpose()?,
-        };
-        Server::start_with(listeners, setup, members, Some(operator.clone()), lookups)
+        Server::start_with(self.sockets, setup, members, Some(operator.clone()), lookups)
     }
-}
-
-fn bind_tcp(addr: SocketAddr) -> Result<RpcListener, ListenError> {
-    listen::tcp(&addr.to_string()).map(RpcListener::Tcp)
-}
-
-/// The sockets of `http_addr` and `https_addr`.
-struct Listeners {
-    http: Option<Listener>,
-    https: Option<Listener>,
 }
 
 /// The requests between members that the server takes part in.
@@ -166,13 +131,20 @@ pub struct Setup {
 }
 
 /// A running HTTP server. Dropping it closes the listener and all connections.
-#[derive(Debug)]
 pub struct Server {
     addr: SocketAddr,
-    https_addr: Option<SocketAddr>,
+    listeners: Listeners<ConsulApi>,
+    /// There is no `https_addr`, so any certificates apply to `http_addr`.
+    is_all_tls: bool,
     tasks: Vec<JoinHandle<()>>,
     process: Process,
     certificates: Option<Arc<Certificates>>,
+}
+
+impl std::fmt::Debug for Server {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Server").field("endpoints", &self.endpoints()).finish_non_exhaustive()
+    }
 }
 
 impl Drop for Server {
@@ -202,23 +174,20 @@ impl Server {
             federation,
             setup.queries.clone(),
         );
-        let listeners = Listeners { http: Some(Listener::Tcp(listener)), https: None };
-        let mut server = Server::start_with(listeners, setup, members, None, Arc::new(lookups))?;
+        let socket = BoundEndpoint::new(Endpoint::Http(listener.local_addr()?), Listener::Tcp(listener))?;
+        let mut server = Server::start_with(vec![socket], setup, members, None, Arc::new(lookups));
         server.tasks.push(task::spawn(tracking));
         Ok(server)
     }
 
     /// Like [`start`](Self::start), with optional listeners, other members' requests, and the agent's other parts.
     fn start_with(
-        listeners: Listeners,
+        sockets: Vec<BoundEndpoint>,
         setup: Setup,
         members: MemberRequests,
         operator: Option<Operator>,
         lookups: Arc<Lookups>,
-    ) -> std::io::Result<Server> {
-        let Listeners { http, https } = listeners;
-        let https_addr = https.as_ref().map(Listener::local_addr).transpose()?;
-        let addr = http.as_ref().or(https.as_ref()).map_or(Ok(listen::NOWHERE), Listener::local_addr)?;
+    ) -> Server {
         let Setup {
             config,
             registry,
@@ -237,7 +206,7 @@ impl Server {
         tasks.push(task::spawn(events.clone().follow(directory.clone())));
         let history = History::new(unix_time::millis());
         // Without a socket only other datacenters can read it.
-        if http.is_some() || https.is_some() || members.wan.is_some() {
+        if !sockets.is_empty() || members.wan.is_some() {
             // Only on the node's thread does a view never run ahead of the notices that explain it.
             tasks.push(members.thread.spawn(history::record(history.clone(), directory.node().clone())));
         }
@@ -274,15 +243,11 @@ impl Server {
         crate::simulation::serve_clients(Arc::clone(&api));
         tasks.extend(members.serve(&api));
         tasks.push(task::spawn(replication::follow(Arc::clone(&api))));
-        match (http, https, certificates.clone()) {
-            (Some(http), Some(https), Some(tls)) => {
-                tasks.extend(serve_with_https(http, https, api, limits, style, tls));
-            }
-            (http, https, tls) => {
-                tasks.extend(http.or(https).map(|only| serve(only, api, limits, style, tls)))
-            }
-        }
-        Ok(Server { addr, https_addr, tasks, process, certificates })
+        let is_all_tls = !sockets.iter().any(|it| it.configured.is_https());
+        let listeners = Listeners::new(api, limits, style);
+        listeners.add(sockets, certificates.as_ref(), is_all_tls);
+        let addr = listeners.actual().first().and_then(Endpoint::tcp_addr).unwrap_or(listen::NOWHERE);
+        Server { addr, listeners, is_all_tls, tasks, process, certificates }
     }
 
     pub(crate) fn certificates(&self) -> Option<Arc<Certificates>> {
@@ -304,12 +269,18 @@ impl Server {
         self.process.left().await;
     }
 
-    /// The bound address of `https_addr`, if it is set.
-    pub(crate) const fn https_addr(&self) -> Option<SocketAddr> {
-        self.https_addr
+    /// The bound addresses.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        self.listeners.actual()
     }
 
-    /// The bound address; port 0 for a Unix socket. With both HTTP and HTTPS, this is the plain HTTP address.
+    /// Serves the `added` sockets, and closes those that are no longer `wanted`.
+    pub(crate) async fn listen_on(&self, wanted: &[Endpoint], added: Vec<BoundEndpoint>) {
+        self.listeners.add(added, self.certificates.as_ref(), self.is_all_tls);
+        self.listeners.retain(wanted).await;
+    }
+
+    /// The first bound address at startup; port 0 for a Unix socket. With both HTTP and HTTPS, this is a plain HTTP address.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr

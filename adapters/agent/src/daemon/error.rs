@@ -277,6 +277,15 @@ pub enum ReloadError {
     /// The services of the configuration files cannot be registered.
     #[error(transparent)]
     Services(#[from] ServicesError),
+    /// A new address cannot be opened.
+    #[error("Cannot apply '{key}': {error}")]
+    #[non_exhaustive]
+    Listen {
+        /// The configuration key that lists the address.
+        key: &'static str,
+        /// The cause.
+        error: ListenError,
+    },
 }
 
 impl ReloadError {

@@ -11,12 +11,12 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::node::NodeInfo;
 
 use super::error::ReloadError;
+use super::listeners::ListenerChange;
 use super::signals::{self, AgentSignal, Signals};
 use super::{Agent, telemetry};
 use crate::catalog::pairs;
 use crate::config::{
-    AccessConfig, AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig,
-    Settings,
+    AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings,
 };
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
@@ -73,6 +73,8 @@ pub(crate) struct MainLoop<'a> {
     /// The `node_meta` that is in effect. It is unknown after a failed update, so that the next reload tries again.
     pub(crate) applied_meta: Option<BTreeMap<String, String>>,
     pub(crate) live: ReloadableConfig,
+    /// The configuration at startup, with the addresses that the servers listen on now.
+    pub(crate) served: RegistryConfig,
 }
 
 impl MainLoop<'_> {
@@ -197,14 +199,21 @@ impl MainLoop<'_> {
     async fn reload(&mut self, agent: &Agent) -> Result<(), ReloadError> {
         self.outputs.out.headline("Reloading configuration...");
         let console = self.outputs.out.clone();
+        let advertised = self.config.core.advertise.ip();
+        let answered_dns = self.served.answers_dns_at(advertised);
         let done = async {
-            let (live, access, settings) = read_again(self.flags.clone(), console).await?;
-            agent.check_access(&access, &live.encryption, self.config).await?;
+            let (live, registry, settings) = read_again(self.flags.clone(), console).await?;
+            agent.check_access(&registry.access, &live.encryption, self.config).await?;
+            let mut needs_restart = self.settings.keys_needing_restart(&settings);
+            let socket_mode = self.config.rpc_socket_mode;
+            let listeners =
+                ListenerChange::prepare(&self.served, &registry, socket_mode, &mut needs_restart)?;
             agent.parts.reload(&self.live, &live, &self.log).await?;
-            agent.reload_access(&access, &settings.rpc_auth).await;
-            Ok::<_, ReloadError>((live, settings))
+            agent.reload_access(&registry.access, &settings.rpc_auth).await;
+            listeners.commit(&agent.parts, &mut self.served, &registry, &self.log).await;
+            Ok::<_, ReloadError>((live, settings, needs_restart))
         };
-        let (mut live, settings) = match done.await {
+        let (mut live, settings, needs_restart) = match done.await {
             Ok(done) => done,
             Err(error) => {
                 if let Some(hint) = self.outputs.error(&error, error.hint()) {
@@ -214,18 +223,16 @@ impl MainLoop<'_> {
                 return Err(error);
             }
         };
-        let mut unapplied = Unapplied {
-            needs_restart: self.settings.keys_needing_restart(&settings),
-            ..Unapplied::default()
-        };
+        let mut unapplied = Unapplied { needs_restart, ..Unapplied::default() };
         if live.encryption != self.live.encryption
             && !encrypt(agent, &self.live.encryption, &live.encryption, &mut unapplied).await
         {
             // The next reload must report it again.
             live.encryption = self.live.encryption.clone();
         }
-        if self.applied_meta.as_ref() != Some(&settings.node_meta) {
-            let result = set_node_meta(agent, &settings).await;
+        let answers_dns = self.served.answers_dns_at(advertised);
+        if self.applied_meta.as_ref() != Some(&settings.node_meta) || answers_dns != answered_dns {
+            let result = describe_node(agent, &settings, answers_dns).await;
             self.applied_meta = result.is_ok().then(|| settings.node_meta.clone());
             unapplied
                 .ignored
@@ -317,27 +324,36 @@ async fn encrypt(
     changed.is_ok()
 }
 
-async fn set_node_meta(agent: &Agent, settings: &Settings) -> Result<(), tidings_tokio::Error> {
+async fn describe_node(
+    agent: &Agent,
+    settings: &Settings,
+    answers_dns: bool,
+) -> Result<(), tidings_tokio::Error> {
     let node = agent.control().node();
     let Some(info) = node.config().registry.node.as_deref() else { return Ok(()) };
     let meta = pairs(&Vec::from_iter(settings.node_meta.clone()));
-    node.register(RegistryCommand::DescribeNode(NodeInfo { meta, ..info.clone() })).await
+    node.register(RegistryCommand::DescribeNode(NodeInfo { meta, answers_dns, ..info.clone() })).await
 }
 
 /// Reads files and flags on another thread, because resolving their host names may block.
 async fn read_again(
     flags: Flags,
     console: Console,
-) -> Result<(ReloadableConfig, AccessConfig, Settings), ReloadError> {
+) -> Result<(ReloadableConfig, RegistryConfig, Settings), ReloadError> {
     let read = env::spawn_blocking(move || {
         let settings = flags.read()?;
         settings.warn_of_files(&mut |notice| console.warning(notice));
         let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
         // Also validates settings that need a restart, so that the next start does not fail.
-        let access = RegistryConfig::new(&settings)?.access;
-        access.warn(&settings, &mut |notice| console.warning(notice));
-        Ok::<_, ConfigError>((live, access, settings))
+        let registry = RegistryConfig::new(&settings)?;
+        registry.access.warn(&settings, &mut |notice| console.warning(notice));
+        if let Some(http) = &registry.http {
+            http.warn_if_exposed(&settings, registry.access.is_enforced(), &mut |notice| {
+                console.warning(notice)
+            });
+        }
+        Ok::<_, ConfigError>((live, registry, settings))
     });
     Ok(read.await??)
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `parts` | builds, reloads and closes the HTTP, REST and DNS servers, the store and the health checks |
 //! | `main_loop`, `signals` | signals, reloads and the exit status |
+//! | `listeners` | changes the addresses of the HTTP and DNS servers at a reload |
 //! | `event_dispatch` | delivers the node's events to the log, event handlers and streams |
 //! | `config_services` | registers the services and checks of configuration files |
 //! | `access` | puts policies and tokens in force |
@@ -13,6 +14,7 @@ mod access;
 pub(crate) mod config_services;
 pub(crate) mod error;
 mod event_dispatch;
+mod listeners;
 pub(crate) mod main_loop;
 mod metrics;
 mod parts;

@@ -71,16 +71,10 @@ impl BoundParts {
     ) -> Result<(BoundParts, SnapshotMembers), StartError> {
         let registry = &config.registry;
         let data = registry.data_dir.as_deref().map(DataDir::open).transpose()?;
-        let build_http = |http: &HttpConfig| {
-            consul::Bound::build(http, consul::load_certificates(http)?, config.rpc_socket_mode)
-                .map_err(StartError::listen(Interface::Http))?
-                .with_https(http)
-                .map_err(StartError::ListenHttps)
-        };
-        let http = registry.http.as_ref().map(build_http).transpose()?;
+        let http = registry.http.as_ref().map(|http| bind_http(http, config.rpc_socket_mode)).transpose()?;
         let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();
         let rest = rest.map_err(StartError::listen(Interface::Rest))?;
-        let dns = registry.dns.as_ref().map(dns::Bound::build).transpose();
+        let dns = registry.dns.as_ref().map(|dns| dns::Bound::build(dns, registry.dns_addrs())).transpose();
         let dns = dns.map_err(StartError::listen(Interface::Dns))?;
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
@@ -201,13 +195,25 @@ impl BoundParts {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
             let server = http.serve(registry, lookups, operator, parts.dns.as_ref(), store, self.members);
-            *slot = Some(server.map_err(StartError::listen(Interface::Http))?);
+            *slot = Some(server);
         } else {
             // Otherwise the HTTP server updates the catalog.
             parts.tasks.spawn(task::boxed(catalog.follow()));
         }
         Ok(parts)
     }
+}
+
+fn bind_http(config: &HttpConfig, socket_mode: u32) -> Result<consul::Bound, StartError> {
+    env::simulated!(_ => Ok(consul::Bound::default()));
+    let certificates = consul::load_certificates(config)?;
+    let sockets = config.endpoints().into_iter().map(|endpoint| {
+        endpoint.bind(socket_mode).map_err(|error| match endpoint.is_https() {
+            true => StartError::ListenHttps(error),
+            false => StartError::Listen { interface: Interface::Http, error },
+        })
+    });
+    Ok(consul::Bound { sockets: sockets.collect::<Result<_, _>>()?, certificates })
 }
 
 async fn announce(control: &Control, store: Option<&HostedStore>, stopped: Option<DateTime<Utc>>) {

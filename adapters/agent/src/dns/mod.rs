@@ -51,7 +51,7 @@ mod truncate;
 mod zone;
 
 pub use self::counts::Counts;
-pub(crate) use self::server::Bound;
+pub(crate) use self::server::{Bound, BoundAddr};
 pub use self::server::{Limits, NamesTooLong, Server, Setup, Sockets};
 /// Its former path.
 #[doc(hidden)]

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -11,7 +11,7 @@ use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Notify, Semaphore};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::counts::Counts;
@@ -26,7 +26,8 @@ use crate::config::{DnsConfig, RegistryConfig};
 use crate::log::{Level, Log};
 use crate::lookup::Lookups;
 use crate::util::errors::ListenError;
-use crate::util::{bulk, task};
+use crate::util::mutex::lock;
+use crate::util::{bulk, listen, task};
 
 /// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;
@@ -116,12 +117,48 @@ pub struct Setup {
     pub counts: Arc<Counts>,
 }
 
+/// The sockets of one address, which the runtime has accepted, so that serving them cannot fail.
+pub(crate) struct BoundAddr {
+    configured: SocketAddr,
+    actual: SocketAddr,
+    udp: Datagrams,
+    tcp: TcpListener,
+}
+
+impl BoundAddr {
+    pub(crate) fn bind(configured: SocketAddr) -> Result<BoundAddr, ListenError> {
+        Ok(BoundAddr { configured, ..BoundAddr::new(Sockets::bind(configured)?)? })
+    }
+
+    fn new(sockets: Sockets) -> io::Result<BoundAddr> {
+        let actual = sockets.udp.local_addr()?;
+        let udp = Datagrams::new(UdpSocket::from_std(sockets.udp)?)?;
+        Ok(BoundAddr { configured: actual, actual, udp, tcp: TcpListener::from_std(sockets.tcp)? })
+    }
+
+    fn serve(self, serving: &Arc<Serving>) -> OpenAddr {
+        let (udp, backlog, mut tasks) = (Arc::new(self.udp), Arc::new(Notify::new()), JoinSet::new());
+        for n in 0..bulk::THREADS {
+            tasks.spawn(task::boxed(datagrams(udp.clone(), backlog.clone(), serving.clone(), n > 0)));
+        }
+        tasks.spawn(task::boxed(streams(self.tcp, Arc::clone(serving))));
+        OpenAddr { configured: self.configured, actual: self.actual, tasks }
+    }
+}
+
+struct OpenAddr {
+    configured: SocketAddr,
+    actual: SocketAddr,
+    /// Aborted on drop.
+    tasks: JoinSet<()>,
+}
+
 /// The DNS server before the node runs.
-pub(crate) struct Bound(Sockets, DnsConfig);
+pub(crate) struct Bound(Vec<BoundAddr>, DnsConfig);
 
 impl Bound {
-    pub(crate) fn build(config: &DnsConfig) -> Result<Bound, ListenError> {
-        Ok(Bound(Sockets::bind(config.addr)?, config.clone()))
+    pub(crate) fn build(config: &DnsConfig, addrs: Vec<SocketAddr>) -> Result<Bound, ListenError> {
+        Ok(Bound(addrs.into_iter().map(BoundAddr::bind).collect::<Result<_, _>>()?, config.clone()))
     }
 
     pub(crate) fn serve(self, registry: &RegistryConfig, lookups: Arc<Lookups>) -> io::Result<Server> {
@@ -143,15 +180,7 @@ pub struct Server {
     serving: Arc<Serving>,
     domain: String,
     datacenter: String,
-    tasks: Vec<JoinHandle<()>>,
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        for task in &self.tasks {
-            task.abort();
-        }
-    }
+    open: Mutex<Vec<OpenAddr>>,
 }
 
 impl Server {
@@ -165,12 +194,12 @@ impl Server {
     /// Outside a tokio runtime.
     pub fn start(sockets: Sockets, setup: Setup) -> io::Result<Server> {
         let gate = Gate::new(&setup.directory.node().config().name, Log::new(Level::Info, None));
-        Server::start_with(sockets, setup, gate, None)
+        Server::start_with(vec![BoundAddr::new(sockets)?], setup, gate, None)
     }
 
     /// Like [`start`](Self::start), with an agent's ACLs, prepared queries and remote datacenters.
     fn start_with(
-        sockets: Sockets,
+        sockets: Vec<BoundAddr>,
         setup: Setup,
         gate: Gate,
         lookups: Option<Arc<Lookups>>,
@@ -178,21 +207,31 @@ impl Server {
         let Setup { directory, config, domain, datacenter, limits, counts } = setup;
         let responder = responder(directory, config, (&domain, &datacenter), counts, gate, lookups)
             .map_err(io::Error::other)?;
-        let udp = UdpSocket::from_std(sockets.udp)?;
-        let tcp = TcpListener::from_std(sockets.tcp)?;
-        let addr = udp.local_addr()?;
+        let addr = sockets.first().map_or(listen::NOWHERE, |it| it.actual);
         let serving = Arc::new(Serving {
             responder: RwLock::new(Arc::new(responder)),
             recursions: Arc::new(Semaphore::new(limits.recursions)),
             large: Arc::new(Semaphore::new(LARGE_MAX)),
-            backlog: Notify::new(),
+            streams: Arc::new(Semaphore::new(limits.streams.min(Semaphore::MAX_PERMITS))),
             limits,
         });
-        let udp = Arc::new(Datagrams::new(udp)?);
-        let readers =
-            (0..bulk::THREADS).map(|n| task::spawn(datagrams(Arc::clone(&udp), Arc::clone(&serving), n > 0)));
-        let tasks = readers.chain([task::spawn(streams(tcp, Arc::clone(&serving)))]).collect();
-        Ok(Server { addr, serving, domain, datacenter, tasks })
+        let open = Mutex::new(sockets.into_iter().map(|it| it.serve(&serving)).collect());
+        Ok(Server { addr, serving, domain, datacenter, open })
+    }
+
+    /// Serves the `added` sockets, and closes those that are no longer `wanted`.
+    pub(crate) async fn listen_on(&self, wanted: &[SocketAddr], added: Vec<BoundAddr>) {
+        lock(&self.open).extend(added.into_iter().map(|it| it.serve(&self.serving)));
+        let removed: Vec<_> =
+            lock(&self.open).extract_if(.., |it| !wanted.contains(&it.configured)).collect();
+        for mut address in removed {
+            address.tasks.shutdown().await;
+        }
+    }
+
+    /// The bound addresses.
+    pub(crate) fn addrs(&self) -> Vec<SocketAddr> {
+        lock(&self.open).iter().map(|it| it.actual).collect()
     }
 
     /// Applies new settings from the next query on, except for the address.
@@ -216,7 +255,7 @@ impl Server {
         Arc::clone(&self.serving.responder().counts)
     }
 
-    /// The bound address of UDP and TCP.
+    /// The first bound address of UDP and TCP at startup.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr
@@ -245,8 +284,8 @@ struct Serving {
     /// Permits for queries to recursors.
     recursions: Arc<Semaphore>,
     large: Arc<Semaphore>,
-    /// Wakes another reader of the UDP socket.
-    backlog: Notify,
+    /// Permits for TCP connections to any of the addresses.
+    streams: Arc<Semaphore>,
     limits: Limits,
 }
 
@@ -290,13 +329,13 @@ enum PendingResponse<F> {
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// An extra reader runs only while there is a backlog, because waking all of them for each query would waste CPU time.
-async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>, is_extra: bool) {
+async fn datagrams(socket: Arc<Datagrams>, backlog: Arc<Notify>, serving: Arc<Serving>, is_extra: bool) {
     let (mut query, mut is_drained) = (Vec::new(), true);
     // Dropped with the server, which ends the questions to other servers.
     let mut waiting = JoinSet::new();
     loop {
         if is_extra && is_drained {
-            serving.backlog.notified().await;
+            backlog.notified().await;
         } else if socket.readable().await.is_err() {
             tokio::time::sleep(PAUSE).await;
         }
@@ -326,7 +365,7 @@ async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>, is_extra: bool
             }
         }
         if !is_drained {
-            serving.backlog.notify_one();
+            backlog.notify_one();
             tokio::task::yield_now().await;
         }
     }
@@ -337,11 +376,15 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, client)) if open.len() < serving.limits.streams => {
-                    // An error only closes the connection: the client disconnected, timed out or sent garbage.
-                    open.spawn(task::boxed(serve_connection(stream, client.ip(), Arc::clone(&serving))));
+                Ok((stream, client)) => {
+                    let Ok(permit) = Arc::clone(&serving.streams).try_acquire_owned() else { continue };
+                    let served = serve_connection(stream, client.ip(), Arc::clone(&serving));
+                    open.spawn(task::boxed(async move {
+                        // An error only closes the connection: the client disconnected, timed out or sent garbage.
+                        let _ = served.await;
+                        drop(permit);
+                    }));
                 }
-                Ok(_) => {}
                 // Probably temporary: no file descriptors are left, or the client has disconnected.
                 Err(_) => tokio::time::sleep(PAUSE).await,
             },

@@ -9,7 +9,7 @@ use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::config::{AgentConfig, HttpConfig, SeedHost, Settings, resolve_with_port, seed_host};
+use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::log::{Console, Log};
 
 /// Time between two checks whether the host has an address.
@@ -170,16 +170,8 @@ pub(super) fn explain(config: &AgentConfig, addr: SocketAddr, log: &Log) {
         log.warn("agent", format_args!("advertising {addr}, which other hosts cannot reach; {advice}"));
     }
     // Switching these servers to IPv6 could expose them past a firewall that only filters IPv4.
-    let registry = &config.registry;
-    for (key, server) in [
-        ("http_addr", registry.http.as_ref().and_then(HttpConfig::http_addr)),
-        ("https_addr", registry.http.as_ref().and_then(HttpConfig::https_addr)),
-        ("rest_addr", registry.rest.as_ref().map(|it| it.addr)),
-        ("dns_addr", registry.dns.as_ref().map(|it| it.addr)),
-    ] {
-        if let Some(server) = server.filter(|it| it.ip() == Ipv4Addr::UNSPECIFIED)
-            && IpVersions::of_host() == IpVersions::V6_ONLY
-        {
+    for (key, server) in config.registry.tcp_addrs() {
+        if server.ip() == Ipv4Addr::UNSPECIFIED && IpVersions::of_host() == IpVersions::V6_ONLY {
             let advice = format!("to serve other hosts, set '{key}' to [::]:{}", server.port());
             log.warn("agent", format_args!("'{key}' is {server}, but this host has only IPv6; {advice}"));
         }

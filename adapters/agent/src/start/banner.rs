@@ -9,6 +9,7 @@ use crate::daemon::Agent;
 use crate::log::{Console, Format, Level};
 use crate::util::quote::EscapedText;
 use crate::util::version;
+use crate::web::Endpoint;
 
 /// Whether to print Serf's headlines. Scripts written for Serf or for earlier releases wait for them in captured output.
 fn keeps_serf_lines(console: &Console) -> bool {
@@ -68,13 +69,10 @@ fn details(config: &AgentConfig, agent: &Agent) -> Vec<Detail> {
     use Style::{Bare, Quoted, Unaligned, Version};
     let (core, registry) = (&config.core, &config.registry);
     let text = |addr: Option<SocketAddr>| addr.map(|addr| addr.to_string());
-    let http = registry.http.as_ref().zip(agent.http());
-    let http_addr = http.and_then(|(config, server)| match config.rules.socket() {
-        Some(path) => Some(format!("unix://{}", path.display())),
-        None => text(config.http_addr().map(|_| server.addr())),
-    });
-    let https_addr = agent.http().and_then(|server| server.https_addr());
-    let ui = http.and_then(|(config, server)| ui_url(config, server.addr(), https_addr));
+    let endpoints = agent.http().map(|server| server.endpoints()).unwrap_or_default();
+    let (https, http): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(Endpoint::is_https);
+    let first_port = |all: &[Endpoint]| all.iter().find_map(Endpoint::tcp_addr);
+    let ui = registry.http.as_ref().and_then(|config| ui_url(config, first_port(&http), first_port(&https)));
     let all = [
         ("Version", "version", Version, Some(version::with_commit())),
         ("Node name", "node_name", Quoted, Some(core.name.to_string())),
@@ -87,11 +85,11 @@ fn details(config: &AgentConfig, agent: &Agent) -> Vec<Detail> {
         ("Bind addr", "bind_addr", Quoted, text(Some(agent.control().node().local_addr()))),
         ("Advertise addr", "advertise_addr", Unaligned, text(config.advertise)),
         ("RPC addr", "rpc_addr", Quoted, Some(config.rpc_addr.clone())),
-        ("HTTP addr", "http_addr", Quoted, http_addr),
-        ("HTTPS addr", "https_addr", Quoted, text(https_addr)),
+        ("HTTP addr", "http_addr", Quoted, joined(&http)),
+        ("HTTPS addr", "https_addr", Quoted, joined(&https)),
         ("Web UI", "ui_url", Bare, ui),
         ("Rest addr", "rest_addr", Quoted, text(agent.rest().map(|rest| rest.addr()))),
-        ("DNS addr", "dns_addr", Quoted, text(agent.dns().map(|dns| dns.addr()))),
+        ("DNS addr", "dns_addr", Quoted, agent.dns().and_then(|dns| joined(&dns.addrs()))),
         ("WAN addr", "wan_addr", Quoted, text(agent.wan_addr())),
         (
             "Data directory",
@@ -110,9 +108,13 @@ fn details(config: &AgentConfig, agent: &Agent) -> Vec<Detail> {
         .collect()
 }
 
+fn joined(addrs: &[impl ToString]) -> Option<String> {
+    (!addrs.is_empty()).then(|| addrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
+}
+
 /// The URL of the web UI for a browser on this host. It prefers HTTPS unless plain HTTP stays on the loopback.
-fn ui_url(config: &HttpConfig, http: SocketAddr, https: Option<SocketAddr>) -> Option<String> {
-    let (scheme, addr) = match (config.http_addr().map(|_| http), https) {
+fn ui_url(config: &HttpConfig, http: Option<SocketAddr>, https: Option<SocketAddr>) -> Option<String> {
+    let (scheme, addr) = match (http, https) {
         (Some(http), Some(_)) if http.ip().is_loopback() => ("http", http),
         (_, Some(https)) => ("https", https),
         (http, None) => (if config.tls.is_some() { "https" } else { "http" }, http?),

@@ -219,7 +219,8 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     console.plain("");
     log.release();
     let (live, applied_meta) = (config.live.clone(), Some(settings.node_meta.clone()));
-    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta };
+    let served = config.registry.clone();
+    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta, served };
     Ok(main_loop.run_until_exit(agent, &mut signals).await)
 }
 

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use super::address::reachable;
-use crate::config::{AgentConfig, Flags, HttpConfig};
+use crate::config::{AgentConfig, Flags};
 use crate::daemon::error::StartError;
 use crate::util::listen;
 
@@ -32,10 +32,13 @@ pub(super) fn hint(error: &StartError, flags: &Flags, config: &AgentConfig) -> O
     })
 }
 
-/// The fixed ports that the agent listens on, by flag; `None`: it has a socket file.
+/// The fixed ports that the agent listens on, by flag; `None`: it has a socket file, or a list of addresses.
 fn addresses(config: &AgentConfig) -> Option<Vec<(&'static str, SocketAddr)>> {
     let registry = &config.registry;
-    if registry.http.as_ref().is_some_and(|http| http.rules.socket().is_some()) {
+    let servers = registry.tcp_addrs();
+    let has_list = servers.windows(2).any(|pair| pair[0].0 == pair[1].0);
+    let addr_of = |key| servers.iter().find(|it| it.0 == key).map(|it| it.1);
+    if has_list || registry.http_endpoints().iter().any(|it| it.socket_path().is_some()) {
         return None;
     }
     let rpc =
@@ -43,8 +46,8 @@ fn addresses(config: &AgentConfig) -> Option<Vec<(&'static str, SocketAddr)>> {
     let all = [
         ("-bind", Some(config.bind)),
         ("-rpc-addr", rpc),
-        ("-http-addr", registry.http.as_ref().and_then(HttpConfig::http_addr)),
-        ("-https-addr", registry.http.as_ref().and_then(HttpConfig::https_addr)),
+        ("-http-addr", addr_of("http_addr")),
+        ("-https-addr", addr_of("https_addr")),
         ("-dns-addr", registry.dns.as_ref().map(|dns| dns.addr)),
         ("-rest-addr", registry.rest.as_ref().map(|rest| rest.addr)),
     ];

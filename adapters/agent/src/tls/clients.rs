@@ -14,7 +14,7 @@ use tidings_net::tls::{PemError, certificates, provider};
 
 use super::CertificateError;
 
-/// Accepts clients without a certificate, and those whose certificate is signed by a CA in a file or is itself in it:
+/// Accepts clients whose certificate is signed by a CA in a file or is itself in it:
 /// `openssl req -x509` makes self-signed certificates.
 #[derive(Debug)]
 pub(super) struct Clients {
@@ -23,11 +23,11 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Reads the file.
+    /// Reads the file. Clients without a certificate are accepted too, unless one `is_required`.
     ///
     /// # Errors
     /// The file has no usable CA certificate.
-    pub(super) fn of(path: &Path) -> Result<Arc<Clients>, CertificateError> {
+    pub(super) fn of(path: &Path, is_required: bool) -> Result<Arc<Clients>, CertificateError> {
         let wrong = |error: String| {
             let reason = format!("cannot verify client certificates: {error}");
             CertificateError::Certificate(PemError::Content { path: path.to_owned(), reason })
@@ -38,7 +38,8 @@ impl Clients {
             roots.add(certificate.clone()).map_err(|error| wrong(error.to_string()))?;
         }
         let usual = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
-        let usual = usual.allow_unauthenticated().build().map_err(|error| wrong(error.to_string()))?;
+        let usual = if is_required { usual } else { usual.allow_unauthenticated() };
+        let usual = usual.build().map_err(|error| wrong(error.to_string()))?;
         Ok(Arc::new(Clients { known, usual }))
     }
 }

@@ -18,6 +18,7 @@ pub struct Certificates {
     key: PathBuf,
     /// The CA file for client certificates.
     clients: Option<PathBuf>,
+    requires_client_cert: bool,
     current: Mutex<Loaded>,
 }
 
@@ -34,7 +35,7 @@ impl Certificates {
     /// # Errors
     /// Which file cannot be used, and why.
     pub fn load(cert: &Path, key: &Path) -> Result<Certificates, CertificateError> {
-        Certificates::load_with_clients(cert, key, None)
+        Certificates::load_with_clients(cert, key, None, false)
     }
 
     /// Like [`load`](Self::load), with a PEM file of CAs for client certificates.
@@ -45,12 +46,14 @@ impl Certificates {
         cert: &Path,
         key: &Path,
         clients: Option<&Path>,
+        requires_client_cert: bool,
     ) -> Result<Certificates, CertificateError> {
-        let current = Mutex::new(read(cert, key, clients)?);
+        let current = Mutex::new(read(cert, key, clients, requires_client_cert)?);
         Ok(Certificates {
             cert: cert.to_owned(),
             key: key.to_owned(),
             clients: clients.map(Path::to_owned),
+            requires_client_cert,
             current,
         })
     }
@@ -60,7 +63,7 @@ impl Certificates {
     /// # Errors
     /// As for [`load`](Self::load).
     pub(crate) fn read_again(&self) -> Result<Loaded, CertificateError> {
-        read(&self.cert, &self.key, self.clients.as_deref())
+        read(&self.cert, &self.key, self.clients.as_deref(), self.requires_client_cert)
     }
 
     /// Uses the [reloaded](Self::read_again) configuration for new connections.
@@ -82,7 +85,12 @@ impl Certificates {
     }
 }
 
-fn read(cert: &Path, key: &Path, clients: Option<&Path>) -> Result<Loaded, CertificateError> {
+fn read(
+    cert: &Path,
+    key: &Path,
+    clients: Option<&Path>,
+    requires_client_cert: bool,
+) -> Result<Loaded, CertificateError> {
     let chain = certificates(cert).map_err(CertificateError::Certificate)?;
     if chain.first().is_some_and(|leaf| is_version_1(leaf)) {
         return Err(CertificateError::Version1(cert.to_owned()));
@@ -92,7 +100,9 @@ fn read(cert: &Path, key: &Path, clients: Option<&Path>) -> Result<Loaded, Certi
     let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
     let builder = match clients {
         None => builder.with_no_client_auth(),
-        Some(authorities) => builder.with_client_cert_verifier(Clients::of(authorities)?),
+        Some(authorities) => {
+            builder.with_client_cert_verifier(Clients::of(authorities, requires_client_cert)?)
+        }
     };
     let served = builder.with_single_cert(chain, private);
     let mut config = served.map_err(|error| {

@@ -85,6 +85,12 @@ pub(crate) fn look_up(address: &str) -> Result<SocketAddr, ListenError> {
     found.min_by_key(SocketAddr::is_ipv6).ok_or_else(unknown)
 }
 
+/// Whether two sockets cannot listen at the same time.
+pub(crate) fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
+    let covers = |a: SocketAddr, b: SocketAddr| a.ip().is_unspecified() && (a.is_ipv6() || b.is_ipv4());
+    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || covers(a, b) || covers(b, a))
+}
+
 /// Opens a TCP listener.
 ///
 /// # Errors

@@ -2,12 +2,13 @@
 //! networks that may write.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 
 use super::access::reads;
+use super::endpoint::Endpoint;
 use super::params::argument;
 use super::response::Response;
 
@@ -27,19 +28,9 @@ pub struct Rules {
     old_status: bool,
     /// Disables `/v1/control/`.
     without_control: bool,
-    /// The socket file that is served instead of a port.
-    socket: Option<PathBuf>,
-    /// `None`: `https_addr` is not set.
-    https: Option<Https>,
-}
-
-/// How the listener of `https_addr` relates to the server's main address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Https {
-    /// The main address is the HTTPS listener, and there is no other.
-    Only,
-    /// The main address serves plain HTTP, and this one serves TLS.
-    Also(SocketAddr),
+    /// The TLS handshake fails for a client without a certificate.
+    requires_client_cert: bool,
+    endpoints: Vec<Endpoint>,
 }
 
 /// An address and a prefix length.
@@ -91,20 +82,20 @@ impl Rules {
         Rules { without_control: !on, ..self }
     }
 
-    pub(crate) fn with_socket(self, socket: Option<PathBuf>) -> Rules {
-        Rules { socket, ..self }
+    pub(crate) fn with_endpoints(self, endpoints: Vec<Endpoint>) -> Rules {
+        Rules { endpoints, ..self }
     }
 
-    pub(crate) fn with_https(self, https: Option<Https>) -> Rules {
-        Rules { https, ..self }
+    pub(crate) fn with_required_client_cert(self, requires_client_cert: bool) -> Rules {
+        Rules { requires_client_cert, ..self }
     }
 
-    pub(crate) const fn https(&self) -> Option<Https> {
-        self.https
+    pub(crate) fn endpoints(&self) -> &[Endpoint] {
+        &self.endpoints
     }
 
-    pub(crate) fn socket(&self) -> Option<&Path> {
-        self.socket.as_deref()
+    pub(crate) const fn requires_client_cert(&self) -> bool {
+        self.requires_client_cert
     }
 
     pub(crate) const fn has_control(&self) -> bool {

@@ -12,11 +12,13 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use tidings_net::tls::Connection;
-use tokio::task::JoinHandle;
+use tokio::sync::{mpsc, watch};
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
 use super::admission::{Admission, Admitted};
+use super::endpoint::{BoundEndpoint, Endpoint};
 use super::exchange::{Style, respond};
 use super::half_close::ClientStream;
 use super::heads::{EscapingReader, ParserState};
@@ -33,6 +35,8 @@ use crate::util::task;
 const IDLE_MAX: Duration = Duration::from_secs(120);
 /// Interval at which a socket file that was removed is created again.
 const RESTORE_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for the requests on a removed address to finish. One of them may be the reload that removed it.
+const DRAIN_TIME: Duration = Duration::from_secs(5);
 
 /// Accepts connections, over TLS if there are certificates, until the task is aborted.
 pub(crate) fn serve<A: Api>(
@@ -43,24 +47,66 @@ pub(crate) fn serve<A: Api>(
     certificates: Option<Arc<Certificates>>,
 ) -> JoinHandle<()> {
     let admission = Admission::new(limits.connections_per_client, api.log().clone());
-    task::spawn(accept(listener, api, admission, limits, style, certificates))
+    task::spawn(accept(listener, api, admission, limits, style, certificates, mpsc::channel(1).1))
 }
 
-/// Like [`serve`], with plain HTTP on one listener and TLS on another. A client's connections to both count toward the
-/// same limits.
-pub(crate) fn serve_with_https<A: Api>(
-    http: Listener,
-    https: Listener,
+/// The listeners of one API, which can change while it runs. A client's connections to all of them count toward the same
+/// limits. Dropping this closes the listeners and their connections.
+pub(crate) struct Listeners<A> {
     api: Arc<A>,
+    admission: Arc<Admission>,
     limits: Limits,
     style: Style,
-    certificates: Arc<Certificates>,
-) -> [JoinHandle<()>; 2] {
-    let admission = Admission::new(limits.connections_per_client, api.log().clone());
-    [
-        task::spawn(accept(http, Arc::clone(&api), Arc::clone(&admission), limits, style, None)),
-        task::spawn(accept(https, api, admission, limits, style, Some(certificates))),
-    ]
+    open: Mutex<Vec<OpenEndpoint>>,
+    tasks: Mutex<JoinSet<()>>,
+}
+
+struct OpenEndpoint {
+    configured: Endpoint,
+    actual: Endpoint,
+    /// A message closes the socket, and then this channel.
+    close: mpsc::Sender<()>,
+}
+
+impl<A: Api> Listeners<A> {
+    pub(crate) fn new(api: Arc<A>, limits: Limits, style: Style) -> Listeners<A> {
+        let admission = Admission::new(limits.connections_per_client, api.log().clone());
+        Listeners { api, admission, limits, style, open: Mutex::default(), tasks: Mutex::default() }
+    }
+
+    /// The addresses, with the ports that the system chose.
+    pub(crate) fn actual(&self) -> Vec<Endpoint> {
+        lock(&self.open).iter().map(|it| it.actual.clone()).collect()
+    }
+
+    /// Serves more sockets. The certificates apply to `https_addr`, and with `is_all_tls` to `http_addr` too.
+    pub(crate) fn add(
+        &self,
+        sockets: Vec<BoundEndpoint>,
+        certificates: Option<&Arc<Certificates>>,
+        is_all_tls: bool,
+    ) {
+        let mut tasks = lock(&self.tasks);
+        while tasks.try_join_next().is_some() {}
+        for BoundEndpoint { configured, actual, listener } in sockets {
+            let tls = certificates.filter(|_| is_all_tls || configured.is_https()).cloned();
+            let (api, admission) = (Arc::clone(&self.api), Arc::clone(&self.admission));
+            let (close, closing) = mpsc::channel(1);
+            tasks.spawn(task::boxed(accept(listener, api, admission, self.limits, self.style, tls, closing)));
+            lock(&self.open).push(OpenEndpoint { configured, actual, close });
+        }
+    }
+
+    /// Closes all other listeners, and waits until their ports are free.
+    pub(crate) async fn retain(&self, wanted: &[Endpoint]) {
+        let removed: Vec<_> =
+            lock(&self.open).extract_if(.., |it| !wanted.contains(&it.configured)).collect();
+        for OpenEndpoint { close, .. } in removed {
+            if close.try_send(()).is_ok() {
+                close.closed().await;
+            }
+        }
+    }
 }
 
 async fn accept<A: Api>(
@@ -70,8 +116,10 @@ async fn accept<A: Api>(
     limits: Limits,
     style: Style,
     certificates: Option<Arc<Certificates>>,
+    mut close: mpsc::Receiver<()>,
 ) {
-    let mut connections = tokio::task::JoinSet::new();
+    let mut connections = JoinSet::new();
+    let drain = watch::Sender::new(());
     let mut restore = tokio::time::interval(RESTORE_INTERVAL);
     let has_file = matches!(listener, Listener::Unix { .. });
     let mut is_lost = false;
@@ -81,13 +129,15 @@ async fn accept<A: Api>(
                 Ok((stream, _)) => {
                     if let Some(admitted) = stream.peer_addr().ok().and_then(|from| admission.admit(&stream, from)) {
                         let tls = certificates.as_ref().map(|it| it.current());
-                        connections.spawn(task::boxed(connection(stream, tls, api.clone(), limits, style, admitted)));
+                        let served = connection(stream, tls, api.clone(), limits, style, admitted, drain.subscribe());
+                        connections.spawn(task::boxed(served));
                     }
                 }
                 // Out of descriptors, or the client has disconnected: a later accept may succeed.
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             },
             Some(_) = connections.join_next() => {}
+            Some(()) = close.recv() => break,
             _ = restore.tick(), if has_file => {
                 let (restored, log) = (listener.restore(), api.log());
                 match &restored {
@@ -103,6 +153,10 @@ async fn accept<A: Api>(
             }
         }
     }
+    drop(listener);
+    drain.send_replace(());
+    drop(close);
+    let _ = tokio::time::timeout(DRAIN_TIME, drain.closed()).await;
 }
 
 /// Performs the TLS handshake, if any. Returns the stream and whether the client presented a certificate; `None` on
@@ -127,6 +181,7 @@ async fn connection<A: Api>(
     limits: Limits,
     style: Style,
     admitted: Admitted,
+    mut drain: watch::Receiver<()>,
 ) {
     let Some((stream, certified)) = secured(stream, tls, limits).await else { return };
     let stream = &ClientStream::new(stream);
@@ -169,6 +224,13 @@ async fn connection<A: Api>(
         }
         std::future::pending::<()>().await;
     };
+    let must_close = async {
+        tokio::select! {
+            biased;
+            () = admitted.evicted() => {}
+            _ = drain.changed() => {}
+        }
+    };
     let mut connection = pin!(connection);
     tokio::select! {
         biased;
@@ -176,7 +238,7 @@ async fn connection<A: Api>(
         _ = &mut connection => {}
         () = stream.unsubscribed() => {}
         () = silence => {}
-        () = admitted.evicted() => {
+        () = must_close => {
             // A request that has come in the same moment is answered.
             connection.as_mut().graceful_shutdown();
             tokio::select! {

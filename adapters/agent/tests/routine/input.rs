@@ -74,7 +74,7 @@ fn all_unknown_flags_get_advice_at_once() {
     for advice in ["has no servers", "use -http-addr and -dns-addr", "use -http-client-ca-file"] {
         assert!(printed.contains(advice), "{printed}");
     }
-    let (_, printed) = shell(dir.path(), r#""$T" members -ca-file ca.pem -detaled"#);
+    let (_, printed) = shell(dir.path(), r#""$T" members -ca-path ca.pem -detaled"#);
     assert!(
         printed.contains("did you mean -http-ca-file?\n") && printed.contains("did you mean -detailed?"),
         "{printed}"

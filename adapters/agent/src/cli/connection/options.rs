@@ -10,7 +10,7 @@ use clap::Args;
 use http::{HeaderName, HeaderValue};
 use tidings_client::socket_path;
 use tidings_net::http::Client;
-use tidings_net::tls::Security;
+use tidings_net::tls::{self, Security};
 
 use super::token_file;
 use crate::cli::terminal::{Failure, Terminal};
@@ -27,6 +27,9 @@ const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-consul-token");
 const ADDR_VARIABLES: [&str; 2] = ["TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR"];
 const TOKEN_VARIABLES: [&str; 2] = ["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"];
 const TOKEN_FILE_VARIABLES: [&str; 2] = ["TIDINGS_HTTP_TOKEN_FILE", "CONSUL_HTTP_TOKEN_FILE"];
+const CERT_VARIABLES: [&str; 2] = ["TIDINGS_CLIENT_CERT", "CONSUL_CLIENT_CERT"];
+const KEY_VARIABLES: [&str; 2] = ["TIDINGS_CLIENT_KEY", "CONSUL_CLIENT_KEY"];
+const SERVER_NAME_VARIABLES: [&str; 2] = ["TIDINGS_TLS_SERVER_NAME", "CONSUL_TLS_SERVER_NAME"];
 
 #[derive(Debug, Default, Args)]
 pub(super) struct CommonOptions {
@@ -39,7 +42,25 @@ pub(super) struct CommonOptions {
     /// PEM file of CA certificates to trust for TLS
     /// [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]
     #[arg(long, value_name = "FILE")]
-    pub(super) http_ca_file: Option<PathBuf>,
+    http_ca_file: Option<PathBuf>,
+
+    /// Consul's name for -http-ca-file
+    #[arg(long, value_name = "FILE", overrides_with = "http_ca_file")]
+    ca_file: Option<PathBuf>,
+
+    /// PEM file with the client certificate to present over TLS
+    /// [default: $TIDINGS_CLIENT_CERT, $CONSUL_CLIENT_CERT or none]
+    #[arg(long, value_name = "FILE")]
+    client_cert: Option<String>,
+
+    /// PEM file with the private key for -client-cert [default: $TIDINGS_CLIENT_KEY or $CONSUL_CLIENT_KEY]
+    #[arg(long, value_name = "FILE")]
+    client_key: Option<String>,
+
+    /// Name to expect in the agent's certificate
+    /// [default: $TIDINGS_TLS_SERVER_NAME, $CONSUL_TLS_SERVER_NAME or the host of -http-addr]
+    #[arg(long, value_name = "NAME")]
+    tls_server_name: Option<String>,
 
     /// ACL token [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]
     #[arg(long, value_name = "TOKEN")]
@@ -120,7 +141,7 @@ impl CommonOptions {
         }
         let of_environment = |name| terminal.variable(&[name]).map(PathBuf::from);
         let (own_ca, token) = (
-            self.http_ca_file.clone().or_else(|| of_environment("TIDINGS_HTTP_CA_FILE")),
+            self.ca_flag().cloned().or_else(|| of_environment("TIDINGS_HTTP_CA_FILE")),
             self.token(terminal)?,
         );
         // Consul's variable is often set on hosts that use plain HTTP, so it does not show that the user expects TLS.
@@ -133,6 +154,17 @@ impl CommonOptions {
                 server.addr
             )));
         }
+        if self.has_tls_flag()
+            && !server.uses_tls
+            && !server.is_plain_on_purpose
+            && remote_host(&server.addr).is_some()
+        {
+            return Err(Failure::Line(format!(
+                "Error: -client-cert, -client-key and -tls-server-name require TLS. Use https://{0}, or http://{0} if you \
+                 do not want TLS",
+                server.addr
+            )));
+        }
         let ca = own_ca.or_else(|| of_environment("CONSUL_CACERT"));
         // Commands that retry would otherwise wait for the file forever.
         if let Some((path, Err(error))) =
@@ -140,8 +172,12 @@ impl CommonOptions {
         {
             return Err(Failure::Line(format!("Error: tls: open {}: {}", path.display(), reason(&error))));
         }
-        let security = server.uses_tls.then_some(Security { ca, identity: None });
-        let client = Client::new(server.addr, security, response_max);
+        let security =
+            if server.uses_tls { Some(Security { ca, identity: self.identity(terminal)? }) } else { None };
+        let mut client = Client::new(server.addr, security, response_max);
+        if let Some(name) = self.flag_or_variable(SERVER_NAME_VARIABLES, terminal) {
+            client = client.with_server_name(&name);
+        }
         match token.map(|token| HeaderValue::from_str(&token)) {
             None => Ok(client),
             Some(Ok(token)) => Ok(client.with_header(TOKEN_HEADER, token)),
@@ -149,6 +185,47 @@ impl CommonOptions {
                 "The token contains characters that are not allowed in an HTTP header".to_owned(),
             )),
         }
+    }
+
+    /// The files of the client certificate and its key. They are checked now, because some commands retry forever.
+    fn identity(&self, terminal: &Terminal<'_>) -> Result<Option<(PathBuf, PathBuf)>, Failure> {
+        match [CERT_VARIABLES, KEY_VARIABLES]
+            .map(|names| self.flag_or_variable(names, terminal).map(PathBuf::from))
+        {
+            [None, None] => Ok(None),
+            [Some(cert), Some(key)] => match tls::certificates(&cert).and_then(|_| tls::private_key(&key)) {
+                Ok(_) => Ok(Some((cert, key))),
+                Err(error) => Err(Failure::Line(format!("Error: tls: {error}"))),
+            },
+            _ => Err(Failure::Line(
+                "Error: a client certificate needs both -client-cert and -client-key, or their variables"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    fn flag_or_variable(&self, names: [&'static str; 2], terminal: &Terminal<'_>) -> Option<String> {
+        self.flag_for(names[0]).filter(|value| !value.is_empty()).or_else(|| terminal.variable(&names))
+    }
+
+    /// The value of the flag that overrides this variable.
+    pub(super) fn flag_for(&self, variable: &str) -> Option<String> {
+        match variable {
+            "TIDINGS_HTTP_ADDR" => self.http_addr.clone(),
+            "TIDINGS_HTTP_CA_FILE" => self.ca_flag().map(|file| file.to_string_lossy().into_owned()),
+            "TIDINGS_CLIENT_CERT" => self.client_cert.clone(),
+            "TIDINGS_CLIENT_KEY" => self.client_key.clone(),
+            "TIDINGS_TLS_SERVER_NAME" => self.tls_server_name.clone(),
+            _ => None,
+        }
+    }
+
+    fn ca_flag(&self) -> Option<&PathBuf> {
+        self.http_ca_file.as_ref().or(self.ca_file.as_ref())
+    }
+
+    const fn has_tls_flag(&self) -> bool {
+        self.client_cert.is_some() || self.client_key.is_some() || self.tls_server_name.is_some()
     }
 
     /// The token. Flags override variables, and among either, a token overrides a token file.
@@ -177,7 +254,7 @@ impl CommonOptions {
 
     /// Whether a flag was given that applies only to HTTP.
     pub(super) fn has_http_flag(&self) -> bool {
-        self.http_addr.is_some() || self.http_ca_file.is_some()
+        self.http_addr.is_some() || self.ca_flag().is_some() || self.has_tls_flag()
     }
 }
 
@@ -249,7 +326,7 @@ mod tests {
         let terminal = Terminal { stdout: &mut Vec::new(), stderr: &mut Vec::new(), env: &|_| None };
         let is_accepted = |addr: &str, ca: &std::path::Path| {
             let (http_addr, http_ca_file, token) = (Some(addr.into()), Some(ca.into()), Some("t".into()));
-            let options = CommonOptions { http_addr, http_ca_file, token, token_file: None };
+            let options = CommonOptions { http_addr, http_ca_file, token, ..CommonOptions::default() };
             options.client(options.server(&terminal), RESPONSE_MAX, &terminal).is_ok()
         };
         let accepted =

@@ -93,13 +93,7 @@ impl HttpFlags {
 
     /// The value of the flag that overrides this variable.
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
-        match name {
-            "TIDINGS_HTTP_ADDR" => self.common.http_addr.clone(),
-            "TIDINGS_HTTP_CA_FILE" => {
-                self.common.http_ca_file.as_ref().map(|file| file.to_string_lossy().into_owned())
-            }
-            _ => None,
-        }
+        self.common.flag_for(name)
     }
 
     pub(crate) fn format(&self) -> Result<Format, Failure> {
@@ -367,10 +361,20 @@ pub(super) fn with_advice(error: &HttpError) -> String {
         HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
             "; run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users"
         }
+        HttpError::Protocol(cause) if is_tls_alert(&**cause) => {
+            ": the agent rejected the TLS connection; pass a certificate that it trusts with -client-cert and -client-key"
+        }
         HttpError::NotHttp(_) => ". If you set a token, it was sent unencrypted",
         _ => "",
     };
     format!("{error}{advice}")
+}
+
+/// In TLS 1.3, a client learns that its certificate was rejected only when it reads the first response.
+fn is_tls_alert(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| error.source())
+        .filter_map(|error| error.downcast_ref::<std::io::Error>()?.get_ref()?.downcast_ref())
+        .any(|error| matches!(error, &rustls::Error::AlertReceived(_)))
 }
 
 /// Reads a response into its type. Commands keep the JSON too, because `-format=json` prints exactly what the agent sent.

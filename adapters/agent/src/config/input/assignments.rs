@@ -89,7 +89,7 @@ impl Assignments {
 fn scalar(key: &str, slot: Slot<'_>) -> Option<(String, bool)> {
     let ignores_case = matches!(key, "datacenter" | "domain" | "alt_domain" | "log_level");
     Some(match slot {
-        Slot::Text(text) | Slot::Choice(text) => {
+        Slot::Text(text) | Slot::Addresses(text) | Slot::Choice(text) => {
             (if ignores_case { text.to_lowercase() } else { text.clone() }, text.is_empty())
         }
         Slot::Bool(on) => (on.to_string(), !*on),

@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use super::hcl;
 use crate::config::definitions::{Definition, DefinitionKind};
+use crate::config::net::split_addresses;
 use crate::config::settings::row::{Slot, is_secret};
 use crate::config::settings::sections::Block;
 use crate::config::settings::timings::TimingError;
@@ -170,11 +171,14 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
     };
     match (slot, value) {
         (_, Value::Null) | (Slot::Ignored, _) => {}
-        (Slot::Text(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
+        (Slot::Text(field) | Slot::Addresses(field), Value::String(given)) => {
+            *field = text::trimmed(given).to_owned()
+        }
         (Slot::Choice(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
         (Slot::Choice(field), Value::Bool(on)) => *field = on.to_string(),
         (Slot::Choice(field), Value::Number(number)) => *field = number.to_string(),
-        (Slot::Text(_) | Slot::Choice(_), _) => errors.push(wrong("string")),
+        (Slot::Addresses(field), Value::Array(items)) => *field = join_addresses(key, items, errors),
+        (Slot::Text(_) | Slot::Addresses(_) | Slot::Choice(_), _) => errors.push(wrong("string")),
         (Slot::Duration(_), Value::String(_) | Value::Number(_)) => {}
         (Slot::Duration(_), _) => errors.push(wrong("string")),
         (Slot::Bool(field), Value::Bool(on)) => *field = *on,
@@ -219,6 +223,19 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
             Err(TimingError::Value(problem)) => errors.push(problem),
         },
     }
+}
+
+fn join_addresses(key: &str, items: &[Value], errors: &mut Vec<String>) -> String {
+    let item = |(index, item)| text_item(&format!("{key}[{index}]"), item, errors);
+    let given: Vec<String> = items.iter().enumerate().filter_map(item).collect();
+    let addresses: Vec<&str> = given.iter().flat_map(|it| split_addresses(text::trimmed(it))).collect();
+    let joined = addresses.join(" ");
+    if split_addresses(&joined) != addresses {
+        errors.push(format!(
+            "'{key}': a hostname after a Unix socket needs a port, and each '{{{{' needs a '}}}}'"
+        ));
+    }
+    joined
 }
 
 /// Services or checks: one as an object, several as a list of objects, under either key.

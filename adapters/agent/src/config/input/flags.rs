@@ -188,7 +188,9 @@ impl Flags {
         }
         match self.settings.slot(flag.key) {
             None => {}
-            Some(Slot::Text(field) | Slot::Choice(field)) => *field = text::trimmed(&value).to_owned(),
+            Some(Slot::Text(field) | Slot::Addresses(field) | Slot::Choice(field)) => {
+                *field = text::trimmed(&value).to_owned()
+            }
             Some(Slot::Texts(field) | Slot::Handlers(field)) => field.push(text::trimmed(&value).to_owned()),
             Some(Slot::Bool(field)) => *field = boolean()?,
             Some(Slot::Switch(field)) => *field = Some(boolean()?),

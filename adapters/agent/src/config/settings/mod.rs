@@ -162,12 +162,13 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             default("0600");
     }
     "HTTP" {
-        "http_addr" => Text(http_addr), "Serve the HTTP API on this address; the port defaults to 8500",
-            flag("http-addr", "addr");
-        "https_addr" => Text(https_addr),
-            "Serve the HTTP API over TLS on this address; the port defaults to 8501. Requires -http-cert-file and \
-             -http-key-file",
-            flag("https-addr", "addr");
+        "http_addr" => Addresses(http_addr),
+            "Serve the HTTP API on these addresses, separated by spaces; the port defaults to 8500",
+            flag("http-addr", "addr"), reloadable();
+        "https_addr" => Addresses(https_addr),
+            "Serve the HTTP API over TLS on these addresses, separated by spaces; the port defaults to 8501. Requires \
+             -http-cert-file and -http-key-file",
+            flag("https-addr", "addr"), reloadable();
         "http_token" => Text(http_token),
             "Token that clients of the HTTP API and the Blued REST API must send", flag("http-token", "text");
         "http_cert_file" => Text(http_cert_file),
@@ -180,6 +181,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "PEM file of trusted CAs; an HTTP client with a certificate signed by one of these CAs does not need a \
              token",
             flag("http-client-ca-file", "file");
+        "http_require_client_cert" => Bool(http_require_client_cert),
+            "Reject HTTPS clients that have no certificate signed by a CA in -http-client-ca-file",
+            flag("http-require-client-cert", "");
         "http_open" => Bool(http_open), "Accept HTTP write requests from other hosts without a token (insecure)",
             flag("http-open", "");
         "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");
@@ -232,7 +236,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             flag("service-ttl", "n"), default("60"), range(1, u32::MAX as usize), unit("seconds");
     }
     "DNS" {
-        "dns_addr" => Text(dns.addr), "Serve DNS on this address; the port defaults to 8600", flag("dns-addr", "addr");
+        "dns_addr" => Addresses(dns.addr),
+            "Serve DNS on these addresses, separated by spaces; the port defaults to 8600",
+            flag("dns-addr", "addr"), reloadable();
         "domain" => Text(domain), "DNS domain for service and node lookups", flag("domain", "name"), default("consul");
         "alt_domain" => Text(dns.alt_domain), "Additional DNS domain that serves the same records as `domain`",
             reloadable();

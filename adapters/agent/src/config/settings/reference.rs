@@ -15,6 +15,7 @@ fn row(setting: &Setting) -> String {
     let Setting { key, help, .. } = setting;
     let mut value = match (setting.slot)(&mut Settings::default()) {
         Slot::Text(_) => "string",
+        Slot::Addresses(_) => "string or list of strings",
         Slot::Choice(_) => "boolean, number, string or object",
         Slot::Bool(_) | Slot::Switch(_) => "boolean",
         Slot::Int(_) => setting.unit.unwrap_or("integer"),

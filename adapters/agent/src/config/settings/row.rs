@@ -60,7 +60,9 @@ impl Setting {
     /// The value or else the default, as a text for comparisons.
     pub(crate) fn effective(&self, settings: &mut Settings) -> String {
         match (self.slot)(settings) {
-            Slot::Text(value) | Slot::Choice(value) => text(self.key, value).to_owned(),
+            Slot::Text(value) | Slot::Addresses(value) | Slot::Choice(value) => {
+                text(self.key, value).to_owned()
+            }
             Slot::Int(0) | Slot::Switch(None) => self.default.to_owned(),
             Slot::Bool(value) | Slot::Switch(Some(value)) => value.to_string(),
             Slot::Int(value) => value.to_string(),
@@ -77,6 +79,8 @@ impl Setting {
 /// A typed reference to the field that holds a setting.
 pub(crate) enum Slot<'a> {
     Text(&'a mut String),
+    /// Addresses separated by spaces. A file may also give them as a list.
+    Addresses(&'a mut String),
     /// A text, `true` or `false`.
     Choice(&'a mut String),
     Bool(&'a mut bool),

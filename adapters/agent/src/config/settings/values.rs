@@ -104,9 +104,9 @@ pub struct Settings {
     pub user_event_size_limit: i64,
     /// Development mode: loopback only, HTTP and DNS on, nothing on disk.
     pub dev: bool,
-    /// Address of Consul's API; the port is 8500 if none is given. Empty: off.
+    /// Addresses of Consul's API, separated by spaces; the port is 8500 if none is given. Empty: off.
     pub http_addr: String,
-    /// Address of Consul's API over TLS; the port is 8501 if none is given. If set, `http_addr` serves plain HTTP.
+    /// Addresses of Consul's API over TLS; the port is 8501 if none is given. If set, `http_addr` serves plain HTTP.
     pub https_addr: String,
     /// Token that requests over HTTP and REST need.
     pub http_token: String,
@@ -116,6 +116,8 @@ pub struct Settings {
     pub http_key_file: String,
     /// PEM file of CAs whose client certificates replace the token.
     pub http_client_ca_file: String,
+    /// Rejects TLS clients that have no certificate from those CAs.
+    pub http_require_client_cert: bool,
     /// Serves the web page at `/ui/`.
     pub ui: bool,
     /// Accepts writes over HTTP from other hosts without a token or a certificate.
@@ -224,7 +226,9 @@ impl Settings {
         let mut had_any = false;
         for key in row::keys().filter(is_meant) {
             had_any |= match self.slot(key) {
-                Some(Slot::Text(field) | Slot::Choice(field)) => !std::mem::take(field).is_empty(),
+                Some(Slot::Text(field) | Slot::Addresses(field) | Slot::Choice(field)) => {
+                    !std::mem::take(field).is_empty()
+                }
                 Some(Slot::Bool(field)) => std::mem::take(field),
                 Some(Slot::Switch(field)) => field.take().is_some(),
                 Some(Slot::Int(field)) => std::mem::take(field) != 0,
@@ -275,7 +279,9 @@ impl Settings {
         self.timings.merge(&mut later.timings);
         for Setting { slot, .. } in row::all() {
             match (slot(self), slot(&mut later)) {
-                (Slot::Text(ours), Slot::Text(theirs)) | (Slot::Choice(ours), Slot::Choice(theirs))
+                (Slot::Text(ours), Slot::Text(theirs))
+                | (Slot::Addresses(ours), Slot::Addresses(theirs))
+                | (Slot::Choice(ours), Slot::Choice(theirs))
                     if !theirs.is_empty() =>
                 {
                     *ours = std::mem::take(theirs)
@@ -332,7 +338,7 @@ mod tests {
             r#"{"http_addr": "127.0.0.1:1", "ui": true, "datacenter": "dc2", "log_level": "debug",
                 "rpc_socket_mode": "0660", "http_config": {"block_endpoints": ["/v1/acl"]}}"#,
         );
-        let expected = ["datacenter", "rpc_socket_mode", "http_addr", "http_config.block_endpoints"];
+        let expected = ["datacenter", "rpc_socket_mode", "http_config.block_endpoints"];
         assert_eq!(before.keys_needing_restart(&after), expected);
     }
 

@@ -25,6 +25,7 @@ use crate::persist::store_files::{self, Holds};
 use crate::store::disk;
 use crate::tls::Validity;
 use crate::util::errors::{FileError, ListenError};
+use crate::web::Endpoint;
 
 /// Also loads the keyring and the tags into `config`.
 pub(super) fn check(config: &mut AgentConfig, found: &mut Findings) {
@@ -128,8 +129,9 @@ fn check_data(config: &AgentConfig, found: &mut Findings) {
 }
 
 fn check_sockets(config: &AgentConfig, found: &mut Findings) {
-    let http = config.registry.http.as_ref().and_then(|http| http.rules.socket());
-    for path in socket_path(&config.rpc_addr).into_iter().chain(http) {
+    let http = config.registry.http_endpoints();
+    for path in socket_path(&config.rpc_addr).into_iter().chain(http.iter().filter_map(Endpoint::socket_path))
+    {
         let problem = if !path.is_absolute() {
             "the path must be absolute, as in unix:///run/tidings.sock"
         } else if socket2::SockAddr::unix(path).is_err() {

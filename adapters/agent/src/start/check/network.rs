@@ -11,11 +11,11 @@ use tidings_core::registry::check::{Action, Probe};
 use super::findings::Findings;
 use crate::catalog::base_action;
 use crate::checks::http;
-use crate::config::{AgentConfig, HttpConfig, SeedHost, Settings, resolve_with_port, seed_host};
+use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::start::address::{self, IpVersions};
 use crate::start::{Interface, StartError, check_start_join};
 use crate::util::errors::reason;
-use crate::util::listen;
+use crate::util::listen::{self, overlap};
 
 /// Checks the addresses of the servers, but not that their ports are free: the agent being replaced may still hold them.
 pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {
@@ -69,16 +69,11 @@ fn listeners(config: &AgentConfig, found: &mut Findings) -> Vec<(&'static str, S
     let (rpc, registry) = (config.rpc_addr.as_str(), &config.registry);
     let rpc = (!listen::is_off(rpc) && socket_path(rpc).is_none()).then(|| listen::look_up(rpc));
     let rpc = rpc.and_then(|addr| found.add_if_failed(addr.map_err(StartError::listen(Interface::Rpc))));
-    let all = [
-        ("bind", Some(config.bind)),
-        ("rpc_addr", rpc),
-        ("http_addr", registry.http.as_ref().and_then(HttpConfig::http_addr)),
-        ("https_addr", registry.http.as_ref().and_then(HttpConfig::https_addr)),
-        ("rest_addr", registry.rest.as_ref().map(|it| it.addr)),
-        ("dns_addr", registry.dns.as_ref().map(|it| it.addr)),
-        ("wan_bind", registry.wan.gateway.as_ref().map(|it| it.bind)),
-    ];
-    all.into_iter().filter_map(|(key, addr)| Some((key, addr?))).collect()
+    let mut all = vec![("bind", config.bind)];
+    all.extend(rpc.map(|addr| ("rpc_addr", addr)));
+    all.extend(registry.tcp_addrs());
+    all.extend(registry.wan.gateway.as_ref().map(|it| ("wan_bind", it.bind)));
+    all
 }
 
 /// Whether the kernel refuses to bind this IP address. The socket has an arbitrary port, and never listens.
@@ -89,12 +84,6 @@ fn is_foreign(addr: SocketAddr) -> bool {
     socket
         .and_then(|socket| socket.bind(&any_port.into()))
         .is_err_and(|it| it.kind() == ErrorKind::AddrNotAvailable)
-}
-
-/// Whether two sockets cannot listen at the same time.
-fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
-    let covers = |a: SocketAddr, b: SocketAddr| a.ip().is_unspecified() && (a.is_ipv6() || b.is_ipv4());
-    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || covers(a, b) || covers(b, a))
 }
 
 /// Resolves remote host names. A failure is only a warning if the agent could still start.

@@ -1,0 +1,132 @@
+//! Changes the addresses of the HTTP and DNS servers at a reload (`adapters/agent/docs/process.md#changing-addresses`).
+//!
+//! New sockets are opened before anything else changes, so that a busy port fails the whole reload. They are served last,
+//! once the ACLs that protect them are in effect.
+
+use std::net::SocketAddr;
+
+use super::error::ReloadError;
+use super::parts::Parts;
+use crate::config::{ConfigError, HttpConfig, RegistryConfig};
+use crate::dns::BoundAddr;
+use crate::log::Log;
+use crate::util::listen::overlap;
+use crate::web::{BoundEndpoint, Endpoint};
+
+/// Settings that restrict HTTP clients, and that a reload may be unable to apply.
+const PROTECTIONS: [&str; 10] = [
+    "http_token",
+    "http_cert_file",
+    "http_key_file",
+    "http_client_ca_file",
+    "http_require_client_cert",
+    "http_open",
+    "http_control",
+    "http_config.block_endpoints",
+    "http_config.allow_write_http_from",
+    "enable_script_checks",
+];
+
+/// The new sockets of a reload. Dropping this closes them again.
+#[derive(Default)]
+pub(super) struct ListenerChange {
+    /// `None`: the server keeps its addresses.
+    http: Option<Vec<BoundEndpoint>>,
+    dns: Option<Vec<BoundAddr>>,
+}
+
+impl ListenerChange {
+    /// Opens the addresses that `next` adds to `served`. `needs_restart` has the configuration keys that wait for a restart,
+    /// and gains the addresses that have to wait too.
+    ///
+    /// # Errors
+    /// An address cannot be opened, or would lose its protection.
+    pub(super) fn prepare(
+        served: &RegistryConfig,
+        next: &RegistryConfig,
+        socket_mode: u32,
+        needs_restart: &mut Vec<&'static str>,
+    ) -> Result<ListenerChange, ReloadError> {
+        let mut change = ListenerChange::default();
+        let open = served.tcp_addrs();
+        // Closing the old socket first could not be undone if the new one then failed to open.
+        let is_own_port = |addr: SocketAddr| open.iter().any(|(_, own)| overlap(addr, *own));
+
+        let (before, after) = (served.http_endpoints(), next.http_endpoints());
+        let added = || after.iter().filter(|it| !before.contains(it));
+        let mode = |it: &RegistryConfig| it.http.as_ref().map(HttpConfig::has_tls_on_http_addr);
+        // The addresses were validated against the new settings, so they are only safe if those are in effect.
+        let lacks_protection = PROTECTIONS.iter().any(|key| needs_restart.contains(key))
+            || needs_restart.contains(&"rpc_socket_mode") && added().any(|it| it.socket_path().is_some());
+        if mode(served) != mode(next)
+            || lacks_protection
+            || added().filter_map(Endpoint::tcp_addr).any(is_own_port)
+        {
+            check_still_protected(served, next)?;
+            let changed = || added().chain(before.iter().filter(|it| !after.contains(it)));
+            needs_restart.extend(
+                ["http_addr", "https_addr"].into_iter().filter(|key| changed().any(|it| it.key() == *key)),
+            );
+        } else if before != after {
+            let bind = |it: &Endpoint| {
+                it.bind(socket_mode).map_err(|error| ReloadError::Listen { key: it.key(), error })
+            };
+            change.http = Some(added().map(bind).collect::<Result<_, _>>()?);
+        }
+
+        let (before, after) = (served.dns_addrs(), next.dns_addrs());
+        let added = || after.iter().copied().filter(|it| !before.contains(it));
+        if before.is_empty() != after.is_empty() || added().any(is_own_port) {
+            needs_restart.push("dns_addr");
+        } else if before != after {
+            let bound = added().map(BoundAddr::bind).collect::<Result<_, _>>();
+            change.dns = Some(bound.map_err(|error| ReloadError::Listen { key: "dns_addr", error })?);
+        }
+        Ok(change)
+    }
+
+    /// Serves the new addresses, closes the removed ones, and records the result in `served`.
+    pub(super) async fn commit(
+        self,
+        parts: &Parts,
+        served: &mut RegistryConfig,
+        next: &RegistryConfig,
+        log: &Log,
+    ) {
+        if let Some((server, added)) = parts.http.as_ref().zip(self.http) {
+            server.listen_on(&next.http_endpoints(), added).await;
+            served.http.clone_from(&next.http);
+            log_addresses(log, "The HTTP API", &server.endpoints());
+        }
+        if let Some((server, added)) = parts.dns.as_ref().zip(self.dns) {
+            server.listen_on(&next.dns_addrs(), added).await;
+            served.dns.clone_from(&next.dns);
+            served.more_dns_addrs.clone_from(&next.more_dns_addrs);
+            log_addresses(log, "DNS", &server.addrs());
+        }
+    }
+}
+
+fn log_addresses(log: &Log, server: &str, addrs: &[impl ToString]) {
+    let addrs: Vec<String> = addrs.iter().map(ToString::to_string).collect();
+    log.info("agent", format_args!("{server} is now served on {}", addrs.join(" ")));
+}
+
+/// ACLs change at once, so they must not stop protecting an address that stays open until the restart.
+fn check_still_protected(served: &RegistryConfig, next: &RegistryConfig) -> Result<(), ConfigError> {
+    let Some(http) = &served.http else { return Ok(()) };
+    let is_audit_mode = next.access.tokens.is_some() && !next.access.is_enforced();
+    let has_token = next.http.as_ref().is_some_and(|it| it.token.is_some());
+    if !is_audit_mode || has_token || http.has_tls_on_http_addr() || http.rules.is_open() {
+        return Ok(());
+    }
+    let Some(addr) = http.endpoints().iter().filter(|it| !it.is_https()).find_map(Endpoint::exposed_addr)
+    else {
+        return Ok(());
+    };
+    let reason = format!(
+        "HTTP on {addr} stays open until the agent restarts, and other hosts could use it without a token: keep \
+         enforcing ACLs, or restart the agent"
+    );
+    Err(ConfigError::Setting { key: "http_addr", reason })
+}
