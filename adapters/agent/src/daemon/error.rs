@@ -74,6 +74,9 @@ pub enum StartError {
     /// The thread for gossip and replication cannot be started.
     #[error("Failed to start a thread: {0}. Raise the limits on processes and open files")]
     Thread(io::Error),
+    /// The PID file cannot be written.
+    #[error("Cannot use 'pid_file': {0}")]
+    PidFile(FileError),
 }
 
 impl StartError {

@@ -4,6 +4,7 @@ mod address;
 mod banner;
 mod check;
 mod second;
+mod supervisor;
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
+use self::supervisor::PidFile;
 use crate::catalog::join_state::JoinMethod;
 use crate::config::{
     FlagError, Flags, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
@@ -151,6 +153,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     let mut config =
         resolve_with_levels(&settings, &mut |level, notice| console.headline_with(level, notice, &[]))?;
     check_start_join(&settings)?;
+    PidFile::check(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
         console.warning(
             "Warning: other users on this host can see -http-token in the process list; set \
@@ -214,6 +217,15 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
             }
         }
     }
+    // Last, so that an agent that fails to start leaves the file of a running one alone.
+    let _pid_file = match PidFile::write(&settings) {
+        Ok(file) => file,
+        Err(error) => {
+            agent.shutdown(false).await;
+            return Err(error);
+        }
+    };
+    task::spawn(supervisor::notify_when_ready(agent.control().clone()));
     console.plain("");
     console.headline("Log data will now stream in as it occurs:");
     console.plain("");

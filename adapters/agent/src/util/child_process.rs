@@ -17,6 +17,9 @@ use super::mutex::lock;
 /// Retry delay when a child that another task awaits blocks the reaping.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// The variable with systemd's notification socket. A child must not report its own state as the agent's.
+pub(crate) const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
+
 /// The children that other tasks wait for.
 static AWAITED: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
 
@@ -58,7 +61,7 @@ impl Drop for ProcessGroup {
 pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
     // Locked across the spawn: the child may exit before its ID is recorded.
     let mut awaited = lock(&AWAITED);
-    let child = command.spawn()?;
+    let child = command.env_remove(NOTIFY_SOCKET).spawn()?;
     let id = child.id();
     awaited.extend(id);
     Ok((child, ChildGuard(id)))

@@ -4,6 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use nix::unistd::{AccessFlags, access};
 use tidings_tokio::files::temporary;
 
 use super::errors::FileError;
@@ -79,6 +80,16 @@ pub(crate) fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
     backup.push(".damaged");
     replace_now(Path::new(&backup), &bytes)?;
     Ok(backup.into())
+}
+
+/// Checks that a path can be written or created.
+pub(crate) fn writable(path: &Path) -> Result<(), FileError> {
+    let existing = if path.exists() { path } else { parent(path) };
+    access(existing, AccessFlags::W_OK).map_err(|error| FileError::new("write", path, error.into()))
+}
+
+pub(crate) fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Ignores errors: the file may not exist, and the next attempt replaces a leftover.

@@ -71,10 +71,7 @@ const KEYS: &[(&str, &str)] = &[
         "gossip_wan retry_interval_wan retry_max_wan reconnect_timeout_wan advertise_reconnect_timeout",
         NOT_NEEDED,
     ),
-    (
-        "disable_update_check disable_anonymous_signature disable_remote_exec enable_debug pid_file",
-        NOT_NEEDED,
-    ),
+    ("disable_update_check disable_anonymous_signature disable_remote_exec enable_debug", NOT_NEEDED),
     ("cache rpc use_streaming_backend discovery_max_stale check_update_interval auto_config", NOT_NEEDED),
     (
         "default_query_time max_query_time session_ttl_min license_path tls_* ui_dir ui_content_path",
@@ -114,7 +111,7 @@ const FLAGS: &[(&str, &str)] = &[
     ("log-file log-rotate-*", NO_LOG_FILE),
     ("segment", NO_SEGMENTS),
     ("node-id disable-host-node-id", NO_NODE_ID),
-    ("pid-file ui-dir ui-content-path disable-keyring-file retry-interval-wan retry-max-wan", NOT_NEEDED),
+    ("ui-dir ui-content-path disable-keyring-file retry-interval-wan retry-max-wan", NOT_NEEDED),
 ];
 
 /// What to do about a key of Consul's, given in lower case; `None`: it is none of them.

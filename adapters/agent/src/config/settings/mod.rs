@@ -52,6 +52,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "Name of the cluster; the agent gossips only with agents that have the same cluster name",
             flag("cluster-name", "name");
         "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir");
+        "pid_file" => Text(pid_file), "File that holds the agent's process ID while it runs", flag("pid-file", "file");
         "dev" => Bool(dev),
             "Run in development mode, which listens on loopback, enables HTTP and DNS, and writes nothing to disk",
             flag("dev", "");

@@ -136,6 +136,8 @@ pub struct Settings {
     pub service_ttl: i64,
     /// Directory for persistent data; empty: registrations are lost at exit.
     pub data_dir: String,
+    /// File to which the `agent` command writes its process ID; empty: none.
+    pub pid_file: String,
     /// The key-value store: `true` for a local one, `3` or `5` for a replicated one, or an etcd URL.
     /// Empty: none, except with `dev`.
     pub store: String,

@@ -25,6 +25,7 @@ use crate::persist::store_files::{self, Holds};
 use crate::store::disk;
 use crate::tls::Validity;
 use crate::util::errors::{FileError, ListenError};
+use crate::util::files::{parent, writable};
 use crate::web::Endpoint;
 
 /// Also loads the keyring and the tags into `config`.
@@ -186,14 +187,4 @@ fn check_programs(config: &AgentConfig, found: &mut Findings) {
             found.warn(&format!("Warning: a handler or health check will fail: {error}"));
         }
     }
-}
-
-/// Checks that a path can be written or created.
-fn writable(path: &Path) -> Result<(), FileError> {
-    let existing = if path.exists() { path } else { parent(path) };
-    access(existing, AccessFlags::W_OK).map_err(|error| FileError::new("write", path, error.into()))
-}
-
-fn parent(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -8,6 +8,7 @@ mod user;
 use self::findings::Findings;
 use self::user::ServiceUser;
 use super::report;
+use super::supervisor::PidFile;
 use crate::config::{AgentConfig, Flags, Settings, StoreConfig, resolve};
 use crate::daemon::config_services;
 use crate::daemon::main_loop::Outputs;
@@ -51,6 +52,10 @@ fn examine(flags: &Flags) -> Findings {
         found.add_setting(&error);
     }
     check_gateway(&config, &mut found);
+    // Only a warning, because a supervisor may create the directory just before it starts the agent.
+    if let Err(error) = PidFile::check(&settings) {
+        found.warn(&format!("Warning: {error}"));
+    }
     for warning in config.shared_key_warnings() {
         found.warn(&format!("Warning: {warning}"));
     }

@@ -42,7 +42,15 @@ async fn main(Launch { flags, log, signals, .. }: Launch) {
         Err(error) => return log.error("agent", format_args!("{error}")),
     };
     let (live, applied_meta) = (config.live.clone(), Some(settings.node_meta.clone()));
-    let main_loop =
-        MainLoop { flags: &flags, outputs: &OUTPUTS, log, live, config: &config, settings, applied_meta };
+    let main_loop = MainLoop {
+        flags: &flags,
+        outputs: &OUTPUTS,
+        log,
+        live,
+        config: &config,
+        settings,
+        applied_meta,
+        served: config.registry.clone(),
+    };
     main_loop.run_until_exit(agent, &mut Signals::Simulated(signals)).await;
 }
