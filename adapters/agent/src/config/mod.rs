@@ -57,3 +57,4 @@ pub use self::tags::render_tags;
 pub(crate) use self::template::expand as expand_address_template;
 pub(crate) use self::wan::GatewayConfig;
 pub use self::wan::WanConfig;
+pub use crate::handlers::watch::WatchConfig;

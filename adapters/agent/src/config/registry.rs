@@ -18,6 +18,7 @@ use super::settings::row;
 use super::settings::values::Settings;
 use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
+use crate::handlers::watch::WatchConfig;
 use crate::store::announce::RESERVED;
 use crate::store::{EtcdConfig, ReplicaConfig};
 use crate::util::{duration, go};
@@ -84,6 +85,8 @@ pub struct RegistryConfig {
     pub serve_before_join: bool,
     /// Metadata of this node in the catalog.
     pub node_meta: BTreeMap<String, String>,
+    /// Watches in Consul's format.
+    pub watches: Vec<WatchConfig>,
 }
 
 impl RegistryConfig {
@@ -129,6 +132,7 @@ impl RegistryConfig {
             serve_before_join: settings.serve_before_join,
             defines: !settings.definitions.is_empty(),
             node_meta: settings.node_meta.clone(),
+            watches: settings.watches.clone(),
         };
         config.check_store_key(&config.access)?;
         Ok(config)
@@ -197,7 +201,11 @@ impl RegistryConfig {
     #[must_use]
     pub fn is_on(&self) -> bool {
         let served = self.http.is_some() || self.rest.is_some() || self.dns.is_some();
-        served || self.data_dir.is_some() || self.defines || self.wan.gateway.is_some()
+        served
+            || !self.watches.is_empty()
+            || self.data_dir.is_some()
+            || self.defines
+            || self.wan.gateway.is_some()
     }
 
     pub(crate) fn http_endpoints(&self) -> Vec<Endpoint> {

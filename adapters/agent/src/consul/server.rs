@@ -24,6 +24,7 @@ use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
 use crate::dns::{self, Counts};
 use crate::federation::Federation;
+use crate::handlers::watch::Watches;
 use crate::lookup::Lookups;
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::peers::{Peers, serve_all};
@@ -136,6 +137,7 @@ pub struct Server {
     listeners: Listeners<ConsulApi>,
     /// There is no `https_addr`, so any certificates apply to `http_addr`.
     is_all_tls: bool,
+    pub(crate) watches: Watches<ConsulApi>,
     tasks: Vec<JoinHandle<()>>,
     process: Process,
     certificates: Option<Arc<Certificates>>,
@@ -244,10 +246,12 @@ impl Server {
         tasks.extend(members.serve(&api));
         tasks.push(task::spawn(replication::follow(Arc::clone(&api))));
         let is_all_tls = !sockets.iter().any(|it| it.configured.is_https());
+        let watches = Watches::new(Arc::clone(&api));
+        watches.replace(&api.registry.watches);
         let listeners = Listeners::new(api, limits, style);
         listeners.add(sockets, certificates.as_ref(), is_all_tls);
         let addr = listeners.actual().first().and_then(Endpoint::tcp_addr).unwrap_or(listen::NOWHERE);
-        Server { addr, listeners, is_all_tls, tasks, process, certificates }
+        Server { addr, listeners, is_all_tls, watches, tasks, process, certificates }
     }
 
     pub(crate) fn certificates(&self) -> Option<Arc<Certificates>> {

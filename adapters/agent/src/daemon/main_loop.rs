@@ -130,6 +130,7 @@ impl MainLoop<'_> {
     /// Handles SIGINT or SIGTERM. Leaves gracefully if so configured; a time-out or another signal aborts the leave.
     async fn exit_on(&self, signal: AgentSignal, agent: &Agent, signals: &mut Signals) -> Exit {
         self.outputs.out.headline(&format!("Caught signal: {}", signal.name()));
+        agent.parts.stop_watches();
         let graceful = match signal {
             AgentSignal::Interrupt => !self.live.skip_leave_on_interrupt,
             _ => self.live.leave_on_terminate,
@@ -181,9 +182,15 @@ impl MainLoop<'_> {
 
     /// Gives running event handlers time to finish. The agent keeps working meanwhile; another signal ends the wait.
     async fn wait_for_handlers(&self, agent: &Agent, signals: &mut Signals) {
+        let idle = async {
+            if let Some(api) = agent.parts.api() {
+                api.watches.idle().await;
+            }
+            agent.handlers.idle().await;
+        };
         tokio::select! {
             biased;
-            () = agent.handlers.idle() => {}
+            () = idle => {}
             () = another_signal(signals) => {}
             () = tokio::time::sleep(HANDLER_TIME) => {
                 let text = "Event handlers are still running; their scripts will keep running after the agent exits";
@@ -211,6 +218,11 @@ impl MainLoop<'_> {
             agent.parts.reload(&self.live, &live, &self.log).await?;
             agent.reload_access(&registry.access, &settings.rpc_auth).await;
             listeners.commit(&agent.parts, &mut self.served, &registry, &self.log).await;
+            match agent.parts.api() {
+                Some(api) => api.watches.replace(&registry.watches),
+                None if registry.watches.is_empty() => {}
+                None => needs_restart.push("watches"),
+            }
             Ok::<_, ReloadError>((live, settings, needs_restart))
         };
         let (mut live, settings, needs_restart) = match done.await {

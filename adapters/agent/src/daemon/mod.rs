@@ -259,6 +259,7 @@ impl Agent {
     pub async fn shutdown(self, left: bool) {
         let Agent { control, server, parts, federation, dispatcher, .. } = self;
         let log = control.log();
+        parts.stop_watches();
         if let Some(replica) = parts.replica() {
             replica.stop().await;
         }

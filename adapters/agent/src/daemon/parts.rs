@@ -191,7 +191,11 @@ impl BoundParts {
                 Some(dns.serve(registry, Arc::clone(&lookups)).map_err(StartError::listen(Interface::Dns))?);
         }
         // DNS needs it too, because it keeps the prepared queries in sync with the store.
-        if self.http.is_some() || self.members.lan.is_some() || parts.dns.is_some() {
+        if self.http.is_some()
+            || self.members.lan.is_some()
+            || parts.dns.is_some()
+            || !registry.watches.is_empty()
+        {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
             let server = http.serve(registry, lookups, operator, parts.dns.as_ref(), store, self.members);
@@ -260,7 +264,7 @@ pub(super) struct Parts {
     /// Lets the node's last streams finish during a shutdown.
     _thread: NodeThread,
     pub(super) http: Option<consul::Server>,
-    /// The HTTP API without a socket, for DNS and for other agents.
+    /// The HTTP API without a socket, for DNS, watches and other agents.
     forwarded_only: Option<consul::Server>,
     pub(super) rest: Option<blued::Rest>,
     pub(super) dns: Option<dns::Server>,
@@ -305,6 +309,18 @@ impl Parts {
     /// Tells the other agents that the store is about to stop, and will be back.
     pub(super) async fn announce_store_stop(&self, control: &Control) {
         announce(control, control.store().hosted().as_ref(), Some(env::now())).await;
+    }
+
+    /// The HTTP API, with or without a socket.
+    pub(super) fn api(&self) -> Option<&consul::Server> {
+        self.http.as_ref().or(self.forwarded_only.as_ref())
+    }
+
+    /// Keeps handlers from acting on what a stopping agent sees.
+    pub(super) fn stop_watches(&self) {
+        if let Some(api) = self.api() {
+            api.watches.replace(&[]);
+        }
     }
 
     pub(super) fn replica(&self) -> Option<&Replicated> {

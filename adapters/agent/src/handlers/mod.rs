@@ -8,6 +8,7 @@
 //! | `filter`, `plan` | parsing of event filters, targets and limits |
 //! | `set` | all handlers, and how they change while the agent runs |
 //! | `services` | changes of the catalog as events |
+//! | `watch` | Consul's watches, which invoke a script or a webhook with the result of a blocking query |
 //! | `queue` | one handler: ordering, limits, retries |
 //! | `script`, `webhook`, `socket` | the targets |
 //! | `input` | the input of a target |
@@ -25,6 +26,7 @@ mod script;
 mod services;
 mod set;
 mod socket;
+pub(crate) mod watch;
 mod webhook;
 
 pub use self::filter::{EventFilter, EventScript, InvalidFilter};

@@ -14,10 +14,11 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 
 use super::outcome::Outcome;
+use crate::util::errors::not_started;
 use crate::util::output::OutputTail;
 use crate::util::{child_process, duration, task};
 
-const SHELL: &str = "/bin/sh";
+pub(super) const SHELL: &str = "/bin/sh";
 /// Bytes read at a time.
 const CHUNK: usize = 4096;
 /// Bytes that a pipe holds.
@@ -39,7 +40,7 @@ pub(super) struct Task<'a> {
 /// Runs a script until its shell exits, without waiting for background processes.
 pub(super) async fn run(task: Task<'_>) -> Outcome {
     let (script, timeout) = (task.script, task.timeout);
-    match execute(task).await {
+    match execute(SHELL, &["-c".to_owned(), script.to_owned()], task).await {
         Ok((Some(status), output)) => {
             let failure = (!status.success()).then(|| match missing_interpreter(script, status) {
                 Some(name) => format!("{}: interpreter {name:?} not found", status_text(status)),
@@ -64,6 +65,24 @@ pub(super) async fn run(task: Task<'_>) -> Outcome {
     }
 }
 
+/// Runs a program without a shell and without a time limit.
+pub(super) async fn run_program(
+    program: &str,
+    args: &[String],
+    env: Vec<(String, String)>,
+    input: &[u8],
+) -> Outcome {
+    match execute(program, args, Task { script: program, env, input, output_max: CHUNK, timeout: None }).await
+    {
+        Ok((status, output)) => {
+            Outcome { output, failure: status.filter(|it| !it.success()).map(status_text) }
+        }
+        Err(error) => {
+            Outcome::failed(format!("cannot run {program:?}: {}", not_started(program.as_ref(), &error)))
+        }
+    }
+}
+
 /// The interpreter that the script's first word needs, if the shell failed because it is missing: shells report that as if
 /// the script itself were. A carriage return is part of the name, as it is for the kernel.
 fn missing_interpreter(script: &str, status: ExitStatus) -> Option<String> {
@@ -80,12 +99,16 @@ fn missing_interpreter(script: &str, status: ExitStatus) -> Option<String> {
 }
 
 /// Returns the exit status (`None` on time-out) and the output.
-async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)> {
+async fn execute(
+    program: &str,
+    args: &[String],
+    task: Task<'_>,
+) -> io::Result<(Option<ExitStatus>, OutputTail)> {
     // One pipe for both streams keeps what is written to them in order.
     let (reader, writer) = io::pipe()?;
     let (mut child, _awaited) = {
-        let mut command = Command::new(SHELL);
-        command.arg("-c").arg(task.script).envs(task.env);
+        let mut command = Command::new(program);
+        command.args(args).envs(task.env);
         command.stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer);
         if task.timeout.is_some() {
             // Lets a time-out kill the script's children too.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderValue, Method};
+use http::{HeaderMap, HeaderValue, Method};
 use tidings_net::http::Client;
 use tidings_net::tls::Security;
 use url::{Position, Url};
@@ -50,6 +50,7 @@ impl WebhookUrl {
 /// A webhook's client and path. Connections are reused.
 pub(super) struct Webhook {
     client: Client,
+    method: Method,
     path: String,
     /// An address that may belong to another host than the author meant, so nothing is sent to it.
     ambiguous: Option<NonstandardIpv4>,
@@ -70,7 +71,22 @@ impl Webhook {
             let basic = HeaderValue::from_str(&web::basic(url)).expect("base64 fits a header");
             client = client.with_header(AUTHORIZATION, basic);
         }
-        Webhook { client, path: url[Position::BeforePath..Position::AfterQuery].to_owned(), ambiguous }
+        Webhook {
+            client,
+            method: Method::POST,
+            path: url[Position::BeforePath..Position::AfterQuery].to_owned(),
+            ambiguous,
+        }
+    }
+
+    /// Changes the method and adds headers. With `skips_verification`, any server certificate is accepted.
+    pub(super) fn customized(self, method: Method, headers: HeaderMap, skips_verification: bool) -> Webhook {
+        let client = self.client.with_headers(headers);
+        Webhook {
+            client: if skips_verification { client.without_verification() } else { client },
+            method,
+            ..self
+        }
     }
 
     /// Sends an event; the output is the response body.
@@ -78,7 +94,7 @@ impl Webhook {
         if let Some(address) = &self.ambiguous {
             return Outcome::failed(address.to_string());
         }
-        match self.client.send(Method::POST, &self.path, body, timeout).await {
+        match self.client.send(self.method.clone(), &self.path, body, timeout).await {
             Ok(reply) => {
                 let failure = (!reply.status.is_success()).then(|| format!("status {}", reply.status));
                 Outcome { output: OutputTail::complete(reply.body.into()), failure }

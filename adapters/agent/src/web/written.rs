@@ -51,7 +51,7 @@ impl EncodedJson {
 }
 
 /// Indents compact JSON by four spaces, and appends a line feed.
-pub(super) fn indented(json: &[u8]) -> Bytes {
+pub(crate) fn indented(json: &[u8]) -> Bytes {
     let mut out = Indenter::default().indent(json);
     out.push(b'\n');
     out.into()

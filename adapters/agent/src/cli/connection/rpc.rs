@@ -12,6 +12,7 @@ use tidings_client::{Error, socket_path};
 use super::client::Client;
 use super::control::{ControlApi, OpenError};
 use super::options::{self, CommonOptions, RESPONSE_MAX, Server, remote_host};
+use super::web::HttpClient;
 use super::{connect_hint, token_file};
 use crate::cli::terminal::{Context as _, Failure, Terminal};
 use crate::util::hostname::hostname;
@@ -127,6 +128,16 @@ impl RpcFlags {
 
     fn named_rpc_addr(&self, terminal: &Terminal<'_>) -> Option<String> {
         self.rpc_addr.clone().or_else(|| terminal.variable(&ADDR_VARIABLES))
+    }
+
+    /// A client of the HTTP API, for a `flag` that RPC does not support.
+    pub(crate) fn http_client(&self, flag: &str, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
+        if self.rpc_addr.is_some() || self.rpc_auth.is_some() {
+            return Err(Failure::Line(format!(
+                "Error: {flag} uses the HTTP API, so it cannot be combined with -rpc-addr or -rpc-auth"
+            )));
+        }
+        self.common.client(self.common.server(terminal), RESPONSE_MAX, terminal).map(HttpClient::new)
     }
 
     /// Connects to the agent.

@@ -24,7 +24,7 @@ use crate::web::response::{REFUSED_BY, STORE_HOST};
 /// Time-out of a non-blocking request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of a blocking query: its wait of 60 s, the agent's jitter, and the time for any request.
-const BLOCKING_TIMEOUT: Duration = Duration::from_secs(60 + 4 + REQUEST_TIMEOUT.as_secs());
+pub(crate) const BLOCKING_TIMEOUT: Duration = Duration::from_secs(60 + 4 + REQUEST_TIMEOUT.as_secs());
 /// Time for a remote datacenter to respond to a test request, which takes three round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -121,6 +121,8 @@ pub(crate) struct HttpClient {
     client: Client,
     /// The other datacenter that all requests are for, percent-encoded.
     datacenter: Option<String>,
+    /// Reads accept a stale response.
+    allows_stale: bool,
     /// Prints the agent's first warning only.
     warned: Once,
     /// Warns only once of cached responses from an unreachable datacenter.
@@ -222,12 +224,22 @@ pub(crate) fn part(name: &str) -> String {
 
 impl HttpClient {
     pub(super) const fn new(client: Client) -> HttpClient {
-        HttpClient { client, datacenter: None, warned: Once::new(), warned_of_cache: Once::new() }
+        HttpClient {
+            client,
+            datacenter: None,
+            allows_stale: false,
+            warned: Once::new(),
+            warned_of_cache: Once::new(),
+        }
     }
 
     /// Directs all requests to the datacenter of the flag.
     pub(crate) fn in_datacenter(self, flag: &DatacenterFlag) -> HttpClient {
         HttpClient { datacenter: flag.datacenter.as_deref().map(part), ..self }
+    }
+
+    pub(crate) fn allowing_stale(self, allows_stale: bool) -> HttpClient {
+        HttpClient { allows_stale, ..self }
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
@@ -308,9 +320,13 @@ impl HttpClient {
         limit: Duration,
     ) -> Result<Reply, RequestError> {
         let reads = method == Method::GET;
-        let joint = if path.contains('?') { '&' } else { '?' };
-        let elsewhere = self.datacenter.as_ref().map(|name| format!("{path}{joint}dc={name}"));
-        let response = self.client.send(method, elsewhere.as_deref().unwrap_or(path), body, limit).await;
+        let datacenter = self.datacenter.as_ref().map(|name| format!("dc={name}"));
+        let mut target = path.to_owned();
+        for parameter in datacenter.as_deref().into_iter().chain(self.allows_stale.then_some("stale")) {
+            target.push(if target.contains('?') { '&' } else { '?' });
+            target.push_str(parameter);
+        }
+        let response = self.client.send(method, &target, body, limit).await;
         let reply = response.map_err(|error| RequestError::Unavailable(with_advice(&error)))?;
         // An export that lacks keys must not pass for a backup.
         let is_partial =

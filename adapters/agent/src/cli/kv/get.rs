@@ -40,6 +40,9 @@ pub(crate) struct Flags {
     /// Print the value without a trailing newline
     #[arg(long, switch = false)]
     raw: bool,
+    /// If the store is unavailable, accept a response that may be outdated
+    #[arg(long, switch = false)]
+    stale: bool,
     #[command(flatten)]
     web: HttpFlags,
     #[command(flatten)]
@@ -56,7 +59,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         [] | [_] => return Err(Failure::Usage(Some("Specify a key."))),
         _ => return Err(Failure::Usage(Some("Specify exactly one key. Quote it if it contains spaces."))),
     };
-    let store = Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter));
+    let store =
+        Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter).allowing_stale(flags.stale));
     if flags.keys {
         let keys = store.wait(terminal, store.keys(key, &flags.separator)).await?;
         return show_keys(format, terminal, &keys);

@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clap::Parser;
+use clap::{Args, Parser};
+use http::Method;
+use serde::Deserialize;
 use tidings_client::protocol::Event;
 
 use crate::cli::connection::rpc::{RpcFlags, operate};
+use crate::cli::connection::web::{DatacenterFlag, REQUEST_TIMEOUT, part};
 use crate::cli::flags::Switch as _;
 use crate::cli::format::Format;
 use crate::cli::terminal::{Context as _, Failure, Terminal};
@@ -34,9 +37,62 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, value_parser = parse_wait)]
     wait: Option<Duration>,
     #[command(flatten)]
+    consul: ConsulFlags,
+    #[command(flatten)]
     rpc: RpcFlags,
     #[arg(hide = true)]
     words: Vec<OsString>,
+}
+
+#[derive(Debug, Args)]
+struct ConsulFlags {
+    /// Fire an event with this name as Consul does, for watches and /v1/event/list. The only argument is then the payload
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// With -name, deliver the event only to nodes whose name matches this regular expression
+    #[arg(long, value_name = "REGEXP")]
+    node: Option<String>,
+    /// With -name, deliver the event only to nodes with a service that matches this regular expression
+    #[arg(long, value_name = "REGEXP")]
+    service: Option<String>,
+    /// With -service, require the service to have a tag that matches this regular expression
+    #[arg(long, value_name = "REGEXP")]
+    tag: Option<String>,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
+}
+
+impl ConsulFlags {
+    /// The filters as a query string.
+    fn filters(&self) -> String {
+        let all = [("node", &self.node), ("service", &self.service), ("tag", &self.tag)];
+        let given = all.into_iter().filter_map(|(name, filter)| Some((name, filter.as_ref()?)));
+        form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
+    }
+}
+
+/// Fires an event through Consul's API.
+async fn fire(name: &str, flags: &Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    #[derive(Deserialize)]
+    struct Fired {
+        #[serde(rename = "ID")]
+        id: String,
+    }
+    if flags.wait.is_some() || flags.format != "text" {
+        return Err(Failure::Usage(Some("-name cannot be combined with -wait or -format.")));
+    }
+    let payload = match flags.words.as_slice() {
+        _ if name.is_empty() => return Err(Failure::Usage(Some("An event name must be specified."))),
+        [] => Vec::new(),
+        [payload] => payload.as_encoded_bytes().to_vec(),
+        _ => return Err(Failure::Usage(Some("With -name, the only argument is the payload."))),
+    };
+    let client = flags.rpc.http_client("-name", terminal)?.in_datacenter(&flags.consul.datacenter);
+    let path = format!("/v1/event/fire/{}?{}", part(name), flags.consul.filters());
+    let fired: Fired =
+        client.request(Method::PUT, &path, payload, REQUEST_TIMEOUT).await?.success()?.json()?;
+    terminal.line(format_args!("Event ID: {}", EscapedText(&fired.id)))?;
+    Ok(0)
 }
 
 /// Parses `-wait`, which arrives as `true` if it has no value.
@@ -51,7 +107,13 @@ fn parse_wait(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    let Flags { coalesce, format, wait, rpc, words } = flags;
+    if let Some(name) = &flags.consul.name {
+        return fire(name, &flags, terminal).await;
+    }
+    let Flags { coalesce, format, wait, consul, rpc, words } = flags;
+    if !consul.filters().is_empty() || consul.datacenter.name().is_some() {
+        return Err(Failure::Usage(Some("-node, -service, -tag and -datacenter require -name.")));
+    }
     let (name, payload) = name_and_payload(&words, "An event name must be specified.")?;
     if wait.is_some() && words.len() > 1 && duration::parse(&name).is_ok() {
         // Fail before sending: an event cannot be recalled.

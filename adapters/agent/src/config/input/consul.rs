@@ -48,7 +48,6 @@ const KEYS: &[(&str, &str)] = &[
         "telemetry",
         "use `statsd_addr` or `statsite_addr`; Prometheus can scrape /metrics without any extra setting",
     ),
-    ("watches", "use `event_handlers`, or the `tidings watch` command"),
     ("serf_wan", "use `wan_bind`"),
     ("advertise_addr_wan*", "use `wan_advertise`"),
     ("retry_join_wan start_join_wan", "use `wan_join`"),

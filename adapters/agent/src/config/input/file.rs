@@ -17,6 +17,7 @@ use crate::config::settings::sections::Block;
 use crate::config::settings::timings::TimingError;
 use crate::config::settings::values::Settings;
 use crate::handlers::EventScript;
+use crate::handlers::watch::WatchConfig;
 use crate::util::errors::FileError;
 use crate::util::quote::may_hold_secret;
 use crate::util::{duration, text};
@@ -214,6 +215,16 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
         }
         (Slot::Map(_) | Slot::Group, _) => {
             errors.push(format!("'{key}' expected a map, got '{}'", kind(value)))
+        }
+        (Slot::Watches(field), _) => {
+            // One block of HCL is an object.
+            let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+            for (index, item) in items.iter().enumerate() {
+                match WatchConfig::parse(item) {
+                    Ok(watch) => field.push(watch),
+                    Err(error) => errors.push(format!("'{key}[{index}]': {error}")),
+                }
+            }
         }
         (Slot::Access(field), _) => field.push(Block::new(value.clone())),
         (Slot::Definitions(field), _) => fill_definitions(key, field, value, errors),

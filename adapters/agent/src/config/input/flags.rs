@@ -214,7 +214,14 @@ impl Flags {
                 })?;
                 field.insert(key, value);
             }
-            Some(Slot::Access(_) | Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
+            Some(
+                Slot::Access(_)
+                | Slot::Watches(_)
+                | Slot::Definitions(_)
+                | Slot::Timing(..)
+                | Slot::Group
+                | Slot::Ignored,
+            ) => {
                 unreachable!("no flag stands for such a setting")
             }
         }

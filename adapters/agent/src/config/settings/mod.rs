@@ -133,6 +133,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "event_handlers" => Handlers(event_handlers),
             "Script or webhook URL to invoke when an event occurs, in the form [FILTER=]SCRIPT",
             flag("event-handler", "spec"), reloadable();
+        "watches" => Watches(watches),
+            "[Watches](../docs/handler-reference.md#watches) in Consul's format, which invoke a handler when data changes",
+            reloadable();
         "replay_on_join" => Bool(replay_on_join), "Replay user events that were sent before this agent joined",
             flag("replay", "");
         "user_event_size_limit" => Int(user_event_size_limit), "Maximum size of a user event",

@@ -23,7 +23,7 @@ fn row(setting: &Setting) -> String {
         Slot::Texts(_) => "list of strings",
         Slot::Handlers(_) => "list of strings or objects",
         Slot::Map(_) => "map of strings",
-        Slot::Definitions(_) => "object or list of objects",
+        Slot::Definitions(_) | Slot::Watches(_) => "object or list of objects",
         Slot::Access(_) => "object",
         Slot::Group | Slot::Ignored | Slot::Timing(..) => "any",
     }

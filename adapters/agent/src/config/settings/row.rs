@@ -9,6 +9,7 @@ use super::timings::{self, Timing, TimingSettings};
 use super::values::Settings;
 use crate::config::definitions::Definition;
 use crate::config::error::ConfigError;
+use crate::handlers::watch::WatchConfig;
 use crate::util::duration;
 
 #[derive(Clone, Copy)]
@@ -69,9 +70,12 @@ impl Setting {
             Slot::Duration(value) => duration::format(time(self.key, *value)),
             Slot::Texts(value) | Slot::Handlers(value) => format!("{value:?}"),
             Slot::Map(value) => format!("{value:?}"),
-            Slot::Access(_) | Slot::Definitions(_) | Slot::Group | Slot::Ignored | Slot::Timing(..) => {
-                String::new()
-            }
+            Slot::Access(_)
+            | Slot::Watches(_)
+            | Slot::Definitions(_)
+            | Slot::Group
+            | Slot::Ignored
+            | Slot::Timing(..) => String::new(),
         }
     }
 }
@@ -91,6 +95,7 @@ pub(crate) enum Slot<'a> {
     Texts(&'a mut Vec<String>),
     /// Event handlers: texts, or objects stored as JSON text.
     Handlers(&'a mut Vec<String>),
+    Watches(&'a mut Vec<WatchConfig>),
     Map(&'a mut BTreeMap<String, String>),
     /// Services or checks, which are parsed once all settings are known.
     Definitions(&'a mut Vec<Definition>),

@@ -13,6 +13,7 @@ use super::sections::{AccessSettings, ControlSettings, HttpSettings, MdnsSetting
 use super::timings::{self, TimingSettings};
 use crate::config::definitions::Definition;
 use crate::config::error::ConfigError;
+use crate::handlers::watch::WatchConfig;
 use crate::store::EtcdSettings;
 
 /// Every setting as it was given; zero, empty and `false` mean "not given".
@@ -32,6 +33,8 @@ pub struct Settings {
     pub keyring_file: String,
     /// Event handlers: `[FILTER=]SCRIPT`, or a JSON object.
     pub event_handlers: Vec<String>,
+    /// Watches in Consul's format.
+    pub watches: Vec<WatchConfig>,
     /// Members to join at the start.
     pub start_join: Vec<String>,
     /// Delivers user events from before the join as well.
@@ -294,6 +297,7 @@ impl Settings {
                 (Slot::Duration(ours), Slot::Duration(theirs)) if !theirs.is_zero() => *ours = *theirs,
                 (Slot::Texts(ours), Slot::Texts(theirs)) => ours.append(theirs),
                 (Slot::Handlers(ours), Slot::Handlers(theirs)) => ours.append(theirs),
+                (Slot::Watches(ours), Slot::Watches(theirs)) => ours.append(theirs),
                 (Slot::Map(ours), Slot::Map(theirs)) => ours.append(theirs),
                 (Slot::Access(ours), Slot::Access(theirs)) => ours.append(theirs),
                 (Slot::Definitions(ours), Slot::Definitions(theirs)) => ours.append(theirs),

@@ -181,7 +181,8 @@ fn check_programs(config: &AgentConfig, found: &mut Findings) {
         },
         _ => None,
     });
-    for program in handlers.chain(checks).filter(|program| program.starts_with('/')) {
+    let watches = config.registry.watches.iter().filter_map(|watch| watch.program());
+    for program in handlers.chain(checks).chain(watches).filter(|program| program.starts_with('/')) {
         if let Err(error) = access(program, AccessFlags::X_OK) {
             let error = FileError::new("run", program, error.into());
             found.warn(&format!("Warning: a handler or health check will fail: {error}"));

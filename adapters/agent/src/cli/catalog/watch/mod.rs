@@ -1,21 +1,17 @@
 //! `watch`: prints each change to a service, a KV key or a key prefix, or runs a command on each change.
 
+mod by_type;
+mod command;
 mod instances;
 mod keys;
 mod source;
 
 use std::ffi::OsString;
-use std::io;
-use std::process::Stdio;
-use std::time::Duration;
 
 use clap::Parser;
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
-use tokio::io::AsyncWriteExt as _;
-use tokio::process::{Child, Command};
-use tokio::time::timeout;
 
+use self::by_type::TypeFlags;
+use self::command::Run;
 use self::keys::Keys;
 use self::source::{Source, State};
 use super::discovery::{StoreFlag, all_instances};
@@ -23,15 +19,9 @@ use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
 use crate::cli::flags::{self, FlagStyle, Order};
 use crate::cli::format::Format;
 use crate::cli::interrupt::Interrupt;
-use crate::cli::locks::child;
 use crate::cli::signals::Signals;
 use crate::cli::terminal::{Failure, Terminal};
-use crate::util::errors::not_started;
 use crate::util::quote::EscapedText;
-use crate::util::task;
-
-/// Time between SIGTERM and SIGKILL for the command.
-const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Parser)]
 #[command(
@@ -40,8 +30,10 @@ const GRACE: Duration = Duration::from_secs(5);
              state. If the agent or discovery backend is unavailable, the watch keeps retrying.\n\n  \
              If you give a COMMAND, the watch runs it instead of printing changes: once at startup, and again\n  \
              after each change. COMMAND receives the complete state as JSON on standard input. Only one\n  \
-             invocation of COMMAND runs at a time.",
-    override_usage = "tidings watch [options] (NAME | -key=KEY | -prefix=PREFIX) [COMMAND...]"
+             invocation of COMMAND runs at a time.\n\n  \
+             With -type, the command works like Consul's: it prints the data once and exits, or runs COMMAND\n  \
+             in a shell on each change until COMMAND fails.",
+    override_usage = "tidings watch [options] (NAME | -key=KEY | -prefix=PREFIX | -type=TYPE) [COMMAND...]"
 )]
 pub(crate) struct Flags {
     /// Watch this KV key instead of a service
@@ -50,6 +42,8 @@ pub(crate) struct Flags {
     /// Watch all KV keys with this prefix instead of a service
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
+    #[command(flatten)]
+    by_type: TypeFlags,
     #[command(flatten)]
     store: StoreFlag,
     #[command(flatten)]
@@ -68,10 +62,10 @@ fn name_and_command(words: &[OsString]) -> Option<(&str, &[OsString])> {
 
 /// Flags may follow the name, unless a command does: that may have flags of the same names.
 pub(crate) fn flag_style(words: &[OsString]) -> FlagStyle {
-    let Ok(Flags { key, prefix, words, .. }) = flags::parse(words, Order::First) else {
+    let Ok(Flags { key, prefix, by_type, words, .. }) = flags::parse(words, Order::First) else {
         return FlagStyle::Own;
     };
-    if key.is_some() || prefix.is_some() {
+    if key.is_some() || prefix.is_some() || by_type.has_type() {
         return FlagStyle::Verbatim;
     }
     let is_flag = |word: &str| word.starts_with(|c| c == '-' || crate::util::text::meant(c).is_some());
@@ -85,6 +79,13 @@ pub(crate) fn flag_style(words: &[OsString]) -> FlagStyle {
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let format = flags.web.format()?;
+    if let Some(query) = flags.by_type.query(flags.key.as_deref(), flags.prefix.as_deref())? {
+        if flags.store.is_given() {
+            return Err(Failure::Usage(Some("-store cannot be combined with -type; use -http-addr.")));
+        }
+        let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
+        return by_type::run(&client, &query, &flags.by_type.command(&flags.words), terminal).await;
+    }
     let (source, variable, command) = match Keys::of(flags.key.as_deref(), flags.prefix.as_deref())? {
         Some(_) if flags.store.is_given() => {
             return Err(Failure::Usage(Some(
@@ -152,34 +153,18 @@ async fn run_on_changes(
 ) -> Result<u8, Failure> {
     let mut signals = Signals::of_end()?;
     let program = command[0].to_string_lossy();
-    // Unlike a command under a lock it has no guard: what it leaves running, such as a reloaded server, is to stay.
-    let mut launcher = Command::new(&command[0]);
-    launcher.args(&command[1..]).env(variable, name).stdin(Stdio::piped()).process_group(0);
     let mut known: Option<State> = None;
     loop {
         let (json, found) = tokio::select! {
             _ = signals.wait() => return Ok(0),
             found = source.next_change(known.as_ref(), terminal) => found?,
         };
-        let mut process = match launcher.spawn() {
-            Ok(process) => process,
-            Err(error) => {
-                let why = not_started(command[0].as_ref(), &error);
-                writeln!(terminal.stderr, "Error: cannot run '{}': {why}", EscapedText(&program))?;
-                return Ok(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 });
-            }
+        let input = format!("{json}\n").into_bytes();
+        let status = match command::run(command, (variable, &name), input, &mut signals, terminal).await? {
+            Run::Exited(status) => status,
+            Run::NotStarted(status) => return Ok(status),
+            Run::Interrupted => return Ok(0),
         };
-        // A separate task, since the command need not read its input.
-        let (input, line) = (process.stdin.take(), format!("{json}\n"));
-        let writer = task::spawn(async move { input?.write_all(line.as_bytes()).await.ok() });
-        let status = tokio::select! {
-            ended = process.wait() => child::status(&ended),
-            _ = signals.wait() => {
-                stop(process).await;
-                return Ok(0);
-            }
-        };
-        writer.abort();
         if status != 0 {
             let program = EscapedText(&program);
             terminal.warn(format_args!(
@@ -187,15 +172,6 @@ async fn run_on_changes(
             ));
         }
         known = Some(found);
-    }
-}
-
-/// Ends a command with its process group.
-async fn stop(mut process: Child) {
-    let Some(group) = process.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw) else { return };
-    let _ = killpg(group, Signal::SIGTERM);
-    if timeout(GRACE, process.wait()).await.is_err() {
-        let _ = killpg(group, Signal::SIGKILL);
     }
 }
 

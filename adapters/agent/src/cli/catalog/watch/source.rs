@@ -14,7 +14,7 @@ use crate::cli::terminal::{Failure, Terminal};
 use crate::util::quote::EscapedText;
 
 /// Pause before retrying an unavailable agent.
-const RETRY: Duration = Duration::from_secs(1);
+pub(super) const RETRY: Duration = Duration::from_secs(1);
 
 /// The watched data at one moment.
 pub(super) enum State {
