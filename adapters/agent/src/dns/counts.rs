@@ -1,13 +1,16 @@
 //! DNS query counters, for the metrics.
 
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use super::recursor_health::RecursorHealth;
 
 /// Counts DNS queries by kind.
 #[derive(Debug, Default)]
 pub struct Counts {
+    /// The bound addresses, which a reload can change.
+    pub(crate) addrs: Mutex<Vec<SocketAddr>>,
     /// Indexed by `QueryKind`.
     by_kind: [AtomicU64; 4],
     pub(crate) recursors: Arc<RecursorHealth>,

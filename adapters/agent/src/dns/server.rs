@@ -208,6 +208,7 @@ impl Server {
         let responder = responder(directory, config, (&domain, &datacenter), counts, gate, lookups)
             .map_err(io::Error::other)?;
         let addr = sockets.first().map_or(listen::NOWHERE, |it| it.actual);
+        *lock(&responder.counts.addrs) = sockets.iter().map(|it| it.actual).collect();
         let serving = Arc::new(Serving {
             responder: RwLock::new(Arc::new(responder)),
             recursions: Arc::new(Semaphore::new(limits.recursions)),
@@ -224,6 +225,7 @@ impl Server {
         lock(&self.open).extend(added.into_iter().map(|it| it.serve(&self.serving)));
         let removed: Vec<_> =
             lock(&self.open).extract_if(.., |it| !wanted.contains(&it.configured)).collect();
+        *lock(&self.counts().addrs) = lock(&self.open).iter().map(|it| it.actual).collect();
         for mut address in removed {
             address.tasks.shutdown().await;
         }
@@ -231,7 +233,7 @@ impl Server {
 
     /// The bound addresses.
     pub(crate) fn addrs(&self) -> Vec<SocketAddr> {
-        lock(&self.open).iter().map(|it| it.actual).collect()
+        lock(&self.counts().addrs).clone()
     }
 
     /// Applies new settings from the next query on, except for the address.

@@ -94,6 +94,7 @@ fn each_type_runs_at_the_start_and_after_a_change() {
         inputs(&site, "event", "djI=").iter().map(|it| it.as_array().unwrap().len()).collect();
     assert_eq!(counts, [0, 1, 1], "each event is delivered once, even across a reload");
     assert_eq!(run(&site, "kv get -stale app/a?b"), "one\n");
+    assert_eq!(run(&site, "kv get -stale -recurse app"), "app/a?b:one\n");
     run(&site, "kv delete app/a?b");
     assert_eq!(inputs(&site, "key", "null").len(), 3);
 }

@@ -66,7 +66,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         return show_keys(format, terminal, &keys);
     }
     if flags.recurse {
-        let entries = store.wait(terminal, store.below(key)).await?;
+        let read =
+            async { if flags.stale { store.below_unpaged(key).await } else { store.below(key).await } };
+        let entries = store.wait(terminal, read).await?;
         return match format {
             Format::Json => format.print(terminal, &entries, String::new),
             Format::Text => flags.show_all(terminal, &entries),

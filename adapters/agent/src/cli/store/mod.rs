@@ -149,6 +149,14 @@ impl Store {
         Ok(entries)
     }
 
+    /// The same in one response, because an agent does not cache pages for stale reads.
+    pub(super) async fn below_unpaged(&self, prefix: &str) -> Result<Vec<KvEntry>, RequestError> {
+        match in_path(prefix) {
+            Some(path) => Ok(self.read(&format!("{path}?recurse=")).await?.entries),
+            None => self.below(prefix).await,
+        }
+    }
+
     /// A page of those entries; the cursor of the first is empty. Consul has no pages, and sends all as one.
     pub(super) async fn page(&self, prefix: &str, cursor: &str) -> Result<Page, RequestError> {
         if let Some(path) = in_path(prefix) {
