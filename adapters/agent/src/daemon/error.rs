@@ -74,6 +74,9 @@ pub enum StartError {
     /// The thread for gossip and replication cannot be started.
     #[error("Failed to start a thread: {0}. Raise the limits on processes and open files")]
     Thread(io::Error),
+    /// The PID file cannot be written.
+    #[error("Cannot use 'pid_file': {0}")]
+    PidFile(FileError),
 }
 
 impl StartError {
@@ -277,6 +280,15 @@ pub enum ReloadError {
     /// The services of the configuration files cannot be registered.
     #[error(transparent)]
     Services(#[from] ServicesError),
+    /// A new address cannot be opened.
+    #[error("Cannot apply '{key}': {error}")]
+    #[non_exhaustive]
+    Listen {
+        /// The configuration key that lists the address.
+        key: &'static str,
+        /// The cause.
+        error: ListenError,
+    },
 }
 
 impl ReloadError {

@@ -71,16 +71,10 @@ impl BoundParts {
     ) -> Result<(BoundParts, SnapshotMembers), StartError> {
         let registry = &config.registry;
         let data = registry.data_dir.as_deref().map(DataDir::open).transpose()?;
-        let build_http = |http: &HttpConfig| {
-            consul::Bound::build(http, consul::load_certificates(http)?, config.rpc_socket_mode)
-                .map_err(StartError::listen(Interface::Http))?
-                .with_https(http)
-                .map_err(StartError::ListenHttps)
-        };
-        let http = registry.http.as_ref().map(build_http).transpose()?;
+        let http = registry.http.as_ref().map(|http| bind_http(http, config.rpc_socket_mode)).transpose()?;
         let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();
         let rest = rest.map_err(StartError::listen(Interface::Rest))?;
-        let dns = registry.dns.as_ref().map(dns::Bound::build).transpose();
+        let dns = registry.dns.as_ref().map(|dns| dns::Bound::build(dns, registry.dns_addrs())).transpose();
         let dns = dns.map_err(StartError::listen(Interface::Dns))?;
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
@@ -197,17 +191,33 @@ impl BoundParts {
                 Some(dns.serve(registry, Arc::clone(&lookups)).map_err(StartError::listen(Interface::Dns))?);
         }
         // DNS needs it too, because it keeps the prepared queries in sync with the store.
-        if self.http.is_some() || self.members.lan.is_some() || parts.dns.is_some() {
+        if self.http.is_some()
+            || self.members.lan.is_some()
+            || parts.dns.is_some()
+            || !registry.watches.is_empty()
+        {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
             let server = http.serve(registry, lookups, operator, parts.dns.as_ref(), store, self.members);
-            *slot = Some(server.map_err(StartError::listen(Interface::Http))?);
+            *slot = Some(server);
         } else {
             // Otherwise the HTTP server updates the catalog.
             parts.tasks.spawn(task::boxed(catalog.follow()));
         }
         Ok(parts)
     }
+}
+
+fn bind_http(config: &HttpConfig, socket_mode: u32) -> Result<consul::Bound, StartError> {
+    env::simulated!(_ => Ok(consul::Bound::default()));
+    let certificates = consul::load_certificates(config)?;
+    let sockets = config.endpoints().into_iter().map(|endpoint| {
+        endpoint.bind(socket_mode).map_err(|error| match endpoint.is_https() {
+            true => StartError::ListenHttps(error),
+            false => StartError::Listen { interface: Interface::Http, error },
+        })
+    });
+    Ok(consul::Bound { sockets: sockets.collect::<Result<_, _>>()?, certificates })
 }
 
 async fn announce(control: &Control, store: Option<&HostedStore>, stopped: Option<DateTime<Utc>>) {
@@ -254,7 +264,7 @@ pub(super) struct Parts {
     /// Lets the node's last streams finish during a shutdown.
     _thread: NodeThread,
     pub(super) http: Option<consul::Server>,
-    /// The HTTP API without a socket, for DNS and for other agents.
+    /// The HTTP API without a socket, for DNS, watches and other agents.
     forwarded_only: Option<consul::Server>,
     pub(super) rest: Option<blued::Rest>,
     pub(super) dns: Option<dns::Server>,
@@ -299,6 +309,18 @@ impl Parts {
     /// Tells the other agents that the store is about to stop, and will be back.
     pub(super) async fn announce_store_stop(&self, control: &Control) {
         announce(control, control.store().hosted().as_ref(), Some(env::now())).await;
+    }
+
+    /// The HTTP API, with or without a socket.
+    pub(super) fn api(&self) -> Option<&consul::Server> {
+        self.http.as_ref().or(self.forwarded_only.as_ref())
+    }
+
+    /// Keeps handlers from acting on what a stopping agent sees.
+    pub(super) fn stop_watches(&self) {
+        if let Some(api) = self.api() {
+            api.watches.replace(&[]);
+        }
     }
 
     pub(super) fn replica(&self) -> Option<&Replicated> {

@@ -4,6 +4,7 @@ mod address;
 mod banner;
 mod check;
 mod second;
+mod supervisor;
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
+use self::supervisor::PidFile;
 use crate::catalog::join_state::JoinMethod;
 use crate::config::{
     FlagError, Flags, Invocation, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
@@ -163,6 +165,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     let mut config =
         resolve_with_levels(&settings, &mut |level, notice| console.headline_with(level, notice, &[]))?;
     check_start_join(&settings)?;
+    PidFile::check(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
         console.warning(
             "Warning: other users on this host can see -http-token in the process list; set \
@@ -226,12 +229,22 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
             }
         }
     }
+    // Last, so that an agent that fails to start leaves the file of a running one alone.
+    let _pid_file = match PidFile::write(&settings) {
+        Ok(file) => file,
+        Err(error) => {
+            agent.shutdown(false).await;
+            return Err(error);
+        }
+    };
+    task::spawn(supervisor::notify_when_ready(agent.control().clone()));
     console.plain("");
     console.headline("Log data will now stream in as it occurs:");
     console.plain("");
     log.release();
     let (live, applied_meta) = (config.live.clone(), Some(settings.node_meta.clone()));
-    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta };
+    let served = config.registry.clone();
+    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta, served };
     Ok(main_loop.run_until_exit(agent, &mut signals).await)
 }
 

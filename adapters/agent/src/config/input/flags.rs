@@ -207,7 +207,9 @@ impl Flags {
         }
         match self.settings.slot(flag.key) {
             None => {}
-            Some(Slot::Text(field) | Slot::Choice(field)) => *field = text::trimmed(&value).to_owned(),
+            Some(Slot::Text(field) | Slot::Addresses(field) | Slot::Choice(field)) => {
+                *field = text::trimmed(&value).to_owned()
+            }
             Some(Slot::Texts(field) | Slot::Handlers(field)) => field.push(text::trimmed(&value).to_owned()),
             Some(Slot::Bool(field)) => *field = boolean()?,
             Some(Slot::Switch(field)) => *field = Some(boolean()?),
@@ -231,7 +233,14 @@ impl Flags {
                 })?;
                 field.insert(key, value);
             }
-            Some(Slot::Access(_) | Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
+            Some(
+                Slot::Access(_)
+                | Slot::Watches(_)
+                | Slot::Definitions(_)
+                | Slot::Timing(..)
+                | Slot::Group
+                | Slot::Ignored,
+            ) => {
                 unreachable!("no flag stands for such a setting")
             }
         }
