@@ -33,5 +33,5 @@ pub(crate) use self::rules::{Level, Resource, Rule};
 pub(crate) use self::secret::{Credentials, Hash, Identity, Proof, ProofCache, SECRET_MAX, sha256};
 pub(crate) use self::tokens::{
     ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, LIFETIME_MAX, Token, TokenSpec, Tokens, WITHOUT_SECRET,
-    check_name,
+    check_name, identity_rules,
 };

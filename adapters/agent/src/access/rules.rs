@@ -45,7 +45,7 @@ impl Resource {
     }
 
     /// Whether look-ups ignore the letter case of its names. Then rules must, or `Web` would pass a denial of `web`.
-    pub(super) const fn ignores_case(self) -> bool {
+    pub(crate) const fn ignores_case(self) -> bool {
         !matches!(self, Resource::Key | Resource::Event)
     }
 }
@@ -63,7 +63,7 @@ impl Level {
         ["read", "write", "deny"][self as usize]
     }
 
-    pub(super) fn grants(self, needed: Level) -> bool {
+    pub(crate) fn grants(self, needed: Level) -> bool {
         self != Level::Deny && self >= needed
     }
 }

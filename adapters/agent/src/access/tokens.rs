@@ -91,6 +91,23 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// The rules that a token's `services` and `nodes` stand for.
+pub(crate) fn identity_rules(services: &[String], nodes: &[String]) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    for name in services {
+        let names = [name.clone(), format!("{name}-sidecar-proxy")];
+        rules.extend(names.map(|name| Rule::exact(Resource::Service, &name, Level::Write)));
+    }
+    rules.extend(nodes.iter().map(|name| Rule::exact(Resource::Node, name, Level::Write)));
+    if !services.is_empty() {
+        rules.push(Rule::prefix(Resource::Node, "", Level::Read));
+    }
+    if !services.is_empty() || !nodes.is_empty() {
+        rules.push(Rule::prefix(Resource::Service, "", Level::Read));
+    }
+    rules
+}
+
 impl Default for Tokens {
     /// Refuses everything.
     fn default() -> Tokens {
@@ -190,17 +207,7 @@ impl Tokens {
             let missing = || Fault::new(&["policies", name], format!("policy {name:?} is not defined"));
             rules.extend_from_slice(self.policies.get(name).ok_or_else(missing)?);
         }
-        for name in &spec.services {
-            let names = [name.clone(), format!("{name}-sidecar-proxy")];
-            rules.extend(names.map(|name| Rule::exact(Resource::Service, &name, Level::Write)));
-        }
-        rules.extend(spec.nodes.iter().map(|name| Rule::exact(Resource::Node, name, Level::Write)));
-        if !spec.services.is_empty() {
-            rules.push(Rule::prefix(Resource::Node, "", Level::Read));
-        }
-        if !spec.services.is_empty() || !spec.nodes.is_empty() {
-            rules.push(Rule::prefix(Resource::Service, "", Level::Read));
-        }
+        rules.extend(identity_rules(&spec.services, &spec.nodes));
         if rules.len() > TOKEN_RULES_MAX {
             return Err(Fault::new(
                 &[],

@@ -21,6 +21,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Events and queries", "event query handlers"),
     ("Troubleshooting", "doctor top monitor info reachability rtt"),
     ("Configuration and security", "reload keygen keys token"),
+    ("Migration from Consul", "migrate"),
     ("Blued-compatible apps", "apps routers sync"),
 ];
 const OTHERS: &str = "Other";

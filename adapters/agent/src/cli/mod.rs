@@ -15,6 +15,7 @@ mod interrupt;
 mod json;
 mod kv;
 mod locks;
+mod migrate;
 #[cfg(test)]
 mod packaging;
 mod reload;
@@ -131,6 +132,35 @@ const COMMANDS: &[Command] = &[
     client!(NameThenVerbatim, lock, "lock", "Runs a command under a distributed lock"),
     client!(Own, maint, "maint", "Controls maintenance mode for a node or service"),
     client!(Serf, members, "members", "Lists the members of a cluster"),
+    client!(
+        Own,
+        migrate::acls::Flags,
+        migrate::acls::run,
+        "migrate acls",
+        "Converts Consul's ACLs to a configuration file"
+    ),
+    client!(
+        Own,
+        migrate::catalog::Flags,
+        migrate::catalog::run,
+        "migrate catalog",
+        "Imports prepared queries and external nodes"
+    ),
+    client!(Own, migrate::keys::Flags, migrate::keys::run, "migrate keys", "Imports a KV prefix from Consul"),
+    client!(
+        Own,
+        migrate::mirror::Flags,
+        migrate::mirror::run,
+        "migrate mirror",
+        "Mirrors services between Consul and Tidings"
+    ),
+    client!(
+        Own,
+        migrate::verify::Flags,
+        migrate::verify::run,
+        "migrate verify",
+        "Compares Consul with Tidings"
+    ),
     client!(Serf, monitor, "monitor", "Stream logs and events from an agent"),
     client!(Own, nodes, "nodes", "Lists the nodes in the catalog"),
     client!(Own, check::PassFlags, check::pass, "pass", "Marks TTL checks as passing"),

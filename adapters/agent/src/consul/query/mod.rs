@@ -30,6 +30,9 @@ use crate::web::request::Request;
 use crate::web::response::ReadMetadata;
 use crate::web::response::{self, Response};
 
+/// The parameter that gives a new query the ID that it had in Consul.
+const IMPORT_ID: &str = "import-id";
+
 /// `/v1/query`: lists queries, or creates one.
 pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Response, ApiError> {
     match request.method {
@@ -126,10 +129,30 @@ async fn blocking(
 async fn create(api: &ConsulApi, request: &Request) -> Result<Response, ApiError> {
     let query = read(&request.body)?;
     authorize::require_new(&request.caller, &query)?;
-    let id = crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()))?;
+    let id = new_id(request)?;
     let answer = Response::json(json!({ "ID": id }));
     let request = for_store_host(request, &query);
-    change(api, &request, None, answer, |draft| draft.put(&id, &query, draft.index)).await
+    let is_imported = request.params.get(IMPORT_ID).is_some();
+    let add = |draft: &mut Draft<'_>| match draft.get(&id) {
+        Some(_) if is_imported => Err("a prepared query with this ID already exists".to_owned()),
+        _ => draft.put(&id, &query, draft.index),
+    };
+    change(api, &request, None, answer, add).await
+}
+
+fn new_id(request: &Request) -> Result<String, Response> {
+    let Some(id) = request.params.get(IMPORT_ID) else {
+        return crate::util::uuid::random().map_err(|error| Response::refused(error.to_string()));
+    };
+    // A chosen ID could capture the clients of a query with any name.
+    request.caller.require_all(Level::Write, Resource::Query, "")?;
+    let is_uuid = id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && id.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b'-'));
+    if is_uuid {
+        Ok(id.to_owned())
+    } else {
+        Err(Response::bad(format!("{IMPORT_ID} must be a UUID in lowercase")))
+    }
 }
 
 /// The request as it is forwarded. A store host of version 0.2.0 drops `Targets`, so it gets the stored form of the query,

@@ -1,0 +1,241 @@
+//! Connects to Consul and Tidings, and checks that both are what the user meant and hide nothing from the command.
+
+use clap::{Args, Parser};
+use http::StatusCode;
+use serde::Deserialize;
+
+use super::api::{Api, ApiError, System};
+use super::consul_acl::{self, Directory, Token};
+use crate::access::{Level, Resource, Rights};
+use crate::cli::connection::web::{HttpFlags, REQUEST_TIMEOUT};
+use crate::cli::flags::Switch as _;
+use crate::cli::store::Store;
+use crate::cli::terminal::{Context as _, Failure, Terminal};
+
+/// Consul sends all keys of a prefix in one response.
+const RESPONSE_MAX: usize = 1 << 30;
+
+#[derive(Debug, Args)]
+pub(super) struct ConsulFlags {
+    /// Address of Consul's HTTP API; for TLS, use https://ADDR [default: $CONSUL_HTTP_ADDR or 127.0.0.1:8500]
+    #[arg(long, value_name = "ADDR")]
+    consul_addr: Option<String>,
+    /// File containing the ACL token for Consul [default: $CONSUL_HTTP_TOKEN or $CONSUL_HTTP_TOKEN_FILE]
+    #[arg(long, value_name = "FILE")]
+    consul_token_file: Option<String>,
+    /// PEM file of CA certificates to trust for Consul [default: $CONSUL_CACERT or the system CAs]
+    #[arg(long, value_name = "FILE")]
+    consul_ca_file: Option<String>,
+    /// PEM file of the certificate to present to Consul [default: $CONSUL_CLIENT_CERT]
+    #[arg(long, value_name = "FILE")]
+    consul_client_cert: Option<String>,
+    /// PEM file of that certificate's key [default: $CONSUL_CLIENT_KEY]
+    #[arg(long, value_name = "FILE")]
+    consul_client_key: Option<String>,
+    /// Name to expect in Consul's certificate [default: $CONSUL_TLS_SERVER_NAME or the host in the address]
+    #[arg(long, value_name = "NAME")]
+    consul_tls_server_name: Option<String>,
+}
+
+/// Connection options that come from variables alone.
+#[derive(Parser)]
+struct NoFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+}
+
+impl ConsulFlags {
+    /// Builds the client as any other command would, in an environment that has only Consul's variables and these flags.
+    pub(super) fn api(&self, terminal: &mut Terminal<'_>) -> Result<Api, Failure> {
+        let outer = terminal.env;
+        let env = |name: &str| {
+            let flag = match name {
+                "CONSUL_HTTP_ADDR" => &self.consul_addr,
+                "CONSUL_HTTP_TOKEN" if self.consul_token_file.is_some() => return None,
+                "CONSUL_HTTP_TOKEN_FILE" => &self.consul_token_file,
+                // Unlike CONSUL_CACERT, this variable keeps the token from being sent unencrypted by mistake.
+                "TIDINGS_HTTP_CA_FILE" => &self.consul_ca_file,
+                "CONSUL_CLIENT_CERT" => &self.consul_client_cert,
+                "CONSUL_CLIENT_KEY" => &self.consul_client_key,
+                "CONSUL_TLS_SERVER_NAME" => &self.consul_tls_server_name,
+                _ => &None,
+            };
+            flag.clone().or_else(|| outer(name).filter(|_| name.starts_with("CONSUL_")))
+        };
+        let NoFlags { web } = NoFlags::try_parse_from(["tidings"]).context("Error")?;
+        let terminal = Terminal { stdout: &mut *terminal.stdout, stderr: &mut *terminal.stderr, env: &env };
+        api(System::Consul, &web, &terminal)
+    }
+}
+
+fn api(system: System, web: &HttpFlags, terminal: &Terminal<'_>) -> Result<Api, Failure> {
+    let store = Store::new(web.client_with_limit(terminal, RESPONSE_MAX)?);
+    Ok(Api { system, client: web.client(terminal)?, store, timeout: REQUEST_TIMEOUT })
+}
+
+#[derive(Debug, Args)]
+pub(super) struct AgentFlags {
+    /// Continue even though Consul has ACLs and Tidings has none
+    #[arg(long, switch = false)]
+    allow_no_acls: bool,
+    #[command(flatten)]
+    consul: ConsulFlags,
+    #[command(flatten)]
+    pub(super) web: HttpFlags,
+}
+
+/// What an agent says about itself.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Identity {
+    pub(super) config: Config,
+    #[serde(default)]
+    pub(super) debug_config: AclSettings,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Config {
+    pub(super) datacenter: String,
+    pub(super) node_name: String,
+    pub(super) server: bool,
+    tidings_version: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct AclSettings {
+    #[serde(rename = "ACLEnableKeyListPolicy")]
+    pub(super) restricts_listing: bool,
+    #[serde(rename = "ACLDefaultPolicy")]
+    default_policy: String,
+    /// Where newer versions of Consul report the default policy.
+    #[serde(rename = "ACLResolverSettings")]
+    resolver: Option<Box<AclSettings>>,
+}
+
+impl AclSettings {
+    pub(super) fn allows_by_default(&self) -> bool {
+        self.resolver.as_deref().unwrap_or(self).default_policy == "allow"
+    }
+}
+
+/// Fails if the agent belongs to the other system.
+pub(super) async fn identify(api: &Api) -> Result<Identity, ApiError> {
+    let identity: Identity = api.get("agent/self").await?;
+    match (api.system, &identity.config.tidings_version) {
+        (System::Consul, Some(_)) => {
+            Err(api.error("the address belongs to a Tidings agent; set -consul-addr"))
+        }
+        (System::Tidings, None) => Err(api.error("the address belongs to a Consul agent; set -http-addr")),
+        _ => Ok(identity),
+    }
+}
+
+/// A permission that the token must have.
+#[derive(Clone, Copy)]
+pub(super) enum Need<'a> {
+    /// On every name with this prefix.
+    All(Level, Resource, &'a str),
+    /// Write access to the agent's node. Both agents must have the same node name.
+    OwnNode,
+}
+
+impl Need<'_> {
+    /// Consul lists unnamed prepared queries only for a token with `acl:write`.
+    pub(super) const CATALOG: [Need<'static>; 4] = [
+        Need::All(Level::Read, Resource::Node, ""),
+        Need::All(Level::Read, Resource::Service, ""),
+        Need::All(Level::Read, Resource::Query, ""),
+        Need::All(Level::Write, Resource::Acl, ""),
+    ];
+}
+
+pub(super) struct Agents {
+    pub(super) consul: Api,
+    pub(super) tidings: Api,
+    allow_no_acls: bool,
+}
+
+impl Agents {
+    pub(super) async fn connect(
+        flags: &AgentFlags,
+        needs: &[Need<'_>],
+        terminal: &mut Terminal<'_>,
+    ) -> Result<Agents, Failure> {
+        let (consul, tidings) = (flags.consul.api(terminal)?, api(System::Tidings, &flags.web, terminal)?);
+        let agents = Agents { consul, tidings, allow_no_acls: flags.allow_no_acls };
+        agents.check(needs).await?;
+        Ok(agents)
+    }
+
+    pub(super) const fn of(&self, system: System) -> &Api {
+        match system {
+            System::Consul => &self.consul,
+            System::Tidings => &self.tidings,
+        }
+    }
+
+    /// Checks that the agents belong together, and that both tokens have the permissions.
+    pub(super) async fn check(&self, needs: &[Need<'_>]) -> Result<(), ApiError> {
+        let (old, new) = (identify(&self.consul).await?.config, identify(&self.tidings).await?.config);
+        let same = |what: &str, old: &str, new: &str| {
+            match old.eq_ignore_ascii_case(new) {
+            true => Ok(()),
+            false => Err(self.tidings.error(format!(
+                "the agent's {what} is {new:?}, but the Consul agent's is {old:?}; check -http-addr and -consul-addr"
+            ))),
+        }
+        };
+        same("datacenter", &old.datacenter, &new.datacenter)?;
+        if needs.iter().any(|need| matches!(need, Need::OwnNode)) {
+            same("node name", &old.node_name, &new.node_name)?;
+        }
+        let had_acls = require(&self.consul, &old, needs).await?;
+        if !require(&self.tidings, &new, needs).await? && had_acls && !self.allow_no_acls {
+            return Err(self.tidings.error(
+                "ACLs are off, so what Consul protects would be open to every client. Add the output of `tidings \
+                 migrate acls` to the configuration, or pass -allow-no-acls",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Checks the token's rules, and returns whether the agent has ACLs. A response cannot show that it is complete, because
+/// Consul 1.8 filters lists without saying so.
+pub(super) async fn require(api: &Api, agent: &Config, needs: &[Need<'_>]) -> Result<bool, ApiError> {
+    let Some(token) = api.get_unless::<Token>("acl/token/self", StatusCode::UNAUTHORIZED).await? else {
+        return Ok(false);
+    };
+    let rules = match api.system {
+        System::Tidings => consul_acl::parse_rules(&token.rules).map(|it| it.rules),
+        System::Consul => {
+            let mut directory = Directory::default();
+            directory.load(api, &token).await?;
+            directory.flatten(&token, &agent.datacenter).map(|grants| grants.rules())
+        }
+    };
+    let rights =
+        Rights::new(rules.map_err(|why| api.error(format!("cannot check this command's token: {why}")))?);
+    for need in needs {
+        let lacking = match *need {
+            Need::All(level, resource, prefix) if !rights.allows_all(level, resource, prefix.as_bytes()) => {
+                let scope = match (resource.has_names(), prefix) {
+                    (false, _) => String::new(),
+                    (true, "") => " on some names".to_owned(),
+                    (true, _) => format!(" on some names under {prefix:?}"),
+                };
+                format!("{}:{}{scope}", resource.as_str(), level.as_str())
+            }
+            Need::OwnNode if !rights.allows(Level::Write, Resource::Node, agent.node_name.as_bytes()) => {
+                format!("node:write on {:?}", agent.node_name)
+            }
+            _ => continue,
+        };
+        return Err(api.error(format!(
+            "the token lacks {lacking}, so the result could be incomplete; use a token with that permission"
+        )));
+    }
+    Ok(true)
+}

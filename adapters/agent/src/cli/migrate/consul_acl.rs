@@ -1,0 +1,245 @@
+//! Consul's tokens, roles and policies, and the rules that they give a token in one datacenter.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde::Deserialize;
+use thiserror::Error;
+
+use super::api::{Api, ApiError, nullable};
+use crate::access::rules::{self, entries};
+use crate::access::{GLOBAL_MANAGEMENT, Level, Resource, Rule, check_name, identity_rules};
+use crate::cli::connection::web::part;
+use crate::config::parse_as;
+
+/// The built-in policy can be renamed, so only its ID identifies it.
+const GLOBAL_MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(super) struct Token {
+    #[serde(rename = "AccessorID")]
+    pub(super) id: String,
+    #[serde(rename = "SecretID")]
+    pub(super) secret: String,
+    pub(super) description: String,
+    pub(super) expiration_time: Option<String>,
+    pub(super) auth_method: String,
+    /// In Consul, only a legacy token has rules of its own. Tidings reports a token's effective rules here.
+    pub(super) rules: String,
+    #[serde(deserialize_with = "nullable")]
+    roles: Vec<Link>,
+    #[serde(flatten)]
+    links: Links,
+}
+
+/// What both a token and a role can have.
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default, rename_all = "PascalCase")]
+struct Links {
+    #[serde(deserialize_with = "nullable")]
+    policies: Vec<Link>,
+    #[serde(deserialize_with = "nullable")]
+    service_identities: Vec<Identity>,
+    #[serde(deserialize_with = "nullable")]
+    node_identities: Vec<Identity>,
+    #[serde(deserialize_with = "nullable")]
+    templated_policies: Vec<Identity>,
+}
+
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default, rename_all = "PascalCase")]
+pub(super) struct Link {
+    #[serde(rename = "ID")]
+    pub(super) id: String,
+    pub(super) name: String,
+}
+
+/// A service identity, a node identity or a templated policy.
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default, rename_all = "PascalCase")]
+struct Identity {
+    #[serde(alias = "ServiceName", alias = "NodeName", alias = "TemplateName")]
+    name: String,
+    /// Only for a node identity.
+    datacenter: String,
+    datacenters: Scope,
+    template_variables: Option<Link>,
+}
+
+/// The datacenters in which something applies. An empty list means all.
+#[derive(Default, Deserialize, PartialEq)]
+pub(super) struct Scope(Option<Vec<String>>);
+
+impl Scope {
+    pub(super) fn includes(&self, datacenter: &str) -> bool {
+        self.0.as_ref().is_none_or(|names| names.is_empty() || names.iter().any(|name| name == datacenter))
+    }
+}
+
+/// Why a token or a policy has no equivalent in Tidings.
+#[derive(Clone, Debug, Error)]
+#[error("{0}")]
+pub(super) struct Inconvertible(pub(super) String);
+
+#[derive(Clone, Default)]
+pub(super) struct RuleSet {
+    pub(super) rules: Vec<Rule>,
+    /// The KV prefixes with the level `list`, which `rules` has as `read`.
+    pub(super) listable: BTreeSet<String>,
+    pub(super) has_mesh_rules: bool,
+}
+
+/// Parses all rules or none, because any rule may restrict a broader one.
+pub(super) fn parse_rules(text: &str) -> Result<RuleSet, Inconvertible> {
+    let value = parse_as(Path::new("rules.hcl"), text).map_err(Inconvertible)?;
+    let mut set = RuleSet::default();
+    for (word, value) in entries(&value).unwrap_or_default() {
+        rules::read(word, value, &mut set.rules).map_err(|fault| Inconvertible(fault.reason))?;
+        set.has_mesh_rules |= matches!(word, "mesh" | "peering");
+        for (name, body) in entries(value).unwrap_or_default() {
+            for (key, level) in entries(body).unwrap_or_default() {
+                set.has_mesh_rules |= key == "intentions";
+                if word == "key_prefix" && level == "list" {
+                    set.listable.insert(name.to_owned());
+                }
+            }
+        }
+    }
+    Ok(set)
+}
+
+fn parse_consul_rules(text: &str) -> Result<RuleSet, Inconvertible> {
+    match ["$${", "%%{"].into_iter().find(|escape| text.contains(escape)) {
+        Some(escape) => {
+            Err(Inconvertible(format!("{escape} is an escape sequence in Tidings, but not in Consul")))
+        }
+        None => parse_rules(text),
+    }
+}
+
+/// In the legacy syntax, every name is a prefix, and Consul ignores `acl` and the `_prefix` forms.
+fn parse_legacy_rules(text: &str) -> Result<RuleSet, Inconvertible> {
+    let counts =
+        |rule: &Rule| rule.resource != Resource::Acl && !(rule.is_prefix && rule.resource.has_names());
+    let rules = parse_consul_rules(text)?.rules.into_iter().filter(counts);
+    Ok(RuleSet { rules: rules.map(|rule| Rule { is_prefix: true, ..rule }).collect(), ..RuleSet::default() })
+}
+
+pub(super) struct Policy {
+    /// A name that is valid in Tidings.
+    pub(super) name: String,
+    pub(super) scope: Scope,
+    pub(super) rules: Result<RuleSet, Inconvertible>,
+}
+
+/// A token's permissions, without roles and without what applies only in other datacenters.
+#[derive(Default)]
+pub(super) struct Grants {
+    pub(super) policies: BTreeMap<String, RuleSet>,
+    pub(super) services: BTreeSet<String>,
+    pub(super) nodes: BTreeSet<String>,
+}
+
+impl Grants {
+    pub(super) fn rules(&self) -> Vec<Rule> {
+        let [services, nodes] = [&self.services, &self.nodes].map(|names| Vec::from_iter(names.clone()));
+        self.policies
+            .values()
+            .flat_map(|set| set.rules.clone())
+            .chain(identity_rules(&services, &nodes))
+            .collect()
+    }
+}
+
+/// The policies and roles that have been read, by ID.
+#[derive(Default)]
+pub(super) struct Directory {
+    pub(super) policies: BTreeMap<String, Policy>,
+    roles: BTreeMap<String, Links>,
+}
+
+impl Directory {
+    /// Reads the roles and policies of a token.
+    pub(super) async fn load(&mut self, api: &Api, token: &Token) -> Result<(), ApiError> {
+        for Link { id, .. } in &token.roles {
+            if !self.roles.contains_key(id) {
+                self.roles.insert(id.clone(), api.get(&format!("acl/role/{}", part(id))).await?);
+            }
+        }
+        let ids = Vec::from_iter(self.links(token).flat_map(|it| &it.policies).map(|link| link.id.clone()));
+        for id in ids {
+            self.load_policy(api, &id).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn load_policy(&mut self, api: &Api, id: &str) -> Result<(), ApiError> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Shown {
+            name: String,
+            rules: String,
+            #[serde(default)]
+            datacenters: Scope,
+        }
+        if self.policies.contains_key(id) {
+            return Ok(());
+        }
+        let policy = if id == GLOBAL_MANAGEMENT_ID {
+            let rules = Resource::ALL.map(|resource| Rule::prefix(resource, "", Level::Write)).into();
+            let rules = Ok(RuleSet { rules, ..RuleSet::default() });
+            Policy { name: GLOBAL_MANAGEMENT.to_owned(), scope: Scope::default(), rules }
+        } else {
+            let Shown { name, rules, datacenters } = api.get(&format!("acl/policy/{}", part(id))).await?;
+            let is_usable = check_name(&name).is_ok() && name != GLOBAL_MANAGEMENT;
+            let name = if is_usable { name } else { unique_name(&name, id) };
+            Policy { name, scope: datacenters, rules: parse_consul_rules(&rules) }
+        };
+        self.policies.insert(id.to_owned(), policy);
+        Ok(())
+    }
+
+    fn links<'a>(&'a self, token: &'a Token) -> impl Iterator<Item = &'a Links> {
+        token.roles.iter().map(|role| &self.roles[&role.id]).chain([&token.links])
+    }
+
+    /// The token must have been [loaded](Self::load).
+    pub(super) fn flatten(&self, token: &Token, datacenter: &str) -> Result<Grants, Inconvertible> {
+        let mut grants = Grants::default();
+        if token.roles.is_empty() && token.links == Links::default() && !token.rules.is_empty() {
+            grants.policies.insert(unique_name("legacy", &token.id), parse_legacy_rules(&token.rules)?);
+        }
+        for links in self.links(token) {
+            let policies = links.policies.iter().map(|link| &self.policies[&link.id]);
+            for Policy { name, rules, .. } in policies.filter(|policy| policy.scope.includes(datacenter)) {
+                let rules = rules.clone().map_err(|why| Inconvertible(format!("policy {name:?}: {why}")))?;
+                grants.policies.insert(name.clone(), rules);
+            }
+            let applies = |it: &&Identity| it.datacenters.includes(datacenter);
+            grants.services.extend(links.service_identities.iter().filter(applies).map(|it| it.name.clone()));
+            let nodes = links.node_identities.iter().filter(|it| it.datacenter == datacenter);
+            grants.nodes.extend(nodes.map(|it| it.name.clone()));
+            for template in links.templated_policies.iter().filter(applies) {
+                match (&*template.name, template.template_variables.as_ref().filter(|it| !it.name.is_empty()))
+                {
+                    ("builtin/service", Some(Link { name, .. })) => grants.services.insert(name.clone()),
+                    ("builtin/node", Some(Link { name, .. })) => grants.nodes.insert(name.clone()),
+                    (name, _) => {
+                        return Err(Inconvertible(format!("the templated policy {name:?} is not supported")));
+                    }
+                };
+            }
+        }
+        Ok(grants)
+    }
+}
+
+/// A valid name from the start of a description, followed by an ID.
+pub(super) fn unique_name(description: &str, id: &str) -> String {
+    let words = |text: &str| {
+        Vec::from_iter(text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|it| !it.is_empty())).join("-")
+    };
+    let start = words(description).to_ascii_lowercase();
+    format!("{:.40}-{:.64}", if start.is_empty() { "consul" } else { &start }, words(id))
+}

@@ -1,0 +1,14 @@
+//! `migrate`: moves a running Consul datacenter to Tidings (`adapters/agent/docs/migrate.md`).
+
+pub(super) mod acls;
+mod agents;
+mod api;
+pub(super) mod catalog;
+mod consul_acl;
+mod instance;
+mod key_state;
+pub(super) mod keys;
+pub(super) mod mirror;
+mod mirror_plan;
+mod report;
+pub(super) mod verify;

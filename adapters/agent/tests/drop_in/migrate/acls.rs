@@ -1,0 +1,128 @@
+//! Converted tokens, as an agent authorizes them.
+
+use std::fs;
+
+use chrono::{Days, SecondsFormat, Utc};
+use serde_json::{Value, json};
+
+use super::{Agent, Pair, identity};
+use crate::support::web::send;
+
+const POLICIES: [(&str, &str); 6] = [
+    ("all", r#"key_prefix "" { policy = "write" }"#),
+    ("read", r#"{"key_prefix": {"a/": {"policy": "read"}}}"#),
+    ("list", r#"key_prefix "a/" { policy = "list" }"#),
+    ("remote", r#"key_prefix "" { policy = "write" }"#),
+    ("odd", r#"Key_Prefix "a/" { policy = "deny" }"#),
+    ("capital", r#"service "Vault" { policy = "write" }"#),
+];
+
+fn with(policies: &[&str]) -> Value {
+    json!({ "Policies": Vec::from_iter(policies.iter().map(|id| json!({ "ID": id }))) })
+}
+
+/// The secret of each token is `secret-` followed by its ID.
+fn consul_with(tokens: &[(&str, Value)]) -> Pair {
+    let pair = Pair::start();
+    pair.respond("acl/token/self", [with(&["00000000-0000-0000-0000-000000000001"])]);
+    pair.respond("acl/auth-methods", [Value::Null]);
+    pair.respond("acl/policies", [json!([])]);
+    pair.respond("acl/role/r", [with(&["read", "remote"])]);
+    pair.respond("catalog/services", [json!({ "vault": [] })]);
+    for (id, rules) in POLICIES {
+        let datacenters = (id == "remote").then_some(["dc2"]);
+        pair.respond(
+            &format!("acl/policy/{id}"),
+            [json!({ "Name": id, "Rules": rules, "Datacenters": datacenters })],
+        );
+    }
+    pair.respond("acl/tokens", [tokens.iter().map(|(id, _)| json!({ "AccessorID": id })).collect()]);
+    for (id, fields) in tokens {
+        let mut token = json!({ "AccessorID": id, "SecretID": format!("secret-{id}") });
+        token.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        pair.respond(&format!("acl/token/{id}"), [token]);
+    }
+    pair
+}
+
+/// `None` if the agent does not know the token.
+async fn allows(agent: &Agent, token: &str, permission: &str) -> Option<bool> {
+    let words = Vec::from_iter(permission.split(':'));
+    let body = json!([{ "Resource": words[0], "Access": words[1], "Segment": words[2] }]).to_string();
+    let secret = format!("secret-{token}");
+    let response =
+        send(agent.addr, "POST", "/v1/internal/acl/authorize", &[("X-Consul-Token", &secret)], &body).await;
+    (response.status != 403).then(|| response.json()[0]["Allow"].as_bool().unwrap())
+}
+
+#[tokio::test]
+async fn tokens_keep_their_permissions_and_gain_none() {
+    let tomorrow = (Utc::now() + Days::new(1)).to_rfc3339_opts(SecondsFormat::Secs, true);
+    let identities = json!({
+        "ServiceIdentities": [{ "ServiceName": "web" }, { "ServiceName": "db", "Datacenters": ["dc2"] }],
+        "NodeIdentities": [{ "NodeName": "a", "Datacenter": "dc1" }, { "NodeName": "b", "Datacenter": "dc2" }],
+        "TemplatedPolicies": [{ "TemplateName": "builtin/service", "TemplateVariables": { "Name": "api" } }],
+    });
+    let legacy = "key \"\" { policy = \"write\" }\nkey \"a/\" { policy = \"deny\" }\nacl = \"write\"";
+    let pair = consul_with(&[
+        (
+            "role",
+            json!({ "Roles": [{ "ID": "r" }], "ExpirationTime": tomorrow, "Description": "is secret-role" }),
+        ),
+        ("identity", identities),
+        ("legacy", json!({ "Rules": legacy })),
+        ("denied", with(&["all", "odd"])),
+        ("case", with(&["capital"])),
+        ("expired", json!({ "ExpirationTime": "2020-01-01T00:00:00.5+01:00" })),
+        ("login", json!({ "AuthMethod": "kubernetes" })),
+        ("hidden", json!({ "SecretID": "<hidden>" })),
+    ]);
+    let file = pair.tidings.dir.path().join("a.hcl");
+    pair.expect("acls -dry-run a.hcl", 2, &["tokens: 3"]);
+    assert!(!file.exists());
+    let listed = [
+        "consul-denied",
+        "gain service:write on \"vault\"",
+        "consul-expired",
+        "consul-login",
+        "consul-hidden",
+    ];
+    let printed = pair.expect("acls a.hcl", 2, &listed);
+    let text = fs::read_to_string(&file).unwrap();
+    assert!(text.contains(&tomorrow) && !(printed + &text).contains("secret-"), "{text}");
+    pair.expect("acls a.hcl", 2, &[]);
+    assert_eq!(fs::read_to_string(&file).unwrap(), text);
+
+    let agent = Agent::start(&[&format!("-config-file={}", file.display())]);
+    for (token, permission, expected) in [
+        ("role", "key:read:a/1", Some(true)),
+        ("role", "key:write:b", Some(false)),
+        ("identity", "service:write:web", Some(true)),
+        ("identity", "service:write:api", Some(true)),
+        ("identity", "service:write:db", Some(false)),
+        ("identity", "node:write:a", Some(true)),
+        ("identity", "node:write:b", Some(false)),
+        ("legacy", "key:write:b", Some(true)),
+        ("legacy", "key:read:a/1", Some(false)),
+        ("legacy", "acl:write:", Some(false)),
+        ("denied", "key:read:a/1", None),
+        ("case", "service:write:vault", None),
+    ] {
+        assert_eq!(allows(&agent, token, permission).await, expected, "{token} {permission}");
+    }
+    fs::write(&file, "access {}").unwrap();
+    pair.expect("acls a.hcl", 1, &["did not write it"]);
+}
+
+#[test]
+fn settings_that_change_what_rules_mean_are_reported() {
+    let pair = consul_with(&[("reader", with(&["read"])), ("lister", with(&["read", "list"]))]);
+    let mut agent = identity("dc1", "alpha");
+    agent["DebugConfig"] = json!({ "ACLEnableKeyListPolicy": true });
+    pair.respond("agent/self", [agent.clone()]);
+    pair.expect("acls a.hcl", 2, &["\"consul-reader\": it could list", "tokens: 1"]);
+    pair.expect("acls a.hcl -allow-key-listing", 0, &["tokens: 2"]);
+    agent["DebugConfig"] = json!({ "ACLDefaultPolicy": "allow" });
+    pair.respond("agent/self", [agent]);
+    pair.expect("acls a.hcl", 2, &["Not converted: default_policy"]);
+}
