@@ -14,7 +14,7 @@ from typing import Any
 
 CLIENTS = Path(__file__).resolve().with_name("clients.py")
 POSTGRES = max(Path("/usr/lib/postgresql").glob("*/bin"))
-TOKENS = {name: str(uuid.uuid4()) for name in ["operator", "agent", "lookup", "web", "patroni"]}
+TOKENS = {name: str(uuid.uuid4()) for name in ["operator", "agent", "lookup", "web", "patroni", "remote"]}
 TLS = "/etc/consul.d/tls"
 POLICIES = {
     "agent": 'node_prefix "" { policy = "write" } service_prefix "" { policy = "write" }',
@@ -138,12 +138,13 @@ class Host:
 def create_acls(host: Host) -> None:
     for name, rules in POLICIES.items():
         host.call("PUT", "acl/policy", {"Name": name, "Rules": rules, "Datacenters": ["dc2"] if name == "elsewhere" else []})
-    host.call("PUT", "acl/role", {"Name": "database", "Policies": [{"Name": "patroni"}, {"Name": "elsewhere"}]})
+    host.call("PUT", "acl/role", {"Name": "database", "Policies": [{"Name": "patroni"}]})
     for name, grants in {
         "agent": {"Policies": [{"Name": "agent"}]},
         "lookup": {"Policies": [{"Name": "lookup"}]},
         "web": {"ServiceIdentities": [{"ServiceName": "web"}, {"ServiceName": "db", "Datacenters": ["dc2"]}], "ExpirationTTL": "1h"},
         "patroni": {"Roles": [{"Name": "database"}]},
+        "remote": {"Policies": [{"Name": "lookup"}, {"Name": "elsewhere"}]},
     }.items():
         host.call("PUT", "acl/token", {"Description": name, "SecretID": TOKENS[name], **grants})
 
