@@ -35,7 +35,7 @@ use self::parts::{BoundParts, Parts};
 use crate::access::Caller;
 use crate::blued::Rest;
 use crate::catalog::join_state::{JoinMethod, JoinState};
-use crate::config::AgentConfig;
+use crate::config::{AgentConfig, StoreConfig};
 use crate::control::Control;
 use crate::event_hub::Hub;
 use crate::federation::Federation;
@@ -141,7 +141,7 @@ impl Agent {
         let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
         let control = Control::new(node.clone(), log.clone(), tags, tags_file);
         expect_joins(control.join_state(), config, &members, is_embedded);
-        if config.registry.consul.is_on && config.registry.store == Some(crate::config::StoreConfig::Disk) {
+        if config.registry.consul.is_on && config.registry.store == Some(StoreConfig::Disk) {
             control.keep_store_on_leave();
         }
         access::install(control.gate(), &config.registry.access);

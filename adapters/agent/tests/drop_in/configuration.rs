@@ -87,6 +87,13 @@ fn settings_are_translated() {
             "",
             json!({"store": 5, "store_bootstrap": null, "store_key": null}),
         ),
+        (
+            r#"server = true services = { name = "consul" } services = { name = "b" }"#,
+            "",
+            json!({"services": [{"name": "consul"}, {"name": "b"}]}),
+        ),
+        (r#"watches { type = "nodes" args = ["true"] }"#, "watches = []", json!({"watches": []})),
+        (r#"recursors = ["10.0.0.1"] ports { dns = -1 }"#, "", json!({"recursors": null})),
         ("server = true", "", json!({"store": 3, "store_bootstrap": false})),
         ("server = true bootstrap_expect = 7", "store = 5", json!({"store": 5})),
         (

@@ -67,6 +67,9 @@ impl Translator<'_> {
                     self.problems
                         .push(format!("'ports.{name}' cannot be disabled with -dev: use -data-dir instead"));
                 }
+                if name == "dns" && self.ours.0.remove("recursors").is_some() {
+                    self.mark_unused(&["recursors"]);
+                }
                 continue;
             }
             let hosts =

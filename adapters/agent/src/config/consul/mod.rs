@@ -19,11 +19,12 @@ pub(crate) use self::input::Arguments;
 use self::input::Input;
 use self::translator::{Overlay, Translator};
 use self::values::Values;
-use super::definitions::{Definition, DefinitionKind};
+use super::definitions::{Defined, Definition, DefinitionKind};
 use super::error::ConfigError;
 use super::input::file;
 use super::settings::sections::ConsulMode;
 use super::settings::values::Settings;
+use crate::catalog::Allowed;
 use crate::util::quote::EscapedText;
 
 /// Consul's configuration and the overlay, combined.
@@ -97,11 +98,14 @@ fn translate(input: Input, is_dev: bool, overlay: Overlay) -> Result<Translation
         let keys = Vec::from_iter(unused).join(", ");
         warnings.push(format!("these Consul settings have no effect in Tidings: {}", EscapedText(&keys)));
     }
-    if mode.is_server {
+    // Many servers' files already define it.
+    if mode.is_server
+        && !located.definitions.iter().chain(&overlay.settings.definitions).any(is_consul_service)
+    {
         located.definitions.push(consul_service(consul.number("ports.server").unwrap_or(8300)));
     }
-    // The overlay adds to maps and watches, and replaces everything else.
-    ours.0.retain(|key, value| !overlay.has(key) || value.is_object() || key == "watches");
+    // The overlay adds to maps, and replaces everything else.
+    ours.0.retain(|key, value| !overlay.has(key) || value.is_object());
     let mut settings = file::settings_of(&Value::from_iter(ours.0.clone())).map_err(|error| {
         ConfigError::Setting { key: "", reason: format!("Invalid Consul configuration: {error}") }
     })?;
@@ -132,6 +136,11 @@ fn mode(translator: &mut Translator<'_>) -> ConsulMode {
         accepts_gossip_encryption: translator.overlay.settings.consul.accepts_gossip_encryption,
         node_id,
     }
+}
+
+fn is_consul_service(definition: &Definition) -> bool {
+    Defined::read(std::slice::from_ref(definition), Allowed::ALL)
+        .is_ok_and(|it| it.services.contains_key("consul"))
 }
 
 /// Clients look it up to find the servers' addresses. Nothing listens on its port.

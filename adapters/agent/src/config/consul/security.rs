@@ -166,7 +166,7 @@ impl Translator<'_> {
             None => self.cannot_honor(
                 "acl",
                 "Consul keeps its policies and tokens on its servers. Export them with `tidings migrate acls`, and pass \
-                 the file to -consul-overlay",
+                 the file to -consul-overlay. For a new cluster, write that file with `tidings token create`",
             ),
         }
         let blocks = self.overlay.values.0.get("access").into_iter().flat_map(items);

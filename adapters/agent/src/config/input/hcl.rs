@@ -19,7 +19,8 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
     parse_with(text, false)
 }
 
-/// Like [`parse`], but `${` is ordinary text, as it is for Consul. Scripts use it for shell variables.
+/// Like [`parse`], but as Consul reads HCL: `${` is ordinary text, which scripts use for shell variables, and
+/// `key = { ... }` can be repeated like a block.
 pub(crate) fn parse_verbatim(text: &str) -> Result<Value, String> {
     parse_with(text, true)
 }
@@ -120,6 +121,10 @@ impl<'a> Parser<'a> {
                 let value = self.value(key)?;
                 if !labels.is_empty() {
                     return self.wrong(format!("unexpected '=' in the labeled block '{key}'"));
+                }
+                if self.is_verbatim && value.is_object() {
+                    add(map, name, value);
+                    return Ok(());
                 }
                 return match map.insert(name.clone(), value) {
                     None => Ok(()),

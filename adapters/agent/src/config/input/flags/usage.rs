@@ -5,7 +5,7 @@ use crate::util::help_text;
 
 /// Headings, each with its flags in the order in which they are listed. A test fails if a flag is missing here.
 const GROUPS: &[(&str, &str)] = &[
-    ("General options", "dev node datacenter data-dir config-file config-dir check-config"),
+    ("General options", "dev node datacenter data-dir pid-file config-file config-dir check-config"),
     ("Node metadata", "tag tags-file node-meta role"),
     ("Gossip", "bind advertise iface cluster-name profile protocol broadcast-timeout disable-compression"),
     ("Gossip encryption", "encrypt keyring-file"),
@@ -16,7 +16,8 @@ const GROUPS: &[(&str, &str)] = &[
     ("Auto-discovery with mDNS", "discover mdns-iface mdns-disable-ipv4 mdns-disable-ipv6"),
     (
         "HTTP API, web UI and RPC",
-        "http-addr https-addr http-cert-file http-key-file http-client-ca-file http-token http-open ui rpc-addr",
+        "http-addr https-addr http-cert-file http-key-file http-client-ca-file http-require-client-cert \
+         http-token http-open ui rpc-addr",
     ),
     ("DNS", "dns-addr domain recursor"),
     ("KV store", "store"),
