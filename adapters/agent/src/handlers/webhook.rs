@@ -89,6 +89,28 @@ impl Webhook {
         }
     }
 
+    /// Like [`send`](Self::send), but only the status counts. The output is the end of the response body, which may have any
+    /// size or be cut short.
+    pub(super) async fn notify(&self, body: Vec<u8>, timeout: Duration, output_max: usize) -> Outcome {
+        if let Some(address) = &self.ambiguous {
+            return Outcome::failed(address.to_string());
+        }
+        let start = tokio::time::Instant::now();
+        let mut reply = match self.client.stream(self.method.clone(), &self.path, body, timeout).await {
+            Ok(reply) => reply,
+            Err(error) => return Outcome::failed(error.to_string()),
+        };
+        let mut output = OutputTail::new(output_max);
+        let read = async {
+            while let Ok(Some(chunk)) = reply.chunk().await {
+                output.push(&chunk);
+            }
+        };
+        let _ = tokio::time::timeout_at(start + timeout, read).await;
+        let status = reply.status();
+        Outcome { output, failure: (!status.is_success()).then(|| format!("status {status}")) }
+    }
+
     /// Sends an event; the output is the response body.
     pub(super) async fn send(&self, body: Vec<u8>, timeout: Duration) -> Outcome {
         if let Some(address) = &self.ambiguous {

@@ -34,8 +34,8 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 /// The pause after an error doubles from the first of these to the second.
 const RETRY_MIN: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(10);
-/// Maximum bytes of a webhook's response.
-const RESPONSE_MAX: usize = 1 << 20;
+/// Bytes of a webhook's response that are kept for the log.
+const OUTPUT_MAX: usize = 4096;
 
 /// The running watches. Dropping this ends them.
 pub(crate) struct Watches<A> {
@@ -136,10 +136,10 @@ async fn invoke(handler: &Handler, change: Change) -> Outcome {
         Handler::Http(http) => {
             let mut headers = http.headers.clone();
             headers.insert(INDEX, change.index.into());
-            let webhook = Webhook::new(&http.url, RESPONSE_MAX);
+            let webhook = Webhook::new(&http.url, OUTPUT_MAX);
             webhook
                 .customized(http.method.clone(), headers, http.skips_verification)
-                .send(change.json, http.timeout)
+                .notify(change.json, http.timeout, OUTPUT_MAX)
                 .await
         }
     }

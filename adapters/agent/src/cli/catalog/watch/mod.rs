@@ -33,7 +33,7 @@ use crate::util::quote::EscapedText;
              invocation of COMMAND runs at a time.\n\n  \
              With -type, the command works like Consul's: it prints the data once and exits, or runs COMMAND\n  \
              in a shell on each change until COMMAND fails.",
-    override_usage = "tidings watch [options] (NAME | -key=KEY | -prefix=PREFIX | -type=TYPE) [COMMAND...]"
+    override_usage = "tidings watch [options] (NAME | -key=KEY | -prefix=PREFIX) [COMMAND...]"
 )]
 pub(crate) struct Flags {
     /// Watch this KV key instead of a service
