@@ -151,6 +151,7 @@ fn consul_agent(name: &str, is_server: bool) -> Agent {
 async fn a_single_server_and_its_client_report_their_roles() {
     const HEALTH: &str = "/v1/operator/autopilot/health";
     let (server, client) = (consul_agent("server", true), consul_agent("client", false));
+    server.join(&server).await;
     client.join(&server).await;
     for (agent, is_server) in [(&server, true), (&client, false)] {
         until_async("the server is known", async || {

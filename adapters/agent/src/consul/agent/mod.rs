@@ -16,7 +16,8 @@ use std::net::SocketAddr;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 use tidings_core::federation::datacenter_of;
-use tidings_core::{Member, Status};
+use tidings_core::{CommandError, Member, Status};
+use tidings_tokio::Error;
 
 use super::api::ConsulApi;
 use super::authorize;
@@ -196,6 +197,8 @@ pub(super) async fn join(api: &ConsulApi, request: &Request) -> Response {
     }
     match control.join(vec![address.to_owned()], false).await {
         Ok(_) => Response::done(),
+        // Scripts for Consul run the same join on every host, including the host that it names.
+        Err(Error::Command(CommandError::OnlyItself(_))) if api.registry.consul.is_on => Response::done(),
         Err(error) => failed(format!("Failed to join {}: {error}", redacted(address))),
     }
 }
