@@ -149,12 +149,7 @@ fn find<'a>(command: &'a Command, name: &str) -> Option<(&'a str, bool)> {
 
 fn unknown_flag(command: &Command, name: &str) -> String {
     let advice = match name {
-        "ca-file" | "ca-path" if find(command, "http-ca-file").is_some() => {
-            "; did you mean -http-ca-file?".to_owned()
-        }
-        "client-cert" | "client-key" => {
-            "; commands cannot present a certificate, so use -token-file".to_owned()
-        }
+        "ca-path" if find(command, "http-ca-file").is_some() => "; did you mean -http-ca-file?".to_owned(),
         _ => did_you_mean(name, "-", command.get_arguments().filter_map(Arg::get_long)),
     };
     format!("flag provided but not defined: -{name}{advice}")

@@ -90,6 +90,9 @@ fn agent_address(addr: &str, var: impl Fn(&str) -> Option<String>) -> Result<Add
     for (param, names) in [
         ("token", ["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"]),
         ("ca", ["TIDINGS_HTTP_CA_FILE", "CONSUL_CACERT"]),
+        ("cert", ["TIDINGS_CLIENT_CERT", "CONSUL_CLIENT_CERT"]),
+        ("key", ["TIDINGS_CLIENT_KEY", "CONSUL_CLIENT_KEY"]),
+        ("server_name", ["TIDINGS_TLS_SERVER_NAME", "CONSUL_TLS_SERVER_NAME"]),
     ] {
         if let Some(value) = names.into_iter().find_map(&var) {
             agent.params.insert(param.to_owned(), value);

@@ -13,7 +13,7 @@ const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value
                        parsing stops at \\fB\\-\\-\\fR. Some commands also stop parsing flags at the first \
                        positional argument, so put flags first.";
 
-pub(super) const ENVIRONMENT: [(&str, &str); 9] = [
+pub(super) const ENVIRONMENT: [(&str, &str); 12] = [
     ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "RPC address of the agent. Overridden by -rpc-addr."),
     ("TIDINGS_RPC_AUTH, SERF_RPC_AUTH", "RPC auth key of the agent. Overridden by -rpc-auth."),
     (
@@ -32,6 +32,12 @@ pub(super) const ENVIRONMENT: [(&str, &str); 9] = [
     (
         "TIDINGS_HTTP_CA_FILE, CONSUL_CACERT",
         "PEM file of CA certificates to trust for the agent's HTTP API. Overridden by -http-ca-file.",
+    ),
+    ("TIDINGS_CLIENT_CERT, CONSUL_CLIENT_CERT", "Client certificate for TLS. Overridden by -client-cert."),
+    ("TIDINGS_CLIENT_KEY, CONSUL_CLIENT_KEY", "Private key of that certificate. Overridden by -client-key."),
+    (
+        "TIDINGS_TLS_SERVER_NAME, CONSUL_TLS_SERVER_NAME",
+        "Name to expect in the agent's certificate. Overridden by -tls-server-name.",
     ),
     ("CONSUL_HTTP_SSL", "If true, connect to the HTTP API over TLS, unless its address begins with http://."),
     (

@@ -78,7 +78,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
             "GRPCPort": -1,
             "Datacenter": api.registry.datacenter,
             "DNSAddrs": dns_addrs(api),
-            "DNSPort": api.dns_port.map_or(-1, i32::from),
+            "DNSPort": dns_port(api).map_or(-1, i32::from),
             "EnableRemoteScriptChecks": api.registry.allowed.scripts,
             "NodeID": id,
             "NodeName": name,
@@ -104,11 +104,19 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
     }))
 }
 
+/// The first port that the DNS server listens on now.
+fn dns_port(api: &ConsulApi) -> Option<u16> {
+    crate::util::mutex::lock(&api.dns_counts.addrs).first().map(SocketAddr::port).or(api.dns_port)
+}
+
 /// The DNS server's addresses, as in `udp://127.0.0.1:8600`. Nomad needs a list even if DNS is off.
 fn dns_addrs(api: &ConsulApi) -> Vec<String> {
-    let Some((dns, port)) = api.registry.dns.as_ref().zip(api.dns_port) else { return Vec::new() };
-    let addr = SocketAddr::new(dns.addr.ip(), port);
-    vec![format!("tcp://{addr}"), format!("udp://{addr}")]
+    let mut addrs = crate::util::mutex::lock(&api.dns_counts.addrs).clone();
+    // A program that embeds only the HTTP server passes the port itself.
+    if let Some((dns, port)) = api.registry.dns.as_ref().zip(api.dns_port).filter(|_| addrs.is_empty()) {
+        addrs.push(SocketAddr::new(dns.addr.ip(), port));
+    }
+    addrs.iter().flat_map(|addr| [format!("tcp://{addr}"), format!("udp://{addr}")]).collect()
 }
 
 pub(super) async fn version(_: &ConsulApi, _: &Request) -> Response {

@@ -145,7 +145,7 @@ fn agent(api: &ConsulApi) -> Value {
         "Version": version::VERSION,
         "Commit": version::COMMIT,
         "Domain": api.registry.domain,
-        "DNSPort": api.dns_port,
+        "DNSPort": super::dns_port(api),
         "Store": store,
     })
 }

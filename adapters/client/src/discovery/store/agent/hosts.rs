@@ -79,20 +79,28 @@ impl AgentPool {
             )));
         }
         let ca = address.take("ca").map(Into::into);
+        let [cert, key, server_name] = ["cert", "key", "server_name"].map(|name| address.take(name));
         let is_secure = match address.take("tls").map(|word| word.to_ascii_lowercase()).as_deref() {
-            None => ca.is_some(),
+            None => ca.is_some() || cert.is_some() || key.is_some() || server_name.is_some(),
             Some("true" | "1") => true,
             Some("false" | "0") => false,
             Some(_) => return Err(wrong("URL has an invalid tls parameter: use tls=true or tls=false")),
         };
-        let security = is_secure.then_some(Security { ca, identity: None });
+        if is_secure && cert.is_some() != key.is_some() {
+            return Err(wrong("URL needs both cert and key for a client certificate"));
+        }
+        let identity = cert.zip(key).map(|(cert, key)| (cert.into(), key.into()));
+        let security = is_secure.then_some(Security { ca, identity });
         let token = address.take("token");
         let shown = token.as_deref().map(HeaderValue::from_str).transpose();
         let shown = shown.map_err(|_| wrong("URL has a token that contains invalid characters"))?;
         let addrs: Vec<String> =
             address.hosts.iter().map(|host| with_port(host)).collect::<Result<_, _>>()?;
         let client = |addr: &String| {
-            let client = Client::new(addr, security.clone(), ANSWER_MAX);
+            let mut client = Client::new(addr, security.clone(), ANSWER_MAX);
+            if let Some(name) = &server_name {
+                client = client.with_server_name(name);
+            }
             match &shown {
                 Some(token) => client.with_header(HeaderName::from_static("x-consul-token"), token.clone()),
                 None => client,

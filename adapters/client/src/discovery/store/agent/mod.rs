@@ -63,7 +63,7 @@ impl Agent {
     pub(crate) fn open(mut address: Address) -> Result<Agent, Error> {
         let hosts = AgentPool::take(&mut address)?;
         let datacenter = address.take("dc");
-        address.done(&["token", "dc", "tls", "ca"])?;
+        address.done(&["token", "dc", "tls", "ca", "cert", "key", "server_name"])?;
         let prefix = address.path;
         if prefix.split('/').any(|part| matches!(part, "." | "..")) || prefix.contains("//") {
             return Err(Error::Invalid(format!(
