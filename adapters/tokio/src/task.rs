@@ -114,7 +114,7 @@ fn panic_text(panic: &(dyn Any + Send)) -> String {
 
 #[cfg(all(test, feature = "rt"))]
 mod tests {
-    use tokio::sync::{broadcast, watch};
+    use tokio::sync::watch;
 
     use super::*;
     use crate::Handle;
@@ -136,7 +136,7 @@ mod tests {
             clock: SharedClock::new(Clock::start(&runtime), runtime),
             left: OnceLock::new(),
         });
-        let events = broadcast::Sender::new(1).downgrade();
+        let events = crate::events::Publisher::new(1, false).0.downgrade();
         let task = async {
             task.await;
             Error::Stopped
