@@ -27,6 +27,7 @@ mod tag;
 pub(crate) mod terminal;
 mod token;
 mod top;
+mod translation;
 mod version;
 
 use std::ffi::OsString;
@@ -146,6 +147,15 @@ const COMMANDS: &[Command] = &[
         "migrate catalog",
         "Imports prepared queries and external nodes"
     ),
+    Command {
+        name: "migrate config",
+        synopsis: "Prints the translation of Consul's configuration",
+        usage: translation::usage,
+        flag_style: |_| FlagStyle::Own,
+        #[cfg(test)]
+        flags: Vec::new,
+        run: translation::print,
+    },
     client!(Own, migrate::keys::Flags, migrate::keys::run, "migrate keys", "Imports a KV prefix from Consul"),
     client!(
         Own,
@@ -259,6 +269,9 @@ fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -
     }
     match args.split_first() {
         Some((first, words)) if first == "help" => return help::run(words, terminal),
+        Some((first, words @ [_, ..])) if first == "validate" && crate::start::is_named_consul() => {
+            return translation::validate(words);
+        }
         Some((first, words)) if first == complete::NAME => return complete::run(words, terminal),
         _ => {}
     }

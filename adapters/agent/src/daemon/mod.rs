@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `parts` | builds, reloads and closes the HTTP, REST and DNS servers, the store and the health checks |
 //! | `main_loop`, `signals` | signals, reloads and the exit status |
+//! | `listeners` | changes the addresses of the HTTP and DNS servers at a reload |
 //! | `event_dispatch` | delivers the node's events to the log, event handlers and streams |
 //! | `config_services` | registers the services and checks of configuration files |
 //! | `access` | puts policies and tokens in force |
@@ -13,6 +14,7 @@ mod access;
 pub(crate) mod config_services;
 pub(crate) mod error;
 mod event_dispatch;
+mod listeners;
 pub(crate) mod main_loop;
 mod metrics;
 mod parts;
@@ -139,6 +141,9 @@ impl Agent {
         let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
         let control = Control::new(node.clone(), log.clone(), tags, tags_file);
         expect_joins(control.join_state(), config, &members, is_embedded);
+        if config.registry.consul.is_on && config.registry.store == Some(crate::config::StoreConfig::Disk) {
+            control.keep_store_on_leave();
+        }
         access::install(control.gate(), &config.registry.access);
         let security = &config.core.security;
         control.gate().set_gossip_encrypted(!security.keys.is_empty() && security.verify_outgoing);
@@ -257,6 +262,7 @@ impl Agent {
     pub async fn shutdown(self, left: bool) {
         let Agent { control, server, parts, federation, dispatcher, .. } = self;
         let log = control.log();
+        parts.stop_watches();
         if let Some(replica) = parts.replica() {
             replica.stop().await;
         }

@@ -4,6 +4,7 @@ mod address;
 mod banner;
 mod check;
 mod second;
+mod supervisor;
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -12,9 +13,10 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
+use self::supervisor::PidFile;
 use crate::catalog::join_state::JoinMethod;
 use crate::config::{
-    FlagError, Flags, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
+    FlagError, Flags, Invocation, LogFormatArguments, RejectedFlags, SeedList, Settings, resolve_with_levels,
 };
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
@@ -49,6 +51,11 @@ pub fn run(words: &[OsString]) -> u8 {
     status
 }
 
+/// Whether the program was started as `consul`, through a link or a copy.
+pub(crate) fn is_named_consul() -> bool {
+    std::env::args_os().next().is_some_and(|program| std::path::Path::new(&program).ends_with("consul"))
+}
+
 fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     let lossy = || words.iter().map(|word| word.to_string_lossy());
     let log_format = LogFormatArguments::scan(lossy());
@@ -66,7 +73,9 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
         outputs.out.error(&format!("Argument {} is not valid UTF-8", at + 1));
         return 1;
     }
-    let flags = match Flags::parse_with_hint(lossy()) {
+    let invocation =
+        Invocation { is_named_consul: is_named_consul(), variable: &|name| std::env::var(name).ok() };
+    let flags = match Flags::parse_with_hint(lossy(), invocation) {
         Ok(flags) => flags,
         Err(error) => {
             use_format_of_files();
@@ -148,9 +157,15 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         task::spawn(child_process::reap_orphans());
     }
     let console = &outputs.out;
+    if settings.consul.is_on {
+        console.headline(
+            "Running Consul's configuration in Tidings; `tidings migrate config` prints the translation",
+        );
+    }
     let mut config =
         resolve_with_levels(&settings, &mut |level, notice| console.headline_with(level, notice, &[]))?;
     check_start_join(&settings)?;
+    PidFile::check(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
         console.warning(
             "Warning: other users on this host can see -http-token in the process list; set \
@@ -214,12 +229,22 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
             }
         }
     }
+    // Last, so that an agent that fails to start leaves the file of a running one alone.
+    let _pid_file = match PidFile::write(&settings) {
+        Ok(file) => file,
+        Err(error) => {
+            agent.shutdown(false).await;
+            return Err(error);
+        }
+    };
+    task::spawn(supervisor::notify_when_ready(agent.control().clone()));
     console.plain("");
     console.headline("Log data will now stream in as it occurs:");
     console.plain("");
     log.release();
     let (live, applied_meta) = (config.live.clone(), Some(settings.node_meta.clone()));
-    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta };
+    let served = config.registry.clone();
+    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta, served };
     Ok(main_loop.run_until_exit(agent, &mut signals).await)
 }
 

@@ -24,7 +24,7 @@ use crate::web::response::{REFUSED_BY, STORE_HOST};
 /// Time-out of a non-blocking request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of a blocking query: its wait of 60 s, the agent's jitter, and the time for any request.
-const BLOCKING_TIMEOUT: Duration = Duration::from_secs(60 + 4 + REQUEST_TIMEOUT.as_secs());
+pub(crate) const BLOCKING_TIMEOUT: Duration = Duration::from_secs(60 + 4 + REQUEST_TIMEOUT.as_secs());
 /// Time for a remote datacenter to respond to a test request, which takes three round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -93,13 +93,7 @@ impl HttpFlags {
 
     /// The value of the flag that overrides this variable.
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
-        match name {
-            "TIDINGS_HTTP_ADDR" => self.common.http_addr.clone(),
-            "TIDINGS_HTTP_CA_FILE" => {
-                self.common.http_ca_file.as_ref().map(|file| file.to_string_lossy().into_owned())
-            }
-            _ => None,
-        }
+        self.common.flag_for(name)
     }
 
     pub(crate) fn format(&self) -> Result<Format, Failure> {
@@ -127,6 +121,8 @@ pub(crate) struct HttpClient {
     client: Client,
     /// The other datacenter that all requests are for, percent-encoded.
     datacenter: Option<String>,
+    /// Reads accept a stale response.
+    allows_stale: bool,
     /// Prints the agent's first warning only.
     warned: Once,
     /// Warns only once of cached responses from an unreachable datacenter.
@@ -228,12 +224,22 @@ pub(crate) fn part(name: &str) -> String {
 
 impl HttpClient {
     pub(super) const fn new(client: Client) -> HttpClient {
-        HttpClient { client, datacenter: None, warned: Once::new(), warned_of_cache: Once::new() }
+        HttpClient {
+            client,
+            datacenter: None,
+            allows_stale: false,
+            warned: Once::new(),
+            warned_of_cache: Once::new(),
+        }
     }
 
     /// Directs all requests to the datacenter of the flag.
     pub(crate) fn in_datacenter(self, flag: &DatacenterFlag) -> HttpClient {
         HttpClient { datacenter: flag.datacenter.as_deref().map(part), ..self }
+    }
+
+    pub(crate) fn allowing_stale(self, allows_stale: bool) -> HttpClient {
+        HttpClient { allows_stale, ..self }
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
@@ -314,9 +320,13 @@ impl HttpClient {
         limit: Duration,
     ) -> Result<Reply, RequestError> {
         let reads = method == Method::GET;
-        let joint = if path.contains('?') { '&' } else { '?' };
-        let elsewhere = self.datacenter.as_ref().map(|name| format!("{path}{joint}dc={name}"));
-        let response = self.client.send(method, elsewhere.as_deref().unwrap_or(path), body, limit).await;
+        let datacenter = self.datacenter.as_ref().map(|name| format!("dc={name}"));
+        let mut target = path.to_owned();
+        for parameter in datacenter.as_deref().into_iter().chain(self.allows_stale.then_some("stale")) {
+            target.push(if target.contains('?') { '&' } else { '?' });
+            target.push_str(parameter);
+        }
+        let response = self.client.send(method, &target, body, limit).await;
         let reply = response.map_err(|error| RequestError::Unavailable(with_advice(&error)))?;
         // An export that lacks keys must not pass for a backup.
         let is_partial =
@@ -367,10 +377,20 @@ pub(super) fn with_advice(error: &HttpError) -> String {
         HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
             "; run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users"
         }
+        HttpError::Protocol(cause) if is_tls_alert(&**cause) => {
+            ": the agent rejected the TLS connection; pass a certificate that it trusts with -client-cert and -client-key"
+        }
         HttpError::NotHttp(_) => ". If you set a token, it was sent unencrypted",
         _ => "",
     };
     format!("{error}{advice}")
+}
+
+/// In TLS 1.3, a client learns that its certificate was rejected only when it reads the first response.
+fn is_tls_alert(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| error.source())
+        .filter_map(|error| error.downcast_ref::<std::io::Error>()?.get_ref()?.downcast_ref())
+        .any(|error| matches!(error, &rustls::Error::AlertReceived(_)))
 }
 
 /// Reads a response into its type. Commands keep the JSON too, because `-format=json` prints exactly what the agent sent.

@@ -11,11 +11,13 @@ use thiserror::Error;
 
 use super::hcl;
 use crate::config::definitions::{Definition, DefinitionKind};
+use crate::config::net::split_addresses;
 use crate::config::settings::row::{Slot, is_secret};
 use crate::config::settings::sections::Block;
 use crate::config::settings::timings::TimingError;
 use crate::config::settings::values::Settings;
 use crate::handlers::EventScript;
+use crate::handlers::watch::WatchConfig;
 use crate::util::errors::FileError;
 use crate::util::quote::may_hold_secret;
 use crate::util::{duration, text};
@@ -170,11 +172,14 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
     };
     match (slot, value) {
         (_, Value::Null) | (Slot::Ignored, _) => {}
-        (Slot::Text(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
+        (Slot::Text(field) | Slot::Addresses(field), Value::String(given)) => {
+            *field = text::trimmed(given).to_owned()
+        }
         (Slot::Choice(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
         (Slot::Choice(field), Value::Bool(on)) => *field = on.to_string(),
         (Slot::Choice(field), Value::Number(number)) => *field = number.to_string(),
-        (Slot::Text(_) | Slot::Choice(_), _) => errors.push(wrong("string")),
+        (Slot::Addresses(field), Value::Array(items)) => *field = join_addresses(key, items, errors),
+        (Slot::Text(_) | Slot::Addresses(_) | Slot::Choice(_), _) => errors.push(wrong("string")),
         (Slot::Duration(_), Value::String(_) | Value::Number(_)) => {}
         (Slot::Duration(_), _) => errors.push(wrong("string")),
         (Slot::Bool(field), Value::Bool(on)) => *field = *on,
@@ -211,6 +216,16 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
         (Slot::Map(_) | Slot::Group, _) => {
             errors.push(format!("'{key}' expected a map, got '{}'", kind(value)))
         }
+        (Slot::Watches(field), _) => {
+            // One block of HCL is an object.
+            let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+            for (index, item) in items.iter().enumerate() {
+                match WatchConfig::parse(item) {
+                    Ok(watch) => field.push(watch),
+                    Err(error) => errors.push(format!("'{key}[{index}]': {error}")),
+                }
+            }
+        }
         (Slot::Access(field), _) => field.push(Block::new(value.clone())),
         (Slot::Definitions(field), _) => fill_definitions(key, field, value, errors),
         (Slot::Timing(settings, timing), _) => match timing.read(value) {
@@ -221,8 +236,26 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
     }
 }
 
+fn join_addresses(key: &str, items: &[Value], errors: &mut Vec<String>) -> String {
+    let item = |(index, item)| text_item(&format!("{key}[{index}]"), item, errors);
+    let given: Vec<String> = items.iter().enumerate().filter_map(item).collect();
+    let addresses: Vec<&str> = given.iter().flat_map(|it| split_addresses(text::trimmed(it))).collect();
+    let joined = addresses.join(" ");
+    if split_addresses(&joined) != addresses {
+        errors.push(format!(
+            "'{key}': a hostname after a Unix socket needs a port, and each '{{{{' needs a '}}}}'"
+        ));
+    }
+    joined
+}
+
 /// Services or checks: one as an object, several as a list of objects, under either key.
-fn fill_definitions(key: &str, field: &mut Vec<Definition>, value: &Value, errors: &mut Vec<String>) {
+pub(crate) fn fill_definitions(
+    key: &str,
+    field: &mut Vec<Definition>,
+    value: &Value,
+    errors: &mut Vec<String>,
+) {
     let kind_of = if key.starts_with("service") { DefinitionKind::Service } else { DefinitionKind::Check };
     let mut put = |name: String, item: &Value| match item {
         Value::Object(_) => {

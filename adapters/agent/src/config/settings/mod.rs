@@ -52,6 +52,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "Name of the cluster; the agent gossips only with agents that have the same cluster name",
             flag("cluster-name", "name");
         "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir");
+        "pid_file" => Text(pid_file), "File that holds the agent's process ID while it runs", flag("pid-file", "file");
         "dev" => Bool(dev),
             "Run in development mode, which listens on loopback, enables HTTP and DNS, and writes nothing to disk",
             flag("dev", "");
@@ -85,6 +86,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "keyring_file" => Text(keyring_file),
             "JSON file with the gossip keys; the agent updates it when the keys change",
             flag("keyring-file", "file");
+        "accept_gossip_encryption" => Bool(consul.accepts_gossip_encryption),
+            "In an [overlay](../docs/consul-mode.md#security), accept gossip encryption in place of Consul's TLS \
+             between agents";
         "encrypt_verify_incoming" => Switch(control.encrypt_verify_incoming),
             "Reject incoming unencrypted gossip when a gossip key is set", default("true"), reloadable();
         "encrypt_verify_outgoing" => Switch(control.encrypt_verify_outgoing),
@@ -132,6 +136,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "event_handlers" => Handlers(event_handlers),
             "Script or webhook URL to invoke when an event occurs, in the form [FILTER=]SCRIPT",
             flag("event-handler", "spec"), reloadable();
+        "watches" => Watches(watches),
+            "[Watches](../docs/handler-reference.md#watches) in Consul's format, which invoke a handler when data changes",
+            reloadable();
         "replay_on_join" => Bool(replay_on_join), "Replay user events that were sent before this agent joined",
             flag("replay", "");
         "user_event_size_limit" => Int(user_event_size_limit), "Maximum size of a user event",
@@ -162,12 +169,13 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             default("0600");
     }
     "HTTP" {
-        "http_addr" => Text(http_addr), "Serve the HTTP API on this address; the port defaults to 8500",
-            flag("http-addr", "addr");
-        "https_addr" => Text(https_addr),
-            "Serve the HTTP API over TLS on this address; the port defaults to 8501. Requires -http-cert-file and \
-             -http-key-file",
-            flag("https-addr", "addr");
+        "http_addr" => Addresses(http_addr),
+            "Serve the HTTP API on these addresses, separated by spaces; the port defaults to 8500",
+            flag("http-addr", "addr"), reloadable();
+        "https_addr" => Addresses(https_addr),
+            "Serve the HTTP API over TLS on these addresses, separated by spaces; the port defaults to 8501. Requires \
+             -http-cert-file and -http-key-file",
+            flag("https-addr", "addr"), reloadable();
         "http_token" => Text(http_token),
             "Token that clients of the HTTP API and the Blued REST API must send", flag("http-token", "text");
         "http_cert_file" => Text(http_cert_file),
@@ -180,6 +188,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "PEM file of trusted CAs; an HTTP client with a certificate signed by one of these CAs does not need a \
              token",
             flag("http-client-ca-file", "file");
+        "http_require_client_cert" => Bool(http_require_client_cert),
+            "Reject HTTPS clients that have no certificate signed by a CA in -http-client-ca-file",
+            flag("http-require-client-cert", "");
         "http_open" => Bool(http_open), "Accept HTTP write requests from other hosts without a token (insecure)",
             flag("http-open", "");
         "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");
@@ -201,6 +212,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "access" => Access(access.blocks),
             "[ACL policies and tokens](../docs/access.md). Adding an `access` block enables access control, even if \
              the block is empty", reloadable();
+        "default_token" => Text(access.default_token),
+            "Secret of the token that this agent uses for DNS queries, and for HTTP clients that send no token",
+            reloadable();
         "http_hosts" => Texts(access.hosts),
             "Additional hostnames whose web pages may send write requests without a token. To prevent DNS rebinding, \
              the agent otherwise accepts such requests only from pages at an IP address, `localhost` or the node's \
@@ -232,7 +246,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             flag("service-ttl", "n"), default("60"), range(1, u32::MAX as usize), unit("seconds");
     }
     "DNS" {
-        "dns_addr" => Text(dns.addr), "Serve DNS on this address; the port defaults to 8600", flag("dns-addr", "addr");
+        "dns_addr" => Addresses(dns.addr),
+            "Serve DNS on these addresses, separated by spaces; the port defaults to 8600",
+            flag("dns-addr", "addr"), reloadable();
         "domain" => Text(domain), "DNS domain for service and node lookups", flag("domain", "name"), default("consul");
         "alt_domain" => Text(dns.alt_domain), "Additional DNS domain that serves the same records as `domain`",
             reloadable();

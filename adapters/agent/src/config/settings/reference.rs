@@ -15,6 +15,7 @@ fn row(setting: &Setting) -> String {
     let Setting { key, help, .. } = setting;
     let mut value = match (setting.slot)(&mut Settings::default()) {
         Slot::Text(_) => "string",
+        Slot::Addresses(_) => "string or list of strings",
         Slot::Choice(_) => "boolean, number, string or object",
         Slot::Bool(_) | Slot::Switch(_) => "boolean",
         Slot::Int(_) => setting.unit.unwrap_or("integer"),
@@ -22,7 +23,7 @@ fn row(setting: &Setting) -> String {
         Slot::Texts(_) => "list of strings",
         Slot::Handlers(_) => "list of strings or objects",
         Slot::Map(_) => "map of strings",
-        Slot::Definitions(_) => "object or list of objects",
+        Slot::Definitions(_) | Slot::Watches(_) => "object or list of objects",
         Slot::Access(_) => "object",
         Slot::Group | Slot::Ignored | Slot::Timing(..) => "any",
     }

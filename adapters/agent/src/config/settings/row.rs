@@ -9,6 +9,7 @@ use super::timings::{self, Timing, TimingSettings};
 use super::values::Settings;
 use crate::config::definitions::Definition;
 use crate::config::error::ConfigError;
+use crate::handlers::watch::WatchConfig;
 use crate::util::duration;
 
 #[derive(Clone, Copy)]
@@ -60,16 +61,21 @@ impl Setting {
     /// The value or else the default, as a text for comparisons.
     pub(crate) fn effective(&self, settings: &mut Settings) -> String {
         match (self.slot)(settings) {
-            Slot::Text(value) | Slot::Choice(value) => text(self.key, value).to_owned(),
+            Slot::Text(value) | Slot::Addresses(value) | Slot::Choice(value) => {
+                text(self.key, value).to_owned()
+            }
             Slot::Int(0) | Slot::Switch(None) => self.default.to_owned(),
             Slot::Bool(value) | Slot::Switch(Some(value)) => value.to_string(),
             Slot::Int(value) => value.to_string(),
             Slot::Duration(value) => duration::format(time(self.key, *value)),
             Slot::Texts(value) | Slot::Handlers(value) => format!("{value:?}"),
             Slot::Map(value) => format!("{value:?}"),
-            Slot::Access(_) | Slot::Definitions(_) | Slot::Group | Slot::Ignored | Slot::Timing(..) => {
-                String::new()
-            }
+            Slot::Access(_)
+            | Slot::Watches(_)
+            | Slot::Definitions(_)
+            | Slot::Group
+            | Slot::Ignored
+            | Slot::Timing(..) => String::new(),
         }
     }
 }
@@ -77,6 +83,8 @@ impl Setting {
 /// A typed reference to the field that holds a setting.
 pub(crate) enum Slot<'a> {
     Text(&'a mut String),
+    /// Addresses separated by spaces. A file may also give them as a list.
+    Addresses(&'a mut String),
     /// A text, `true` or `false`.
     Choice(&'a mut String),
     Bool(&'a mut bool),
@@ -87,6 +95,7 @@ pub(crate) enum Slot<'a> {
     Texts(&'a mut Vec<String>),
     /// Event handlers: texts, or objects stored as JSON text.
     Handlers(&'a mut Vec<String>),
+    Watches(&'a mut Vec<WatchConfig>),
     Map(&'a mut BTreeMap<String, String>),
     /// Services or checks, which are parsed once all settings are known.
     Definitions(&'a mut Vec<Definition>),

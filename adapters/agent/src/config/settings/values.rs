@@ -9,10 +9,11 @@ use tidings_core::ConfigError as CoreError;
 
 use super::dns_settings::DnsSettings;
 use super::row::{self, Setting, Slot};
-use super::sections::{AccessSettings, ControlSettings, HttpSettings, MdnsSettings, WanSettings};
+use super::sections::{AccessSettings, ConsulMode, ControlSettings, HttpSettings, MdnsSettings, WanSettings};
 use super::timings::{self, TimingSettings};
 use crate::config::definitions::Definition;
 use crate::config::error::ConfigError;
+use crate::handlers::watch::WatchConfig;
 use crate::store::EtcdSettings;
 
 /// Every setting as it was given; zero, empty and `false` mean "not given".
@@ -32,6 +33,8 @@ pub struct Settings {
     pub keyring_file: String,
     /// Event handlers: `[FILTER=]SCRIPT`, or a JSON object.
     pub event_handlers: Vec<String>,
+    /// Watches in Consul's format.
+    pub watches: Vec<WatchConfig>,
     /// Members to join at the start.
     pub start_join: Vec<String>,
     /// Delivers user events from before the join as well.
@@ -104,9 +107,9 @@ pub struct Settings {
     pub user_event_size_limit: i64,
     /// Development mode: loopback only, HTTP and DNS on, nothing on disk.
     pub dev: bool,
-    /// Address of Consul's API; the port is 8500 if none is given. Empty: off.
+    /// Addresses of Consul's API, separated by spaces; the port is 8500 if none is given. Empty: off.
     pub http_addr: String,
-    /// Address of Consul's API over TLS; the port is 8501 if none is given. If set, `http_addr` serves plain HTTP.
+    /// Addresses of Consul's API over TLS; the port is 8501 if none is given. If set, `http_addr` serves plain HTTP.
     pub https_addr: String,
     /// Token that requests over HTTP and REST need.
     pub http_token: String,
@@ -116,6 +119,8 @@ pub struct Settings {
     pub http_key_file: String,
     /// PEM file of CAs whose client certificates replace the token.
     pub http_client_ca_file: String,
+    /// Rejects TLS clients that have no certificate from those CAs.
+    pub http_require_client_cert: bool,
     /// Serves the web page at `/ui/`.
     pub ui: bool,
     /// Accepts writes over HTTP from other hosts without a token or a certificate.
@@ -134,6 +139,8 @@ pub struct Settings {
     pub service_ttl: i64,
     /// Directory for persistent data; empty: registrations are lost at exit.
     pub data_dir: String,
+    /// File to which the `agent` command writes its process ID; empty: none.
+    pub pid_file: String,
     /// The key-value store: `true` for a local one, `3` or `5` for a replicated one, or an etcd URL.
     /// Empty: none, except with `dev`.
     pub store: String,
@@ -171,6 +178,9 @@ pub struct Settings {
     pub node_meta: BTreeMap<String, String>,
     /// Services and checks, in the order in which they were read.
     pub definitions: Vec<Definition>,
+    /// Set if the settings were translated from Consul's.
+    #[doc(hidden)]
+    pub consul: ConsulMode,
     /// Files in configuration directories that were skipped because of their names.
     pub unread: Vec<PathBuf>,
     /// Warnings about files that are empty or contradict each other.
@@ -224,7 +234,9 @@ impl Settings {
         let mut had_any = false;
         for key in row::keys().filter(is_meant) {
             had_any |= match self.slot(key) {
-                Some(Slot::Text(field) | Slot::Choice(field)) => !std::mem::take(field).is_empty(),
+                Some(Slot::Text(field) | Slot::Addresses(field) | Slot::Choice(field)) => {
+                    !std::mem::take(field).is_empty()
+                }
                 Some(Slot::Bool(field)) => std::mem::take(field),
                 Some(Slot::Switch(field)) => field.take().is_some(),
                 Some(Slot::Int(field)) => std::mem::take(field) != 0,
@@ -275,7 +287,9 @@ impl Settings {
         self.timings.merge(&mut later.timings);
         for Setting { slot, .. } in row::all() {
             match (slot(self), slot(&mut later)) {
-                (Slot::Text(ours), Slot::Text(theirs)) | (Slot::Choice(ours), Slot::Choice(theirs))
+                (Slot::Text(ours), Slot::Text(theirs))
+                | (Slot::Addresses(ours), Slot::Addresses(theirs))
+                | (Slot::Choice(ours), Slot::Choice(theirs))
                     if !theirs.is_empty() =>
                 {
                     *ours = std::mem::take(theirs)
@@ -286,6 +300,7 @@ impl Settings {
                 (Slot::Duration(ours), Slot::Duration(theirs)) if !theirs.is_zero() => *ours = *theirs,
                 (Slot::Texts(ours), Slot::Texts(theirs)) => ours.append(theirs),
                 (Slot::Handlers(ours), Slot::Handlers(theirs)) => ours.append(theirs),
+                (Slot::Watches(ours), Slot::Watches(theirs)) => ours.append(theirs),
                 (Slot::Map(ours), Slot::Map(theirs)) => ours.append(theirs),
                 (Slot::Access(ours), Slot::Access(theirs)) => ours.append(theirs),
                 (Slot::Definitions(ours), Slot::Definitions(theirs)) => ours.append(theirs),
@@ -332,7 +347,7 @@ mod tests {
             r#"{"http_addr": "127.0.0.1:1", "ui": true, "datacenter": "dc2", "log_level": "debug",
                 "rpc_socket_mode": "0660", "http_config": {"block_endpoints": ["/v1/acl"]}}"#,
         );
-        let expected = ["datacenter", "rpc_socket_mode", "http_addr", "http_config.block_endpoints"];
+        let expected = ["datacenter", "rpc_socket_mode", "http_config.block_endpoints"];
         assert_eq!(before.keys_needing_restart(&after), expected);
     }
 

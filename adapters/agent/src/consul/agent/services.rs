@@ -11,10 +11,12 @@ use tidings_core::CommandError;
 use tidings_core::registry::catalog::{CatalogEntry, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::registry::service::Text;
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use tidings_tokio::Error;
 use tokio::time::Instant;
 
+use super::role::is_catalog_only;
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::{self, RegistrationError};
@@ -36,13 +38,28 @@ pub(crate) async fn run_command(api: &ConsulApi, caller: &Caller, command: Regis
     if let Err(denied) = authorize::registry::require(api, caller, &command).await {
         return denied.into();
     }
+    let change = describe(&command);
     match api.catalog.node().register(command).await {
         Ok(()) => {
+            if let Some((action, id)) = change {
+                api.control.log().debug("agent", format_args!("{action} {:?}", &*id));
+            }
             api.catalog.catch_up().await;
             Response::done()
         }
         Err(Error::Command(CommandError::Registry(error))) => refusal(api, &error),
         Err(error) => Response::refused(error.to_string()),
+    }
+}
+
+/// What to log about a command, and the ID that it applies to. Status updates are too frequent to log.
+fn describe(command: &RegistryCommand) -> Option<(&'static str, Text)> {
+    match command {
+        RegistryCommand::Register { id, .. } => Some(("Registered service", id.clone())),
+        RegistryCommand::Deregister(id) => Some(("Deregistered service", id.clone())),
+        RegistryCommand::RegisterCheck(spec) => Some(("Registered check", spec.id.clone())),
+        RegistryCommand::DeregisterCheck(id) => Some(("Deregistered check", id.clone())),
+        _ => None,
     }
 }
 
@@ -175,6 +192,7 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Respo
             let value = json::own_service(id, service);
             // Hide the store's own service: a client would take it for a foreign registration.
             (!is_reserved(id)
+                && !is_catalog_only(api, id)
                 && request.caller.sees(Resource::Service, &*service.name)
                 && filter.passes(&value))
             .then_some((id, value))
@@ -186,7 +204,7 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Respo
 
 fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Denied> {
     let found = own(api, |node| {
-        let service = node.service(id)?.record().service()?;
+        let service = node.service(id).filter(|_| !is_catalog_only(api, id))?.record().service()?;
         Some((service.name.clone(), json::value(&json::own_service(id, service))))
     });
     let (name, found) = found.flatten().unzip();
@@ -324,7 +342,7 @@ pub(crate) async fn health_by_name(api: &ConsulApi, request: &Request) -> Respon
     let named = own(api, |node| {
         let named = node.services().filter_map(|shown| {
             let service = shown.record().service()?;
-            (*service.name == *name)
+            (*service.name == *name && !is_catalog_only(api, shown.id()))
                 .then(|| (shown.id().to_string(), json::value(&json::own_service(shown.id(), service))))
         });
         named.collect::<Vec<_>>()

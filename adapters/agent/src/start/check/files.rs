@@ -25,6 +25,8 @@ use crate::persist::store_files::{self, Holds};
 use crate::store::disk;
 use crate::tls::Validity;
 use crate::util::errors::{FileError, ListenError};
+use crate::util::files::{parent, writable};
+use crate::web::Endpoint;
 
 /// Also loads the keyring and the tags into `config`.
 pub(super) fn check(config: &mut AgentConfig, found: &mut Findings) {
@@ -128,8 +130,9 @@ fn check_data(config: &AgentConfig, found: &mut Findings) {
 }
 
 fn check_sockets(config: &AgentConfig, found: &mut Findings) {
-    let http = config.registry.http.as_ref().and_then(|http| http.rules.socket());
-    for path in socket_path(&config.rpc_addr).into_iter().chain(http) {
+    let http = config.registry.http_endpoints();
+    for path in socket_path(&config.rpc_addr).into_iter().chain(http.iter().filter_map(Endpoint::socket_path))
+    {
         let problem = if !path.is_absolute() {
             "the path must be absolute, as in unix:///run/tidings.sock"
         } else if socket2::SockAddr::unix(path).is_err() {
@@ -178,20 +181,11 @@ fn check_programs(config: &AgentConfig, found: &mut Findings) {
         },
         _ => None,
     });
-    for program in handlers.chain(checks).filter(|program| program.starts_with('/')) {
+    let watches = config.registry.watches.iter().filter_map(|watch| watch.program());
+    for program in handlers.chain(checks).chain(watches).filter(|program| program.starts_with('/')) {
         if let Err(error) = access(program, AccessFlags::X_OK) {
             let error = FileError::new("run", program, error.into());
             found.warn(&format!("Warning: a handler or health check will fail: {error}"));
         }
     }
-}
-
-/// Checks that a path can be written or created.
-fn writable(path: &Path) -> Result<(), FileError> {
-    let existing = if path.exists() { path } else { parent(path) };
-    access(existing, AccessFlags::W_OK).map_err(|error| FileError::new("write", path, error.into()))
-}
-
-fn parent(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
