@@ -70,8 +70,10 @@ def observe(subject: str, read: Callable[..., object], *arguments: object) -> No
 def lookups() -> None:
     for name in ["web.service", "cache.service", "billing.service", "frontend.query"]:
         observe(name, resolve, name)
-    # The host's HTTP lookups move together with its DNS.
-    observe("web.service", passing, {8600: 8501, 18600: 18501}[dns_port()], "web")
+    # The host's HTTP lookups move together with its DNS. Like a restarted program, they keep no connection to the old port.
+    port, other = (8501, 18501) if dns_port() == 8600 else (18501, 8501)
+    connection(other).close()
+    observe("web.service", passing, port, "web")
 
 
 def write_row() -> str:

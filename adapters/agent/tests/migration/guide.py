@@ -88,6 +88,14 @@ class Migration:
                      for name in ["service/db/leader", "web", "db"] for access in ["read", "write"]]
         return {token: [it["Allow"] for it in self.operator.call("POST", "internal/acl/authorize", questions, token)] for token in TOKENS}
 
+    def check_flags(self) -> None:
+        """The flags for Consul work without the variables that the guide uses."""
+        command = ("env -i /run/tidings migrate acls -dry-run access.hcl -consul-addr=$CONSUL_HTTP_ADDR -consul-ca-file=$CONSUL_CACERT "
+                   "-consul-client-cert=$CONSUL_CLIENT_CERT -consul-client-key=$CONSUL_CLIENT_KEY "
+                   "-consul-token-file=<(echo $CONSUL_HTTP_TOKEN) -consul-tls-server-name=")
+        self.operator.run(command + "server.dc1.consul")
+        assert "not valid for name" in self.operator.run(command + "server.dc2.consul 2>&1 || true")
+
     def check_ports(self) -> None:
         for host in self.hosts:
             until("Tidings has Consul's port", lambda: "TidingsVersion" in host.call("GET", "agent/self")["Config"])
@@ -132,6 +140,7 @@ def main(python: Path) -> None:
     migration.wait_for_writes()
     for number in range(1, 6):
         migration.follow(number)
+    migration.check_flags()
 
     started = migration.wait_for_writes()
     migration.switch_over()
@@ -153,8 +162,17 @@ def main(python: Path) -> None:
     migration.check_writes(switchover, move)
 
 
+def become_init() -> None:
+    """Returns in a child, while process 1 reaps orphans. Patroni waits until PostgreSQL's process is gone."""
+    if child := os.fork():
+        while (ended := os.wait())[0] != child:
+            pass
+        sys.exit(os.waitstatus_to_exitcode(ended[1]))
+
+
 if __name__ == "__main__":
     assert os.getpid() == 1, "run this with `.ci/long migration`"
+    become_init()
     tidings, consul, virtualenv = (Path(word).absolute() for word in sys.argv[1:])
     # The services' users may not be able to reach the build directory.
     shell("mount -t tmpfs none /run; mount -t tmpfs none /dev/shm")

@@ -47,8 +47,7 @@ def main_pid(unit: str) -> str:
 
 def stop(unit: str) -> None:
     os.kill(int(main_pid(unit)), signal.SIGTERM)
-    # The test is process 1, and does not reap orphans.
-    while "zombie" not in Path(f"/proc/{main_pid(unit)}/status").read_text():
+    while os.path.exists(f"/proc/{main_pid(unit)}"):
         time.sleep(0.1)
 
 

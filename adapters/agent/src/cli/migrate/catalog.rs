@@ -43,7 +43,12 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     no_words(&flags.words)?;
     let format = flags.agents.web.format()?;
     let Agents { consul, tidings, .. } = &Agents::connect(&flags.agents, &Need::CATALOG, terminal).await?;
-    let (queries, known_queries) = (read_queries(consul).await?, read_queries(tidings).await?);
+    let queries = read_queries(consul).await?;
+    if !queries.is_empty() {
+        // Waits while new replicas elect a leader. Failing is fine, because queries also work without a store.
+        let _ = tidings.store.wait(terminal, tidings.store.last_index("")).await;
+    }
+    let known_queries = read_queries(tidings).await?;
     let nodes = read_nodes(consul, |_, has_agent| !has_agent, terminal).await?;
     let known_nodes = read_nodes(tidings, |name, _| nodes.contains_key(name), terminal).await?;
     let mut progress = Progress::new("Importing queries and nodes", queries.len() + nodes.len());

@@ -262,7 +262,11 @@ impl Mirror {
                     "TTL": duration::format(self.ttl),
                     "Status": health.as_str(),
                 });
-                api.put("agent/service/register", body).await?;
+                if let Err(error) = api.put("agent/service/register", body).await {
+                    // An outdated copy, if there is one, must not get traffic.
+                    let _ = set_health(api, &check, Health::Critical).await;
+                    return Err(error);
+                }
                 set_health(api, &check, *health).await?;
                 self.renewed.insert((*target, id.clone()), Instant::now());
             }

@@ -50,7 +50,7 @@ impl fmt::Display for Change {
 #[derive(Default)]
 pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
-    /// Heartbeats for the copies that are up to date. A copy that cannot be updated gets none, and turns critical.
+    /// Heartbeats for the copies that are up to date.
     pub(super) renewals: Vec<Change>,
 }
 

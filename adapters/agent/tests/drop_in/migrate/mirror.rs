@@ -92,3 +92,13 @@ fn copies_outlive_the_mirror_and_the_source_but_turn_critical() {
     }
     assert_eq!(created(), index);
 }
+
+#[test]
+fn a_copy_that_cannot_be_updated_turns_critical() {
+    let pair = Pair::start();
+    register(&pair.consul, "primary", "passing");
+    let _mirror = Process::spawn(&mut pair.command("mirror -ttl=1h"));
+    until("the copy passes", || health(&pair.tidings) == "passing");
+    pair.respond("agent/services", [json!({ "db/1": { "ID": "db/1", "Service": "db", "Port": 70_000 } })]);
+    until("the copy is critical", || health(&pair.tidings) == "critical");
+}
