@@ -19,7 +19,7 @@ use crate::support::{Process, start_alpha};
 
 struct Agent {
     addr: SocketAddr,
-    _process: Process,
+    process: Process,
     dir: TempDir,
 }
 
@@ -31,7 +31,7 @@ impl Agent {
             &[&["-http-addr=127.0.0.1:0", "-store", "-data-dir=data"], flags].concat(),
         );
         process.wait_for("Log data will now stream", 1);
-        Agent { addr: process.shown("HTTP addr"), _process: process, dir }
+        Agent { addr: process.shown("HTTP addr"), process, dir }
     }
 
     #[track_caller]

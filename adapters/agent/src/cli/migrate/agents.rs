@@ -38,10 +38,13 @@ pub(super) struct ConsulFlags {
 }
 
 /// Connection options that come from variables alone.
-#[derive(Parser)]
-struct NoFlags {
-    #[command(flatten)]
-    web: HttpFlags,
+fn no_flags() -> Result<HttpFlags, Failure> {
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        web: HttpFlags,
+    }
+    Ok(Flags::try_parse_from(["tidings"]).context("Error")?.web)
 }
 
 impl ConsulFlags {
@@ -62,13 +65,22 @@ impl ConsulFlags {
             };
             flag.clone().or_else(|| outer(name).filter(|_| name.starts_with("CONSUL_")))
         };
-        let NoFlags { web } = NoFlags::try_parse_from(["tidings"]).context("Error")?;
-        let terminal = Terminal { stdout: &mut *terminal.stdout, stderr: &mut *terminal.stderr, env: &env };
-        api(System::Consul, &web, &terminal)
+        let mut terminal =
+            Terminal { stdout: &mut *terminal.stdout, stderr: &mut *terminal.stderr, env: &env };
+        api(System::Consul, &no_flags()?, &mut terminal)
     }
 }
 
-fn api(system: System, web: &HttpFlags, terminal: &Terminal<'_>) -> Result<Api, Failure> {
+fn api(system: System, flags: &HttpFlags, terminal: &mut Terminal<'_>) -> Result<Api, Failure> {
+    // Both clients need the token, and a token file that is a pipe can be read only once.
+    let (token, outer) = (flags.token(terminal)?, terminal.env);
+    let env = |name: &str| match name {
+        "TIDINGS_HTTP_TOKEN" => token.clone(),
+        _ if name.contains("_TOKEN") => None,
+        _ => flags.variable(name).or_else(|| outer(name)),
+    };
+    let terminal = &Terminal { stdout: &mut *terminal.stdout, stderr: &mut *terminal.stderr, env: &env };
+    let web = no_flags()?;
     let store = Store::new(web.client_with_limit(terminal, RESPONSE_MAX)?);
     Ok(Api { system, client: web.client(terminal)?, store, timeout: REQUEST_TIMEOUT })
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Agent, Pair};
+use crate::support::until;
 use crate::support::web::request;
 
 fn contents(agent: &Agent) -> Vec<[Value; 3]> {
@@ -117,4 +118,14 @@ fn queries_keep_their_ids_and_external_nodes_their_health() {
     consul.send("POST", "query", json!({ "Name": "q", "Token": "s3cret", "Service": { "Service": "db" } }));
     let printed = pair.expect("catalog", 2, &["Not converted: the token of prepared query \"q\""]);
     assert!(!format!("{printed}{}", tidings.get("query")).contains("s3cret"));
+}
+
+#[test]
+fn a_query_keeps_its_id_when_it_is_forwarded_to_the_store() {
+    let pair = Pair::start();
+    let join = format!("-join={}", pair.tidings.process.shown::<String>("Bind addr"));
+    let client = Agent::start(&["-node=beta", "-store=false", &join]);
+    let created = pair.consul.send("POST", "query", json!({ "Name": "q", "Service": { "Service": "db" } }));
+    pair.expect(&format!("catalog -http-addr={}", client.addr), 0, &["1 imported"]);
+    until("the store host has the query", || pair.tidings.get("query")[0]["ID"] == created["ID"]);
 }
