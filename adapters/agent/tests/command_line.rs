@@ -81,7 +81,8 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "watch",
         ];
         let (flag, defaults): (_, &[&str]) = match command {
-            "keygen" | "version" => continue,
+            "keygen" | "migrate config" | "version" => continue,
+            "migrate acls" => ("--consul-addr <ADDR>", &["127.0.0.1:8500"]),
             // It calls no agent.
             "token create" => ("--stdin", &["[default: false]"]),
             "store recover" => ("--data-dir <DIR>", &["[default: false]"]),

@@ -16,8 +16,9 @@ use crate::support::{Process, own_addr, start_alpha};
 
 /// The operator's token in `access::config`.
 const TOKEN: &str = "the-secret-of-operator-for-tests";
-/// The commands that call no agent.
-const LOCAL: [&str; 5] = ["agent", "keygen", "store recover", "token create", "version"];
+/// The commands that call no Tidings agent.
+const LOCAL: [&str; 7] =
+    ["agent", "keygen", "migrate acls", "migrate config", "store recover", "token create", "version"];
 
 /// A working directory and the complete environment for commands.
 struct Shell {
@@ -211,7 +212,8 @@ fn every_client_command_works_over_https_with_a_token() {
     let (status, printed) = monitor.end();
     assert!(status == Some(1) && printed.contains("Remote side ended the monitor!"), "{printed}");
 
-    for command in client_commands() {
+    // `migrate` also needs Consul. The test in `migration/` runs it over HTTPS with a token.
+    for command in client_commands().iter().filter(|name| !name.starts_with("migrate ")) {
         let was_run = lines.iter().any(|line| format!("{line} ").starts_with(&format!("{command} ")));
         assert!(was_run, "add `{command}` to this test");
     }

@@ -1,6 +1,7 @@
 //! Builds and runs the HTTP server.
 
 use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -134,10 +135,11 @@ pub struct Setup {
 /// A running HTTP server. Dropping it closes the listener and all connections.
 pub struct Server {
     addr: SocketAddr,
-    listeners: Listeners<ConsulApi>,
+    // The released type is unwind safe, and must stay so.
+    listeners: AssertUnwindSafe<Listeners<ConsulApi>>,
     /// There is no `https_addr`, so any certificates apply to `http_addr`.
     is_all_tls: bool,
-    pub(crate) watches: Watches<ConsulApi>,
+    pub(crate) watches: AssertUnwindSafe<Watches<ConsulApi>>,
     tasks: Vec<JoinHandle<()>>,
     process: Process,
     certificates: Option<Arc<Certificates>>,
@@ -251,6 +253,7 @@ impl Server {
         let listeners = Listeners::new(api, limits, style);
         listeners.add(sockets, certificates.as_ref(), is_all_tls);
         let addr = listeners.actual().first().and_then(Endpoint::tcp_addr).unwrap_or(listen::NOWHERE);
+        let (listeners, watches) = (AssertUnwindSafe(listeners), AssertUnwindSafe(watches));
         Server { addr, listeners, is_all_tls, watches, tasks, process, certificates }
     }
 

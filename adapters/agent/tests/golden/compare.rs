@@ -98,6 +98,7 @@ const OWN: &[&str] = &[
     "kv",
     "lock",
     "maint",
+    "migrate",
     "nodes",
     "pass",
     "register",

@@ -82,9 +82,10 @@ const ROWS: &[(&str, Type, Effect)] = &[
     ("bind_addr=bind serf_lan=serf-lan-bind", Text, Derived("use `bind`")),
     ("client_addr=client", Text, Derived("use `http_addr` and `dns_addr`")),
     ("addresses.http addresses.https addresses.dns", Text, Derived("use `http_addr`, `https_addr` and `dns_addr`")),
-    ("ports.http=http-port ports.https=https-port ports.dns=dns-port ports.serf_lan=serf-lan-port \
+    ("ports.http=http-port ports.dns=dns-port ports.serf_lan=serf-lan-port \
       ports.serf_wan=serf-wan-port", Int,
         Derived("give each port in its address: `http_addr`, `https_addr`, `dns_addr`, `bind` or `wan_bind`")),
+    ("ports.https=https-port", Int, Derived("use `https_addr`=HOST:PORT with `http_cert_file` and `http_key_file`")),
     ("serf_wan=serf-wan-bind", Text, Derived("use `wan_bind`")),
     ("retry_join_wan=retry-join-wan start_join_wan=join-wan", List, Derived("use `wan_join`")),
     ("server=server bootstrap=bootstrap non_voting_server=non-voting-server read_replica=read-replica", Bool, SERVERS),
