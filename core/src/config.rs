@@ -174,7 +174,7 @@ pub struct Suspicion {
     /// dead, default 500 ms. The node uses the time to read delayed messages and to ping suspected members again.
     /// `None` disables the grace period, as in memberlist.
     pub hearing: Option<Duration>,
-    /// Whether to use fast failure detection (`core/docs/detection.md`), default on. Suspicion timeouts then do not
+    /// Whether to use fast failure detection (`core/docs/gossip.md#fast-failure-detection`), default on. Suspicion timeouts then do not
     /// grow with the cluster, members probe a suspected member to confirm the suspicion, and each member sends two
     /// probes per probe interval. Takes effect only while all live members enable both this setting and
     /// [`Gossip::rings`].

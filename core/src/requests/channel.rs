@@ -15,7 +15,9 @@ use crate::rng::Rng;
 use crate::swim::Swim;
 use crate::time::Time;
 
+/// Maximum unread parts in flight in each direction.
 const WINDOW: usize = 16;
+/// Number of parts that are confirmed at a time.
 const BATCH: usize = WINDOW / 2;
 
 #[derive(Clone, Copy, Debug)]

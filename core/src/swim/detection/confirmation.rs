@@ -1,5 +1,5 @@
 //! Active confirmation: three members probe a suspect as soon as they receive the suspicion, instead of when their round
-//! robin reaches it (`core/docs/detection.md#rules`).
+//! robin reaches it (`core/docs/gossip.md#rules`).
 
 use crate::context::Context;
 use crate::hash;

@@ -1,4 +1,4 @@
-//! Finds members behind a firewall that rejects TCP (`core/docs/detection.md#firewalls`).
+//! Finds members behind a firewall that rejects TCP (`core/docs/gossip.md#firewalls`).
 //!
 //! Such a member's port always looks closed, so a short pause would look like a crash. Each member tests the port of its
 //! ring neighbor while that is healthy. A member that knows of a firewall tells the cluster when a suspicion begins.

@@ -1,4 +1,4 @@
-//! Planned restarts (`core/docs/detection.md#planned-restarts`).
+//! Planned restarts (`core/docs/gossip.md#planned-restarts`).
 //!
 //! The announcement is an alive message with a new incarnation and a flag. So it spreads like any other update, and the next
 //! process of the member ends it by the incarnation that it has to claim.

@@ -1,4 +1,4 @@
-//! Keys that fast failure detection adds to suspect and alive messages (`core/docs/detection.md#wire-format`). Serf and
+//! Keys that fast failure detection adds to suspect and alive messages (`core/docs/gossip.md#detection-flags`). Serf and
 //! older versions skip them, as they do all unknown keys.
 
 use alloc::vec::Vec;
