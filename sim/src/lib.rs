@@ -177,7 +177,7 @@
 //! # no_confirmed_hit_is_lost();
 //! ```
 //!
-//! If you remove the `size` check from `on_call`, the test fails, because a member that has just restarted knows only
+//! If you remove the `size` check from `owner`, the test fails, because a member that has just restarted knows only
 //! itself and assumes that it owns every page. To test actors against the random faults that a script generates, use
 //! [`Script::start_with`] or [`run::run_with`]. To minimize a failing script, use [`shrink::shrink_with`].
 //! `examples/lease.rs` demonstrates this workflow by testing an exclusive lease.

@@ -4,6 +4,16 @@
 //! A corrupted packet may contain a claim that no node made, which its receiver then gossips. So the members that the
 //! packet names are exempt from then on, as is anything that a corrupted Serf message can change. A hostile host taints
 //! all members. A truncated packet loses messages, but contains nothing false.
+//!
+//! A tainted member is exempt from M2, S7 and the part of M15 that maps its name to the winner's address. A corrupted
+//! Serf message suspends S3, R1 and the filter check of S4. A `hostile` fault also suspends S3 and R1.
+//!
+//! M18 and M19 are suspended once a `corrupt` or `hostile` fault begins. Two conflicting updates that appear to come
+//! from the same member can replace each other, and a corrupted ping may be attributed to the wrong sender.
+//!
+//! Those two faults and `truncate` also relax two checks at the end of the run. L2 ignores differences in incarnation
+//! numbers and tags, and L6 allows events that correct a member's tags late. The reason is that a false update can have
+//! the same incarnation number as a genuine one, and members then cannot tell which is newer.
 
 use tidings_core::Config;
 use tidings_core::wire::message::Message;

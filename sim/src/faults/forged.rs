@@ -1,4 +1,9 @@
 //! The kinds of forged messages.
+//!
+//! A forged incarnation number or Lamport time is the real value, a slightly or much higher one, or one at or near the
+//! limit of what a node accepts or the integer type holds. A forged accusation may name any member as its source. A
+//! forged state gives each member a random status, and gives half of them an outdated incarnation number. A forged
+//! intent may also prune a member.
 
 use serde::{Deserialize, Serialize};
 
