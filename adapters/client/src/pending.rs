@@ -160,7 +160,7 @@ impl Table {
             Some(PendingReply::Records(_)) if error.is_empty() => return Ok(Next::Body(seq, error)),
             Some(_) => {}
             // An agent that requires authentication takes the body for a second request of the same number and refuses
-            // that as well (`adapters/agent/docs/rpc.md#errors`).
+            // that as well (`adapters/agent/docs/control.md#errors`).
             None if !error.is_empty() => return Ok(Next::Header),
             None if open.stopped.contains(&seq) => return Ok(Next::Body(seq, error)),
             None => return Err(Malformed::Type),

@@ -1,5 +1,5 @@
 //! MessagePack in the two dialects the protocols need (`core/docs/gossip.md#encoding`,
-//! `adapters/agent/docs/rpc.md#encoding`).
+//! `adapters/agent/docs/control.md#encoding`).
 //!
 //! Gossip speaks the *old* specification: texts and byte strings are both `raw`, `str8` and `bin`
 //! are never sent. The agent's RPC speaks the new one. A [`Reader`] takes both, and everything

@@ -1,4 +1,4 @@
-//! Fast failure detection, with the times of `core/docs/detection.md`.
+//! Fast failure detection, with the times of `core/docs/gossip.md#fast-failure-detection`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

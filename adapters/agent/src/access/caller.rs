@@ -1,4 +1,4 @@
-//! One client's permissions during one request (`adapters/agent/docs/access-reference.md#errors`).
+//! One client's permissions during one request (`adapters/agent/docs/access.md#errors`).
 //!
 //! `require…` and `sees…` do what the mode demands: with `enforce = false` they allow everything, and note for the log
 //! what they would have done. `may…` only look at the rules.

@@ -1,4 +1,4 @@
-//! Detects agents whose ACLs differ (`adapters/agent/docs/access-reference.md#comparing-acls-between-agents`).
+//! Detects agents whose ACLs differ (`adapters/agent/docs/access.md#keep-acls-the-same-on-all-agents`).
 //!
 //! Each agent announces its mode and a hash of its tokens in a registry property, such as `v1:enforced:0f3a...`. The
 //! hash covers what decides a request, in a fixed order, so file layout and policy names do not affect it.

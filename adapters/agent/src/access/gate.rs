@@ -1,4 +1,4 @@
-//! An agent's current tokens, and their audit log (`adapters/agent/docs/access-reference.md#log-and-metrics`).
+//! An agent's current tokens, and their audit log (`adapters/agent/docs/access.md#log-and-metrics`).
 
 use std::collections::HashMap;
 use std::fmt;

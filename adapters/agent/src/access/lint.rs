@@ -1,5 +1,5 @@
 //! Finds `deny` rules that are valid but probably do not match what their author meant
-//! (`adapters/agent/docs/access-reference.md#warnings-about-deny-rules`).
+//! (`adapters/agent/docs/access.md#how-rules-are-matched`).
 //!
 //! A mistake in a rule that grants access shows up as a denied request. A mistake in a `deny` rule goes unnoticed.
 

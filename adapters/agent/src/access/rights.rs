@@ -1,4 +1,4 @@
-//! What a set of rules allows (`adapters/agent/docs/access-reference.md#rules`).
+//! What a set of rules allows (`adapters/agent/docs/access.md#rules`).
 
 use std::borrow::Cow;
 

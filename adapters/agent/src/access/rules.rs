@@ -1,4 +1,4 @@
-//! Rules in Consul's language (`adapters/agent/docs/access-reference.md#rules`). Their text is HCL or JSON, which the parser of
+//! Rules in Consul's language (`adapters/agent/docs/access.md#rules`). Their text is HCL or JSON, which the parser of
 //! configuration files turns into the value that is read here.
 
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Secrets, and the credentials that a client presented (`adapters/agent/docs/access-reference.md#tokens`).
+//! Secrets, and the credentials that a client presented (`adapters/agent/docs/access.md#tokens`).
 //!
 //! A client shows a secret. Agents pass on its proof, and the configuration has the hash of that. So a file opens
 //! nothing, and a proof that is read between two agents is of no use at HTTP and RPC. Secrets are random, and need no

@@ -1,4 +1,4 @@
-//! The policies and tokens of a configuration (`adapters/agent/docs/access-reference.md#tokens`).
+//! The policies and tokens of a configuration (`adapters/agent/docs/access.md#tokens`).
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The permissions that apps need (`adapters/agent/docs/access-reference.md#permissions`).
+//! The permissions that apps need (`adapters/agent/docs/access.md#permissions`).
 
 use tidings_client::protocol::Router;
 

@@ -1,4 +1,4 @@
-//! `token`: creates tokens for the configuration, and lists the current ones (`adapters/agent/docs/access-reference.md#commands`).
+//! `token`: creates tokens for the configuration, and lists the current ones (`adapters/agent/docs/access.md#create-a-token`).
 
 use std::fs::OpenOptions;
 use std::io::{self, Read as _, Write as _};

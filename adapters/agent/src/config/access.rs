@@ -1,4 +1,4 @@
-//! The `access` blocks of configuration files (`adapters/agent/docs/access-reference.md#configuration`).
+//! The `access` blocks of configuration files (`adapters/agent/docs/access.md#configuration`).
 
 mod source;
 

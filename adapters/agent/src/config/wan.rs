@@ -1,4 +1,4 @@
-//! Gateway and WAN pool settings (`adapters/agent/docs/datacenter-reference.md#gateway-configuration`).
+//! Gateway and WAN pool settings (`adapters/agent/docs/datacenters.md#gateway-configuration`).
 
 use std::net::{IpAddr, SocketAddr};
 

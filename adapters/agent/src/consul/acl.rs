@@ -1,5 +1,5 @@
 //! `/v1/acl/...`: the tokens and policies of the configuration, in Consul's forms
-//! (`adapters/agent/docs/access-reference.md#http-api`).
+//! (`adapters/agent/docs/access.md#http-api`).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Requests with the `dc` of another datacenter (`adapters/agent/docs/datacenter-reference.md#supported-requests`), at the agent that
+//! Requests with the `dc` of another datacenter (`adapters/agent/docs/datacenters.md#supported-requests`), at the agent that
 //! the client asks. The gateway there answers them in `from_across`.
 
 use std::net::SocketAddr;

@@ -56,7 +56,7 @@ pub(super) async fn redirect_to_keys(_: &ConsulApi, request: &Request) -> Respon
 }
 
 /// Whether a request asks what the store host's ACLs say about a token
-/// (`adapters/agent/docs/access-reference.md#comparing-acls-between-agents`). Those ACLs apply to keys and sessions,
+/// (`adapters/agent/docs/access.md#keep-acls-the-same-on-all-agents`). Those ACLs apply to keys and sessions,
 /// whichever agent the client calls.
 pub(super) fn asks_store_host(request: &Request) -> bool {
     matches!(&*request.path, "/v1/acl/token/self" | "/v1/internal/acl/authorize")

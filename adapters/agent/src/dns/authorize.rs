@@ -1,4 +1,4 @@
-//! What the token `dns` may see (`adapters/agent/docs/access-reference.md#permissions`). Hidden names do not exist.
+//! What the token `dns` may see (`adapters/agent/docs/access.md#permissions`). Hidden names do not exist.
 
 use tidings_core::registry::catalog::{Instance, Node};
 

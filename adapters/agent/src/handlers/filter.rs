@@ -113,7 +113,7 @@ pub struct EventScript {
     /// When it runs.
     pub filter: EventFilter,
     /// What `/bin/sh -c` gets; or a URL, `unix:PATH` or an object in JSON
-    /// (`adapters/agent/docs/handler-reference.md#handler-definitions`).
+    /// (`adapters/agent/docs/handlers.md#handler-definitions`).
     pub script: String,
 }
 

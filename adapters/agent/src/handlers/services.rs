@@ -1,4 +1,4 @@
-//! Changes of services as events for handlers (`adapters/agent/docs/handler-reference.md#service-changes`).
+//! Changes of services as events for handlers (`adapters/agent/docs/handlers.md#react-to-service-changes`).
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

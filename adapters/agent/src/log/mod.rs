@@ -1,5 +1,5 @@
 //! The agent's log: lines in Serf's format or in JSON, a level that can change at run time, the last lines for monitors,
-//! bounded subscribers (`adapters/agent/docs/rpc.md#streams`).
+//! bounded subscribers (`adapters/agent/docs/control.md#streams`).
 
 mod clock;
 mod conditions;

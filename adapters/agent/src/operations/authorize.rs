@@ -1,4 +1,4 @@
-//! The permissions for events and queries, which RPC and HTTP share (`adapters/agent/docs/access-reference.md#permissions`).
+//! The permissions for events and queries, which RPC and HTTP share (`adapters/agent/docs/access.md#permissions`).
 
 use std::sync::Arc;
 

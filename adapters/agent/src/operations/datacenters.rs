@@ -1,5 +1,5 @@
 //! Other datacenters: their list, and what `doctor` finds wrong with the border
-//! (`adapters/agent/docs/datacenter-reference.md#diagnostics`).
+//! (`adapters/agent/docs/datacenters.md#diagnostics`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

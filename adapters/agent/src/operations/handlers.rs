@@ -1,5 +1,5 @@
 //! `handlers`, `add-handler`, `remove-handler`: lists and changes event handlers
-//! (`adapters/agent/docs/handler-reference.md#runtime-changes`).
+//! (`adapters/agent/docs/handlers.md#add-and-remove-handlers-at-runtime`).
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -1,5 +1,5 @@
 //! The agent's operations, with JSON requests and responses (`adapters/agent/docs/control.md#operations`): Serf's, named
-//! after [the RPC commands](../../docs/rpc.md#commands), and those of Tidings. HTTP serves them below `/v1/control/`, RPC
+//! after [the RPC commands](../../docs/control.md#commands), and those of Tidings. HTTP serves them below `/v1/control/`, RPC
 //! as the command `call`.
 //!
 //! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Response, OperationError>`.

@@ -1,4 +1,4 @@
-//! The groups of `stats` (`adapters/agent/docs/rpc.md#commands`).
+//! The groups of `stats` (`adapters/agent/docs/control.md#commands`).
 
 use std::collections::BTreeMap;
 

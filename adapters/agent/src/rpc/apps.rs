@@ -1,4 +1,4 @@
-//! The commands about apps and routers (`adapters/agent/docs/rpc.md#apps-and-routers`).
+//! The commands about apps and routers (`adapters/agent/docs/control.md#commands`).
 
 use tidings_client::protocol::{Message as _, Request};
 

@@ -1,4 +1,4 @@
-//! The permission that each command needs (`adapters/agent/docs/access-reference.md#permissions`).
+//! The permission that each command needs (`adapters/agent/docs/access.md#permissions`).
 
 use bytes::Bytes;
 use tidings_client::protocol::{

@@ -1,4 +1,4 @@
-//! What each command does (`adapters/agent/docs/rpc.md#commands`).
+//! What each command does (`adapters/agent/docs/control.md#commands`).
 
 use std::time::Duration;
 

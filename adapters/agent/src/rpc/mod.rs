@@ -1,4 +1,4 @@
-//! The RPC server (`adapters/agent/docs/rpc.md`).
+//! The RPC server (`adapters/agent/docs/control.md#rpc-protocol`).
 
 mod apps;
 mod auth;

@@ -1,4 +1,4 @@
-//! Which host holds each lock, and since when (`adapters/agent/docs/web-ui.md#locks`).
+//! Which host holds each lock, and since when (`adapters/agent/docs/monitoring.md#locks`).
 //!
 //! Consul's data model records neither, and the sessions of `tidings lock` and `elect` belong to no node. Each backend
 //! therefore keeps these facts next to its locks. They are for display only: no decision depends on them.

@@ -1,4 +1,4 @@
-//! `/ui/`: the web UI (`adapters/agent/docs/web-ui.md`). It is static, and calls the API like any client, with the token
+//! `/ui/`: the web UI (`adapters/agent/docs/monitoring.md#web-ui`). It is static, and calls the API like any client, with the token
 //! that the user enters. Its modules begin at `ui/page.js`.
 
 use http::StatusCode;

@@ -1,5 +1,5 @@
 //! Apps and routers: what the agent Blued added to the protocol
-//! (`adapters/agent/docs/rpc.md#apps-and-routers`).
+//! (`adapters/agent/docs/control.md#commands`).
 
 use bytes::Bytes;
 

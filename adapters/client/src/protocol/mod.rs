@@ -1,4 +1,4 @@
-//! Message types and encoding for the agent's RPC protocol, which is described in `adapters/agent/docs/rpc.md`.
+//! Message types and encoding for the agent's RPC protocol, which is described in `adapters/agent/docs/control.md#rpc-protocol`.
 //!
 //! Each side sends a sequence of MessagePack objects with no extra framing. A request is a [`RequestHeader`], usually
 //! followed by a body. A response is a [`ResponseHeader`], followed by a body for some commands. After a `stream`,

@@ -1,4 +1,4 @@
-//! What a stream, a monitor and a query send until they end (`adapters/agent/docs/rpc.md#streams`).
+//! What a stream, a monitor and a query send until they end (`adapters/agent/docs/control.md#streams`).
 
 use bytes::Bytes;
 use tidings_core::wire::msgpack::Reader;

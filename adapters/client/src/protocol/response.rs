@@ -1,4 +1,4 @@
-//! The header and the bodies of responses (`adapters/agent/docs/rpc.md#commands`).
+//! The header and the bodies of responses (`adapters/agent/docs/control.md#commands`).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! How each type of field looks on the wire (`adapters/agent/docs/rpc.md#encoding`).
+//! How each type of field looks on the wire (`adapters/agent/docs/control.md#encoding`).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -26,7 +26,7 @@ impl<'a> Reader<'a> {
     }
 
     /// As [`new`](Self::new), but refuses texts and keys that come as `bin`, as the agent's RPC
-    /// does (`adapters/agent/docs/rpc.md#encoding`).
+    /// does (`adapters/agent/docs/control.md#encoding`).
     #[must_use]
     pub const fn strict(bytes: &'a [u8]) -> Self {
         Reader { rest: bytes, len: bytes.len(), strict: true }

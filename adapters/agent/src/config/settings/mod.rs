@@ -137,7 +137,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "Script or webhook URL to invoke when an event occurs, in the form [FILTER=]SCRIPT",
             flag("event-handler", "spec"), reloadable();
         "watches" => Watches(watches),
-            "[Watches](../docs/handler-reference.md#watches) in Consul's format, which invoke a handler when data changes",
+            "[Watches](../docs/handlers.md#watches) in Consul's format, which invoke a handler when data changes",
             reloadable();
         "replay_on_join" => Bool(replay_on_join), "Replay user events that were sent before this agent joined",
             flag("replay", "");
@@ -338,6 +338,6 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "store.cert_file" => Text(etcd.cert_file), "PEM file with the client certificate for etcd";
         "store.key_file" => Text(etcd.key_file), "PEM file with the private key for `store.cert_file`";
         "store.prefix" => Text(etcd.prefix),
-            "Prefix for all keys that Tidings stores [in etcd](../docs/etcd.md)";
+            "Prefix for all keys that Tidings stores [in etcd](../docs/store.md#using-etcd-as-the-store)";
     }
 };

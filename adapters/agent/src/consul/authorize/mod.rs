@@ -1,4 +1,4 @@
-//! Access control of the HTTP API (`adapters/agent/docs/access-reference.md#permissions`). A row of `routes` names the permission that is
+//! Access control of the HTTP API (`adapters/agent/docs/access.md#permissions`). A row of `routes` names the permission that is
 //! checked here; the files below have what handlers authorize after they have read a request.
 
 pub(super) mod query;

@@ -1,4 +1,4 @@
-//! Runs the watches of the configuration (`adapters/agent/docs/handler-reference.md#watches`).
+//! Runs the watches of the configuration (`adapters/agent/docs/handlers.md#watches`).
 //!
 //! A watch is a client of the HTTP API without a socket. It is authorized like any other local client, and does not depend
 //! on the listeners.

@@ -1,5 +1,5 @@
 //! Cuts off a client whose snapshot keeps too much overwritten data in memory
-//! (`adapters/agent/docs/store-reference.md#large-reads`).
+//! (`adapters/agent/docs/store.md#large-reads`).
 //!
 //! Only the time spent waiting for the client counts, so a backup that is read promptly succeeds on the busiest store.
 

@@ -1,4 +1,4 @@
-//! `/v1/snapshot`: backup and restore of the store (`adapters/agent/docs/store-reference.md#backup-and-restore`).
+//! `/v1/snapshot`: backup and restore of the store (`adapters/agent/docs/backup.md#backup-and-restore`).
 
 use std::iter;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Backups of the store, and the changes that restore one (`adapters/agent/docs/store-reference.md#backup-and-restore`).
+//! Backups of the store, and the changes that restore one (`adapters/agent/docs/backup.md#backup-and-restore`).
 //!
 //! Sessions stand for running programs, so a backup has none, and a restore leaves them and their locks alone. If it
 //! released a lock, a second holder could start before the first one has noticed.

@@ -1,5 +1,5 @@
 //! Answers `?stale` reads from any replica while the store has no leader
-//! (`adapters/agent/docs/store-reference.md#stale-reads`).
+//! (`adapters/agent/docs/store.md#stale-reads`).
 
 use std::time::Duration;
 

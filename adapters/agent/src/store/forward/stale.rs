@@ -1,5 +1,5 @@
 //! Answers `?stale` reads of keys from [`LastKnown`](super::last_known::LastKnown) while the store is unreachable
-//! (`adapters/agent/docs/store-reference.md#stale-reads`).
+//! (`adapters/agent/docs/store.md#stale-reads`).
 
 use std::time::Duration;
 

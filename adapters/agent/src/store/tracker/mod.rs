@@ -1,4 +1,4 @@
-//! Tracks which agent hosts the cluster's store (`adapters/agent/docs/store-outages.md`).
+//! Tracks which agent hosts the cluster's store (`adapters/agent/docs/store.md#store-outages`).
 //!
 //! A store exists from the moment an agent uses it until `leave` or `force-leave` removes it. In between, requests that
 //! cannot reach it fail with a retryable error, and no other store is accepted in its place.
