@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use tidings_replica::ProposalFate;
 
-use super::{metric, next_leader, problems, with_client};
+use super::{metric, problems, with_client};
 use crate::simulation::harness::{World, millis, secs};
 
 /// The store serves without a takeover, and fails over. Returns the problems that were reported in between.
-fn serves_and_fails_over(world: &mut World, client: usize) -> Vec<String> {
+fn serves_and_fails_over(world: &mut World, client: usize, limit: Duration) -> Vec<String> {
     let takeovers =
         |world: &World| (0..3).map(|host| world.count_logged(host, "leads the store in term")).sum::<usize>();
     let (before, end) = (takeovers(world), world.shared.now() + secs(20));
@@ -22,7 +22,9 @@ fn serves_and_fails_over(world: &mut World, client: usize) -> Vec<String> {
     let (found, leader) = (problems(world, client), world.leader().unwrap());
     let crashed = world.shared.now();
     world.crash(leader);
-    next_leader(world, leader);
+    world
+        .run_until(limit, "there is a new leader", |world| world.leader().is_some_and(|it| it != leader))
+        .unwrap();
     println!("failover after {:?}", world.shared.now() - crashed);
     world.set(client, "x", "after the failover");
     found
@@ -41,7 +43,7 @@ fn the_defaults_work_with_distant_replicas() {
         let (mut world, client) = with_client(round_trip);
         slow_down(&world, millis(round_trip), Duration::ZERO);
         assert_eq!(
-            serves_and_fails_over(&mut world, client),
+            serves_and_fails_over(&mut world, client, secs(10)),
             ["store-slow-link [n0,n1]", "store-slow-link [n0,n2]"]
         );
     }
@@ -52,7 +54,9 @@ fn the_defaults_work_with_slow_disks() {
     for (round_trip, sync_time) in [(0, 350), (0, 700), (250, 700)] {
         let (mut world, client) = with_client(sync_time);
         slow_down(&world, millis(round_trip), millis(sync_time));
-        assert!(serves_and_fails_over(&mut world, client).contains(&"store-slow-disk [n2]".to_owned()));
+        assert!(
+            serves_and_fails_over(&mut world, client, secs(10)).contains(&"store-slow-disk [n2]".to_owned())
+        );
     }
 }
 
@@ -66,7 +70,8 @@ fn a_longer_heartbeat_allows_a_longer_round_trip() {
     world.start_all();
     world.converge(secs(20)).unwrap();
     slow_down(&world, millis(500), Duration::ZERO);
-    serves_and_fails_over(&mut world, client);
+    // 100 heartbeats, as with the defaults. A failover takes about 7.5 s here, and each split vote adds more than 2 s.
+    serves_and_fails_over(&mut world, client, secs(25));
 }
 
 #[test]
