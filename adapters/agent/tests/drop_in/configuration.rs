@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::routine::dns_status;
 use crate::support::web::{Response, request};
-use crate::support::{Process, many_ips_or_skip, own_ip, until};
+use crate::support::{Process, many_ips_or_skip, own_ip, skipped, until};
 
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 const OTHER_KEY: &str = "EBESExQVFhcYGRobHB0eHw==";
@@ -282,4 +282,24 @@ fn a_default_token_applies_only_on_its_host() {
     site.write("token.hcl", "{}");
     with.signal("HUP");
     until("the reload removes the token", || call(c, "GET", "kv/k").status == 403);
+}
+
+#[test]
+fn commands_named_consul_reach_the_agent_without_flags() {
+    let site = Site::new();
+    let isolated = |script: &str| {
+        let script = format!("ip link set lo up; {script}");
+        let mut command = Command::new("unshare");
+        command.args(["--net", "--pid", "--fork", "--kill-child", "timeout", "60", "sh", "-ec", &script]);
+        command.current_dir(site.0.path()).output()
+    };
+    if !isolated("true").is_ok_and(|it| it.status.success()) {
+        return skipped("namespaces", "`unshare --net --pid` is not allowed");
+    }
+    let output = isolated(
+        "./consul agent -dev -client=127.0.0.1 & until ./consul members; do sleep 0.2; done
+         ./consul reload; ./consul leave; wait $!",
+    )
+    .unwrap();
+    assert!(output.status.success(), "{output:?}");
 }

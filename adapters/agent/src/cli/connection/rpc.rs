@@ -142,7 +142,18 @@ impl RpcFlags {
 
     /// Connects to the agent.
     pub(crate) async fn connect(&self, terminal: &Terminal<'_>) -> Result<Client, Failure> {
-        let interface = self.interface(terminal)?;
+        let mut interface = self.interface(terminal)?;
+        // An agent that runs Consul's configuration has no RPC, and `consul members` must find it without any flags.
+        if interface == Interface::Rpc
+            && crate::start::is_named_consul()
+            && self.named_rpc_addr(terminal).is_none()
+            && self.rpc_auth.is_none()
+            && !self.has_configuration
+            && terminal.variable(&KEY_VARIABLES).is_none()
+            && !is_listening(DEFAULT_ADDR).await
+        {
+            interface = Interface::HttpByFlag;
+        }
         if interface == Interface::Rpc {
             let addr = self.effective_rpc_addr(terminal);
             let is_elsewhere = |http: &Server| match other_host(&http.addr) {
