@@ -368,7 +368,7 @@ impl Swim {
         marked
     }
 
-    /// Whether fast failure detection is in force (`core/docs/gossip.md#fast-failure-detection`).
+    /// Whether fast failure detection is in effect (`core/docs/gossip.md#fast-failure-detection`).
     fn has_fast_detection(&self) -> bool {
         self.members.view().has_fast_detection()
     }

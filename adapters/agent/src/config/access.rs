@@ -23,7 +23,7 @@ use crate::util::listen::is_off;
 use crate::util::quote::{EscapedText, redacted};
 
 /// Bytes of the rules of one policy.
-const POLICY_BYTES_MAX: usize = 64 << 10;
+pub(crate) const POLICY_BYTES_MAX: usize = 64 << 10;
 const NO_HASH: &str = "'hash' must be \"v1:\" followed by 64 hexadecimal digits, or a list of such hashes. Do not \
                        put the secret itself in a file; get its hash with `tidings token create -stdin`";
 

@@ -26,6 +26,7 @@ mod template;
 mod wan;
 
 pub use self::access::AccessConfig;
+pub(crate) use self::access::POLICY_BYTES_MAX;
 pub use self::control::EncryptionConfig;
 pub use self::definitions::{Defined, Definition, DefinitionKind};
 pub use self::dns::{DnsConfig, ServiceTtl, Soa, Truncation};

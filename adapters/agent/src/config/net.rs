@@ -6,7 +6,7 @@ use if_addrs::Interface;
 use tidings_client::socket_path;
 use tidings_net::text::is_numeric;
 
-use super::template;
+use super::template::{self, is_link_local};
 use crate::util::quote::may_hold_secret;
 
 /// The gossip port where none is given.
@@ -189,13 +189,6 @@ fn choose_address(interface: &str, addresses: &[IpAddr], bind: Option<IpAddr>) -
 /// The IPv6 wildcard address in place of the IPv4 one. It accepts both IP versions.
 pub(super) fn with_ipv6_wildcard(addr: SocketAddr) -> SocketAddr {
     if addr.ip().is_unspecified() { (Ipv6Addr::UNSPECIFIED, addr.port()).into() } else { addr }
-}
-
-fn is_link_local(ip: IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
-    }
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 
 pub(crate) use self::error::TemplateError;
-pub(super) use self::host::HostAddress;
+pub(super) use self::host::{HostAddress, is_link_local};
 use self::parse::Pipeline;
 use crate::util::errors::reason;
 

@@ -68,7 +68,7 @@ fn health_response(is_healthy: bool, failure_tolerance: u8, servers: &[Value]) -
     Response { status, ..Response::json(body) }
 }
 
-/// The store host, if it stands in for a single Consul server. Monitoring expects a quorum of one in that case.
+/// The store host, if it replaces a single Consul server. Monitoring expects a quorum of one in that case.
 async fn single_server(api: &ConsulApi, is_stale: bool) -> Result<Option<SingleHost>, StoreError> {
     if !api.registry.consul.is_on {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! `tidings migrate`. A second agent behind a proxy stands in for Consul; `tests/migration` uses the real one.
+//! `tidings migrate`. A second agent behind a proxy simulates Consul; `tests/migration` uses the real one.
 
 mod acls;
 mod data;

@@ -120,3 +120,10 @@ fn is_private(ip: IpAddr) -> bool {
 pub(super) fn is_special(ip: IpAddr) -> bool {
     !is_forwardable(ip) || is_private(ip)
 }
+
+pub(crate) fn is_link_local(ip: IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    }
+}

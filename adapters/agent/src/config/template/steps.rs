@@ -1,11 +1,10 @@
 //! The steps of a pipeline. They keep go-sockaddr's quirks, so that a file selects the same addresses as under Consul.
 
 use std::cmp::Ordering;
-use std::net::IpAddr;
 
 use regex::Regex;
 
-use super::host::{HostAddress, Network, is_forwardable, is_special};
+use super::host::{HostAddress, Network, is_forwardable, is_link_local, is_special};
 
 #[derive(Debug)]
 pub(super) enum Step {
@@ -86,13 +85,6 @@ impl Selector {
             Selector::DefaultRoute => address.has_default_route,
             Selector::Any(selectors) => selectors.iter().any(|it| it.matches(address)),
         }
-    }
-}
-
-const fn is_link_local(ip: IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
     }
 }
 
