@@ -64,8 +64,10 @@ pub(crate) struct SyncSession {
     halfway: bool,
     /// The peer opened this session to compare all records, not to fetch some.
     pub(crate) has_accepted_comparison: bool,
-    /// The peer's address, if the peer has not finished its own first sync.
-    pub(crate) incomplete_peer: Option<SocketAddr>,
+    /// The peer's address, once it has sent a frame.
+    pub(crate) peer: Option<SocketAddr>,
+    /// The peer has not finished its own first sync.
+    pub(crate) is_peer_incomplete: bool,
     /// The first message, until the stream is connected.
     opening: Option<Vec<u8>>,
 }
@@ -174,7 +176,8 @@ impl SyncSession {
             awaited: false,
             halfway: false,
             has_accepted_comparison: false,
-            incomplete_peer: None,
+            peer: None,
+            is_peer_incomplete: false,
             opening: None,
         }
     }
@@ -256,7 +259,7 @@ impl SyncSession {
             }
             // The credit crossed the last frame on its way.
             (Frame::Credit, _) => {}
-            (Frame::Incomplete, _) => {}
+            (Frame::Incomplete, _) => self.is_peer_incomplete = true,
             (frame, Phase::Comparing) => self.on_comparing(frame, table, texts, out)?,
             _ => return Err(UNEXPECTED),
         }

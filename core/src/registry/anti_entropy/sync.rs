@@ -246,9 +246,7 @@ impl Registry {
             .until
             .get_or_insert(cx.now + cx.config.stream.timeout.saturating_mul(SESSION_TIMEOUT_FACTOR));
         cx.timers.set(Key::Stream(id), (cx.now + cx.config.stream.timeout).min(until));
-        if Frame::decode(message) == Ok(Frame::Incomplete) {
-            session.incomplete_peer = Some(peer);
-        }
+        session.peer = Some(peer);
         let mut out = Vec::new();
         let updates = match session.on_frame(message, &mut self.table, &mut self.texts, &mut out) {
             Ok(updates) => updates,
@@ -295,7 +293,7 @@ impl Registry {
             if !complete || self.sync.absent == AbsentRecords::Missing {
                 plan_sync(cx);
             } else if session
-                .and_then(|it| it.incomplete_peer)
+                .and_then(|it| it.peer.filter(|_| it.is_peer_incomplete))
                 .is_some_and(|it| self.needs_another_peer(swim, it))
             {
                 plan_sync_after(cx, INCOMPLETE_BACKOFF * self.sync.incomplete_peers.len() as u32);
