@@ -1,4 +1,8 @@
 //! Streams: dispatches each received message to its layer (`core/docs/gossip.md#streams`).
+//!
+//! The accepting side responds with an error message if it cannot decrypt or decompress a stream, or if the stream is
+//! in plaintext when encryption is required. It encrypts and compresses that error according to its own settings. If
+//! only the message inside is invalid, it closes the stream without sending an error.
 
 mod push_pull;
 

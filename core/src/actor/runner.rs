@@ -37,6 +37,10 @@ const BURST_PAUSE: Duration = Duration::from_millis(1);
 ///    [`poll_output`](Self::poll_output) returns. Repeat with the same `now` until both the node and the runner have no
 ///    more outputs.
 /// 3. Call [`handle_timeout`](Self::handle_timeout) no later than [`poll_timeout`](Self::poll_timeout).
+/// 4. Call [`handle_persisted`](Self::handle_persisted) when a write has reached the disk, and
+///    [`handle_call`](Self::handle_call) when a call arrives.
+///
+/// To receive the actor's log lines, see [`enable_trace`](Self::enable_trace).
 pub struct ActorRunner<A: Actor> {
     actor: A,
     effects: Effects<A>,

@@ -1,4 +1,7 @@
 //! The messages of both hops, LAN and WAN. They are MessagePack maps, and unknown fields are skipped.
+//!
+//! `Mode` and `Outcome` are numbered from 0, in the order of their variants. `Digest` is `siphash13(key 0, body)`, and
+//! `Age` is in milliseconds. `Body` holds the response or an error message.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;

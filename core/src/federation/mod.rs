@@ -11,7 +11,7 @@
 //! the response, and keeps it fresh with a blocking query. This module treats the client's query (`question` in the
 //! code) and its response (`answer`) as opaque bytes.
 //!
-//! `adapters/agent/docs/datacenters.md` is the manual, and `core/docs/federation.md` has the wire format and the rules.
+//! `adapters/agent/docs/datacenters.md` is the manual, and `core/docs/federation.md` has the rules.
 //!
 //! | file | purpose |
 //! |---|---|

@@ -3,6 +3,9 @@
 //! Member names alone cannot distinguish two clusters that were given the same datacenter name. So each gateway has a
 //! tag that lists the live gateways of its own cluster, and a gateway is queried only if a majority of the gateways
 //! with its datacenter name list it.
+//!
+//! Each entry of the tag is the lower 32 bits of `siphash13(key 0, NODE.DATACENTER)` in hexadecimal. The entries are
+//! sorted.
 
 use alloc::format;
 use alloc::string::String;

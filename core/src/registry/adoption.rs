@@ -3,6 +3,8 @@
 //! Members take turns to adopt an [orphan](super::orphans), so usually only one does. An adopter's claim is
 //! *provisional* until a client writes to the node. A provisional claim loses to the former owner's, because that owner
 //! may only have been cut off, and may have newer records.
+//!
+//! A provisional claim is one step earlier than the former owner's claim, and has the floor 1.
 
 mod cancel;
 

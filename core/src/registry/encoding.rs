@@ -3,6 +3,7 @@
 //! An [`Update`] is a MessagePack array with values in a fixed order. Its body is a nested array that holds the fields
 //! of a [node](super::node::NodeInfo), [service](super::service::Service) or [check](super::check::Check). The table
 //! lists the values of each array. Decoders ignore extra trailing values, so that later releases can add fields.
+//! An update's kind is 0 for a node, 1 for a service and 2 for a check.
 //!
 //! | array | values |
 //! |---|---|

@@ -3,6 +3,9 @@
 //! Each record of this agent is an entry of the [`log`](crate::log). Its key is the record's without the owner; its
 //! value is the update, then the definition of a check or nil, then `true` if a client registered it. The log is
 //! compacted when the agent starts, when it has doubled in size, and after a failed write.
+//!
+//! The entries `awake` and `probing` hold wall-clock times in milliseconds. The agent writes `awake` when an
+//! application reports the status of a TTL check, but at most once every 10 s.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -1,4 +1,7 @@
 //! The Serf layer's part of a push/pull (`core/docs/serf.md#lamport-clocks`).
+//!
+//! A push/pull can overtake a leave intent, and its receiver applies each status time as a join intent. For a member
+//! that is leaving, it therefore carries the time just before the leave, so that the leave intent still takes effect.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

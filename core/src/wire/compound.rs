@@ -1,4 +1,6 @@
-//! Compound messages: several messages in one packet (`core/docs/gossip.md#compound-messages`).
+//! Compound messages: several messages in one packet (`core/docs/gossip.md#datagrams`).
+//!
+//! The format is `7, count (1 byte), length of each part (2 bytes each), parts`.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,7 @@
-//! The checksum header: `12, crc32, rest` (`core/docs/gossip.md#checksums`).
+//! The checksum header: `12, crc32, rest` (`core/docs/gossip.md#datagrams`).
+//!
+//! The checksum is the CRC-32 (IEEE) of the rest. Gossip packets, and pings that carry a suspicion, get one if the
+//! receiver supports protocol version 5. Datagrams are accepted with or without a checksum.
 
 use bytes::BufMut;
 

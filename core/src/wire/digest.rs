@@ -1,4 +1,7 @@
 //! The control messages of ring gossip (`core/docs/gossip.md#digests`).
+//!
+//! They are sent only to members with the ring marker. Each starts with the type byte of user data, then `TYPE`, then
+//! its kind: 0 for `have`, 1 for `want`, 2 for `given` and 3 for `ages`.
 
 use alloc::vec::Vec;
 

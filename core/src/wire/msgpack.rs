@@ -7,6 +7,10 @@
 //! that arrives in pieces.
 //!
 //! Nothing here recurses or allocates, and claimed lengths are checked against the available bytes.
+//!
+//! In gossip, a struct is a map whose keys are the field names, sorted bytewise. An absent byte string or list is nil.
+//! Numbers outside MessagePack, such as length prefixes, are big-endian. The test vectors are in
+//! `computed-msgpack.jsonl`.
 
 mod reader;
 mod scanner;

@@ -1,6 +1,9 @@
 //! The encryption envelope: `version, nonce, ciphertext, tag` (`core/docs/gossip.md#encryption`).
 //!
 //! Version 1 is sent; version 0, which pads to whole blocks, is read as well.
+//!
+//! The nonce has 12 bytes and the tag has 16. For a datagram, the additional authenticated data is the label. On a
+//! stream, it is the header `10, length (4 bytes)` followed by the label.
 
 use alloc::vec::Vec;
 

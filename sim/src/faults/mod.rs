@@ -146,6 +146,8 @@ pub enum FaultKind {
     },
     /// Old datagrams are delivered a second time. `rate` is the probability that a datagram is replayed. The copy
     /// follows the original with a random delay: `after` is the minimum delay, and `until` is the maximum.
+    ///
+    /// The run does not end until all copies have arrived.
     Replay {
         rate: f64,
         #[serde(with = "crate::span")]
@@ -170,6 +172,10 @@ pub enum FaultKind {
     /// Datagrams that contain one type of protocol message are lost. `message` names the type: `ping`, `indirect-ping`,
     /// `ack`, `nack`, `suspect`, `alive`, `dead`, `compound`, `user`, `compress` or `digest`. `message` can also be
     /// `gossip`, which drops the datagrams that are not part of a failure detection probe.
+    ///
+    /// A message matches even if it is wrapped in another. `digest` matches the messages that advertise, request or
+    /// resend updates in ring gossip, including those piggybacked on pings and acks. To simulate a member that forwards
+    /// no gossip, drop `gossip` on its outgoing links.
     DropType {
         message: String,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -308,6 +314,8 @@ pub enum FaultKind {
     FreezeAt { members: Pick, moment: CrashPoint },
     /// Processes are slow. `service` is the extra time needed to handle each input, such as a packet. `queue_bytes`, if
     /// set, limits the backlog of received datagrams. Datagrams that do not fit are dropped.
+    ///
+    /// The backlog is limited to 212,992 bytes by default. Each datagram counts with its size plus 768 bytes.
     SlowCpu {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -323,6 +331,9 @@ pub enum FaultKind {
     },
     /// The wall clocks of the selected hosts jump back. `by` is the size of the jump. A monotonic clock cannot go back,
     /// so it stands still for that long instead, or until the fault ends if that is sooner.
+    ///
+    /// In the meantime, timers do not fire, but the process still responds to messages. The wall clock matters when an
+    /// agent starts, because the generation of its catalog records is derived from it.
     ClockBack {
         members: Pick,
         #[serde(with = "crate::span")]

@@ -3,6 +3,8 @@
 //! Members find out at different times that an owner is gone, and the deregistering agent may have no record left to
 //! delete. So it gossips a *cancellation*: the deletion of a check that never existed, whose ID names the adopted claim.
 //! Earlier versions pass that on like any other deletion.
+//!
+//! For three minutes after a cancellation, members drop their copies of that claim and undo its adoption.
 
 use alloc::format;
 

@@ -15,6 +15,8 @@
 //! | 9 fetch | keys with stamps (in a deletion's form) | the dialler |
 //! | 10 write | records to be written about the accepter, or the deletion of one | the dialler |
 //! | 11 written | why not (text); empty: it is in force | the accepter |
+//!
+//! Each frame is sent as `84, length, frame`.
 
 use alloc::vec::Vec;
 

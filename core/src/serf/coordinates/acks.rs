@@ -1,4 +1,7 @@
 //! The coordinates that acks carry.
+//!
+//! A coordinate is encoded as the version byte 1 followed by `{Adjustment, Error, Height, Vec}`, with distances in
+//! seconds.
 
 use core::net::SocketAddr;
 use core::time::Duration;

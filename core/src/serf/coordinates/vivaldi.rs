@@ -1,5 +1,7 @@
 //! Computes this node's network coordinate from measured round-trip times, and caches the coordinates of other nodes
 //! (`core/docs/serf.md#coordinates`).
+//!
+//! The test vectors in `computed-coordinates.jsonl` were computed by Serf's code.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -2,6 +2,9 @@
 //! (`core/docs/serf.md#receipts-which-members-have-received-an-event`).
 //!
 //! Serf members ignore that query, but acknowledge a ping. That is how they are recognised.
+//!
+//! The query's payload is the event's Lamport time and the fingerprint of its name and payload, 8 bytes each. The
+//! response is one byte.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

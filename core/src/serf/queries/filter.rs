@@ -1,4 +1,7 @@
 //! Filters that select a query's recipients by name or tag (`core/docs/serf.md#filters`).
+//!
+//! On the wire, a filter is the byte 0 followed by a list of names, or the byte 1 followed by `{Expr, Tag}`. No member
+//! passes a filter of any other type.
 
 use alloc::string::String;
 

@@ -1,5 +1,8 @@
 //! Queries that the node itself answers, such as name conflicts and key operations
 //! (`core/docs/serf.md#internal-queries`).
+//!
+//! The payload of a conflict query is a member name, and that of a key query is a key request. `_serf_ping` has no
+//! payload, and gets only an ack.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

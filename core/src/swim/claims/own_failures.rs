@@ -1,4 +1,7 @@
 //! How a member learns that it was declared failed: [`Event::DeclaredFailed`] (`core/docs/actor-reference.md#owners`).
+//!
+//! No probe of a node can fail until one probe interval after the node first learns of another member, so any earlier
+//! report dates from before its restart.
 
 use crate::context::Context;
 use crate::event::Event;

@@ -1,5 +1,8 @@
 //! Failure detection: ping, indirect ping, stream fallback (`core/docs/gossip.md#probing`; the SWIM
 //! paper's probe period, Lifeguard's awareness and nacks).
+//!
+//! A helper sends its nack sooner if the rest of the probe interval is shorter than the probe timeout. It still
+//! forwards an ack that arrives after the nack.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;

@@ -12,7 +12,8 @@ pub(crate) fn transmit_limit(config: &config::Gossip, members: usize) -> u32 {
 /// If `n` members send `c` copies each, about `n * e^-c` miss a change and must wait for anti-entropy. With 8 copies
 /// and 60 members, one change in 50 misses a member. That suffices for SWIM's messages, which recur, but hundreds of
 /// checks may change together and are gossiped once. An extra round makes a miss `e^3` or 20 times rarer, one in 1,000,
-/// for three more copies per member.
+/// for three more copies per member. Real misses are slightly rarer, because a member never sends to the same peer
+/// twice in a row.
 pub(crate) fn change_limit(config: &config::Gossip, members: usize) -> u32 {
     transmit_limit(config, members).saturating_add(config.nodes as u32)
 }

@@ -1,5 +1,9 @@
-//! Keys that fast failure detection adds to suspect and alive messages (`core/docs/gossip.md#detection-flags`). Serf and
+//! Keys that fast failure detection adds to suspect and alive messages (`core/docs/gossip.md#rules`). Serf and
 //! older versions skip them, as they do all unknown keys.
+//!
+//! Each key has the value 1, and follows the standard keys. A suspect message can carry any of them. An alive message
+//! with a new incarnation carries `Restart` to announce a restart, and suspect messages repeat that flag for members
+//! that joined after the announcement.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,7 @@
 //! What only streams carry: the parts of a push/pull, user headers, errors.
+//!
+//! A push/pull is `6, {Join, Nodes, UserStateLen}`, then one record per member, then the state of the Serf layer. A
+//! record's `State` is 0 for alive, 1 for suspect, 2 for dead and 3 for left.
 
 use core::net::IpAddr;
 

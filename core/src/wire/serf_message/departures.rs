@@ -1,6 +1,10 @@
 //! The extension of a push/pull that describes former members (`core/docs/serf.md#former-members`).
 //!
 //! It follows the map of Serf's state. Serf agents and earlier releases stop reading at the end of that map.
+//!
+//! The extension consists of the three digests and two arrays of up to 4,096 entries each. A departed member is its
+//! status time, its age in seconds and its push/pull record. A prune is its Lamport time, its remaining seconds and the
+//! name.
 
 use alloc::vec::Vec;
 use core::iter::from_fn;

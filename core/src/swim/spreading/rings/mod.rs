@@ -2,6 +2,9 @@
 //!
 //! Targets follow from the members' names. Random targets would miss `e^-c` of the members with `c` copies, for any
 //! `c`.
+//!
+//! A member's position on ring `r` (0 to 6) is `mix(siphash13(key 2, name), r + 1)`. Its successor is the next live
+//! member with the ring marker that is not already its successor on a lower-numbered ring.
 
 mod age;
 mod digests;

@@ -1,4 +1,7 @@
 //! A round of ring gossip: each update is sent once to the successor on each ring.
+//!
+//! A round can also go to a member that was recently declared dead, in case it is still running. The chance equals the
+//! fraction of the cluster that recently died. A dead member receives only updates about itself.
 
 use alloc::sync::Arc;
 
