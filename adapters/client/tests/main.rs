@@ -9,6 +9,7 @@ mod faults;
 mod fuzz;
 mod grpc;
 mod input;
+mod pacing;
 mod protocol_laws;
 mod recorded_talks;
 mod support;

@@ -1,5 +1,7 @@
 //! Follows one service in a store, once for all of its watches.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -18,6 +20,11 @@ use super::{PACE, READ_TIME, timed};
 
 /// Pause before a refused read is retried.
 const REFUSED_PAUSE: Duration = Duration::from_secs(30);
+/// After a read, a feed rests this many times as long as it kept its thread busy. Each read decodes the whole service, so
+/// a large one that keeps changing would otherwise delay the program's heartbeats until they time out.
+const REST_FACTOR: u32 = 4;
+/// Maximum rest, which limits how outdated a view can get.
+const REST_MAX: Duration = Duration::from_secs(3);
 
 /// The last known state of a service.
 #[derive(Clone, Debug)]
@@ -95,8 +102,10 @@ async fn follow(
     let mut after = None;
     loop {
         let begun = clock.now();
-        let next = match timed(READ_TIME, store.read(&service, after)).await {
+        let (result, busy) = with_busy_time(timed(READ_TIME, store.read(&service, after))).await;
+        let next = match result {
             Ok((found, version)) => {
+                let received = Instant::now();
                 backoff.reset();
                 after = Some(version);
                 snapshot.send_if_modified(|snapshot| {
@@ -106,7 +115,8 @@ async fn follow(
                     }
                     is_new
                 });
-                begun + PACE
+                let rest = REST_MAX.min((busy + received.elapsed()) * REST_FACTOR);
+                (begun + PACE).max(clock.now() + rest)
             }
             Err(error) => {
                 // A full read finds the changes that were missed.
@@ -121,6 +131,18 @@ async fn follow(
         };
         sleep_until(clock.instant(next)).await;
     }
+}
+
+/// Also returns how long the future ran, without the time that it waited.
+async fn with_busy_time<T>(future: impl Future<Output = T>) -> (T, Duration) {
+    let (mut future, mut busy) = (pin!(future), Duration::ZERO);
+    poll_fn(|cx| {
+        let started = Instant::now();
+        let poll = future.as_mut().poll(cx);
+        busy += started.elapsed();
+        poll.map(|output| (output, busy))
+    })
+    .await
 }
 
 /// Stores the result of a read. `false`: nothing changed.
