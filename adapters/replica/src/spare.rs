@@ -17,11 +17,13 @@ pub(crate) struct Bootstrap {
     started: Instant,
     /// The replica IDs of the spares that have met the conditions, and since when.
     stable: Option<(Vec<u64>, Instant)>,
+    /// When the conditions were last met.
+    last_met: Option<Instant>,
 }
 
 impl Bootstrap {
     pub(crate) fn new() -> Bootstrap {
-        Bootstrap { started: Instant::now(), stable: None }
+        Bootstrap { started: Instant::now(), stable: None, last_met: None }
     }
 
     /// Returns `Ok` when this spare should bootstrap.
@@ -38,7 +40,12 @@ impl Bootstrap {
         let mut spares: Vec<&Peer> = cluster.peers.iter().filter(|peer| peer.is_alive).chain([&me]).collect();
         spares.sort_by_key(|peer| &peer.node);
         let before = self.stable.take();
+        // News of a store that was just created can arrive before its founder's advert. Do not advise removing it.
+        if cluster.known_store_host.is_some() && self.last_met.is_some_and(|at| at.elapsed() < STABLE_TIME) {
+            return Err(None);
+        }
         check(advert, &spares, cluster)?;
+        self.last_met = Some(Instant::now());
         let ids: Vec<u64> = spares.iter().map(|peer| peer.advert.replica).collect();
         let since = before.filter(|(known, _)| *known == ids).map_or_else(Instant::now, |(_, since)| since);
         self.stable = Some((ids, since));
@@ -93,4 +100,23 @@ fn check(advert: &Advert, spares: &[&Peer], cluster: &Cluster) -> Result<(), Opt
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_spare_does_not_advise_removing_a_store_that_was_just_created() {
+        let advert = Advert { voters: 3, bootstrap: true, ..Advert::default() };
+        let peers =
+            ["a", "b"].map(|node| Peer { node: node.to_owned(), is_alive: true, advert: advert.clone() });
+        let mut cluster = Cluster { peers: peers.into(), known_store_host: None, is_complete: true };
+        let mut bootstrap = Bootstrap::new();
+        assert!(bootstrap.poll("c", &advert, &cluster).unwrap_err().unwrap().contains("a will create"));
+        cluster.known_store_host = Some("a".to_owned());
+        assert_eq!(bootstrap.poll("c", &advert, &cluster), Err(None));
+        tokio::time::advance(STABLE_TIME).await;
+        assert!(bootstrap.poll("c", &advert, &cluster).unwrap_err().unwrap().contains("force-leave"));
+    }
 }
