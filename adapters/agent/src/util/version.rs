@@ -4,8 +4,9 @@ use tidings_core::registry::{RegistryView, VERSION_PROPERTY};
 use tidings_tokio::{Error, Handle};
 
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// As `build.rs` has found it; empty if it is unknown.
-pub(crate) const COMMIT: &str = env!("TIDINGS_COMMIT");
+/// As `build.rs` has found it; empty if it is unknown. Agents gossip it, so simulations use a fixed one, or a seed
+/// would give a different run after every commit.
+pub(crate) const COMMIT: &str = if cfg!(test) { "0123456789ab" } else { env!("TIDINGS_COMMIT") };
 /// Bytes of another member's version; a longer one counts as unknown.
 const BYTES_MAX: usize = 128;
 
