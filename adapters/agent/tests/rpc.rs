@@ -6,9 +6,10 @@ use crate::support::{Cluster, Spec, Talk, VERSIONS, agent, cluster, many_ips_or_
 
 const GREET: &str = "-event-handler=query:greet=echo \"hello from $SERF_SELF_NAME: $(cat)\"";
 
-/// The recorded agents took no more than a datagram carries.
-const LIMITS: &str =
-    r#"{"user_event_size_limit": 512, "query_size_limit": 1024, "query_response_size_limit": 1024}"#;
+/// The recorded agents took no more than a datagram carries. Their queries lasted 1.6 s, which is 80 of our shorter
+/// gossip intervals.
+const LIMITS: &str = r#"{"user_event_size_limit": 512, "query_size_limit": 1024, "query_response_size_limit": 1024,
+    "timings": {"queries": {"timeout_mult": 80}}}"#;
 
 /// The cluster most talks were recorded in.
 async fn five(first: usize) -> Cluster {

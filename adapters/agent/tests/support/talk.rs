@@ -147,6 +147,9 @@ impl Talk {
             // Members answer in any order, and more of them than in the recording may.
             if let Some(found) = expected.iter().position(same) {
                 self.compare("", &body, &expected.remove(found).body.unwrap());
+                let is_done = field(&body, "Type").and_then(Value::as_str) == Some("done");
+                let missing = expected.iter().find(|unit| unit.seq() == seq);
+                assert!(!is_done || missing.is_none(), "{}: the query ended without {missing:?}", self.name);
             } else {
                 assert_ne!(field(&body, "Type").and_then(Value::as_str), Some("done"), "{}", self.name);
             }
