@@ -34,6 +34,7 @@ pub use self::error::ConfigError;
 pub(crate) use self::input::file::parse_as;
 pub use self::input::flags::{FlagError, Flags};
 pub(crate) use self::input::flags::{Invocation, RejectedFlags};
+pub(crate) use self::input::hcl;
 pub(crate) use self::input::log_format::LogFormatArguments;
 pub use self::keys::{decode_key, render_keyring};
 pub use self::listeners::{HttpConfig, RestConfig};

@@ -1,16 +1,16 @@
 //! Consul's tokens, roles and policies, and the rules that they give a token in one datacenter.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use serde::Deserialize;
+use serde_json::Value;
 use thiserror::Error;
 
 use super::api::{Api, ApiError, nullable};
 use crate::access::rules::{self, entries};
 use crate::access::{GLOBAL_MANAGEMENT, Level, Resource, Rule, check_name, identity_rules};
 use crate::cli::connection::web::part;
-use crate::config::parse_as;
+use crate::config::hcl;
 
 /// The built-in policy can be renamed, so only its ID identifies it.
 const GLOBAL_MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";
@@ -90,11 +90,18 @@ pub(super) struct RuleSet {
     pub(super) has_mesh_rules: bool,
 }
 
-/// Parses all rules or none, because any rule may restrict a broader one.
 pub(super) fn parse_rules(text: &str) -> Result<RuleSet, Inconvertible> {
-    let value = parse_as(Path::new("rules.hcl"), text).map_err(Inconvertible)?;
+    read_rules(&hcl::parse(text).map_err(Inconvertible)?)
+}
+
+fn parse_consul_rules(text: &str) -> Result<RuleSet, Inconvertible> {
+    read_rules(&hcl::parse_verbatim(text).map_err(Inconvertible)?)
+}
+
+/// Reads all rules or none, because any rule may restrict a broader one.
+fn read_rules(value: &Value) -> Result<RuleSet, Inconvertible> {
     let mut set = RuleSet::default();
-    for (word, value) in entries(&value).unwrap_or_default() {
+    for (word, value) in entries(value).unwrap_or_default() {
         rules::read(word, value, &mut set.rules).map_err(|fault| Inconvertible(fault.reason))?;
         set.has_mesh_rules |= matches!(word, "mesh" | "peering");
         for (name, body) in entries(value).unwrap_or_default() {
@@ -107,15 +114,6 @@ pub(super) fn parse_rules(text: &str) -> Result<RuleSet, Inconvertible> {
         }
     }
     Ok(set)
-}
-
-fn parse_consul_rules(text: &str) -> Result<RuleSet, Inconvertible> {
-    match ["$${", "%%{"].into_iter().find(|escape| text.contains(escape)) {
-        Some(escape) => {
-            Err(Inconvertible(format!("{escape} is an escape sequence in Tidings, but not in Consul")))
-        }
-        None => parse_rules(text),
-    }
 }
 
 /// In the legacy syntax, every name is a prefix, and Consul ignores `acl` and the `_prefix` forms.
