@@ -82,7 +82,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
             "a name must be 1 to {NAME_MAX} characters long and contain only letters, digits, '-' and '_'"
         ));
     }
-    if name.len() == 36 && name.split('-').map(str::len).eq([8, 4, 4, 4, 12]) {
+    if crate::util::uuid::has_shape(name) {
         return Err(
             "the name is a UUID, so it may be a token secret; choose another name, because names appear in logs"
                 .to_owned(),

@@ -3,9 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
 use if_addrs::Interface;
-use tidings_client::socket_path;
 use tidings_net::text::is_numeric;
 
+pub(crate) use super::template::split_addresses;
 use super::template::{self, is_link_local};
 use crate::util::quote::may_hold_secret;
 
@@ -14,36 +14,6 @@ pub(super) const GOSSIP_PORT: u16 = 7946;
 
 /// Maximum number of addresses in one setting.
 const ADDRESSES_MAX: usize = 64;
-
-/// Splits a list of addresses at whitespace outside `{{ }}`. The path of a Unix socket may contain spaces, so it extends
-/// to the next word that is clearly an address.
-pub(crate) fn split_addresses(text: &str) -> Vec<&str> {
-    let is_address = |word: &str| {
-        word.contains(':')
-            || word.starts_with(['/', '{'])
-            || word == "localhost"
-            || word.parse::<IpAddr>().is_ok()
-    };
-    let mut found: Vec<std::ops::Range<usize>> = Vec::new();
-    let (mut start, mut is_in_template) = (0, false);
-    for (at, c) in text.char_indices().chain([(text.len(), ' ')]) {
-        let rest = &text[at..];
-        is_in_template =
-            rest.starts_with("{{") || is_in_template && !rest.starts_with("}}") && !rest.is_empty();
-        if is_in_template || !c.is_ascii_whitespace() {
-            continue;
-        }
-        match found.last_mut() {
-            _ if start == at => {}
-            Some(last) if socket_path(&text[last.clone()]).is_some() && !is_address(&text[start..at]) => {
-                last.end = at
-            }
-            _ => found.push(start..at),
-        }
-        start = at + 1;
-    }
-    found.into_iter().map(|range| &text[range]).collect()
-}
 
 /// Resolves each address of a list, and drops repetitions.
 ///

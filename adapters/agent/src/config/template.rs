@@ -14,6 +14,8 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::net::IpAddr;
 
+use tidings_client::socket_path;
+
 pub(crate) use self::error::TemplateError;
 pub(super) use self::host::{HostAddress, is_link_local};
 use self::parse::Pipeline;
@@ -47,18 +49,13 @@ fn host_addresses() -> Result<Vec<HostAddress>, TemplateError> {
 }
 
 fn evaluate_list(text: &str, addresses: &[HostAddress]) -> Result<Vec<String>, TemplateError> {
-    let (mut rest, mut all, mut last_template) = (text.trim_start(), Vec::new(), None);
-    while !rest.is_empty() {
-        let (word, after_word) = split_word(rest);
-        rest = if word.contains("{{") {
-            let (template, after_template) = Template::parse_first(rest)?;
-            all.extend(template.select(addresses));
-            last_template = Some(template);
-            after_template.trim_start()
+    let (mut all, mut last_template) = (Vec::new(), None);
+    for entry in split_addresses(text) {
+        if entry.contains("{{") {
+            all.extend(last_template.insert(Template::parse(entry)?).select(addresses));
         } else {
-            all.push(word.to_owned());
-            after_word.trim_start()
-        };
+            all.push(entry.to_owned());
+        }
     }
     let mut seen = HashSet::new();
     all.retain(|it| seen.insert(it.clone()));
@@ -68,8 +65,34 @@ fn evaluate_list(text: &str, addresses: &[HostAddress]) -> Result<Vec<String>, T
     }
 }
 
-fn split_word(text: &str) -> (&str, &str) {
-    text.split_at(text.find(char::is_whitespace).unwrap_or(text.len()))
+/// Splits a list of addresses at whitespace outside `{{ }}`. The path of a Unix socket may contain spaces, so it extends
+/// to the next word that is clearly an address.
+pub(crate) fn split_addresses(text: &str) -> Vec<&str> {
+    let is_address = |word: &str| {
+        word.contains(':')
+            || word.starts_with(['/', '{'])
+            || word == "localhost"
+            || word.parse::<IpAddr>().is_ok()
+    };
+    let mut found: Vec<std::ops::Range<usize>> = Vec::new();
+    let (mut start, mut is_in_template) = (0, false);
+    for (at, c) in text.char_indices().chain([(text.len(), ' ')]) {
+        let rest = &text[at..];
+        is_in_template =
+            rest.starts_with("{{") || is_in_template && !rest.starts_with("}}") && !rest.is_empty();
+        if is_in_template || !c.is_ascii_whitespace() {
+            continue;
+        }
+        match found.last_mut() {
+            _ if start == at => {}
+            Some(last) if socket_path(&text[last.clone()]).is_some() && !is_address(&text[start..at]) => {
+                last.end = at
+            }
+            _ => found.push(start..at),
+        }
+        start = at + 1;
+    }
+    found.into_iter().map(|range| &text[range]).collect()
 }
 
 #[derive(Debug)]
@@ -81,23 +104,15 @@ pub(super) struct Template {
 impl Template {
     /// Parses `{{ PIPELINE }}` or `[{{ PIPELINE }}]`, with an optional `:PORT`.
     pub(super) fn parse(text: &str) -> Result<Template, TemplateError> {
-        match Template::parse_first(text)? {
-            (template, "") => Ok(template),
-            _ => Err(TemplateError::Unsupported),
-        }
-    }
-
-    /// Parses the template at the start of a list, and returns the rest of the list.
-    fn parse_first(text: &str) -> Result<(Template, &str), TemplateError> {
         let (open, close) = if text.starts_with('[') { ("[{{", "]") } else { ("{{", "") };
         let (pipeline, rest) = parse::pipeline(text.strip_prefix(open).ok_or(TemplateError::Unsupported)?)?;
-        let (suffix, rest) = split_word(rest.strip_prefix(close).ok_or(TemplateError::Unsupported)?);
+        let suffix = rest.strip_prefix(close).ok_or(TemplateError::Unsupported)?;
         let port = match suffix.strip_prefix(':') {
             Some(digits) => Some(digits.parse().map_err(|_| TemplateError::Port)?),
             None if suffix.is_empty() => None,
             None => return Err(TemplateError::Unsupported),
         };
-        Ok((Template { pipeline, port }, rest))
+        Ok(Template { pipeline, port })
     }
 
     /// The one address that the template selects.

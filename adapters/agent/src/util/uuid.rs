@@ -1,4 +1,4 @@
-//! Random IDs.
+//! Generates and recognizes UUIDs.
 
 use std::fmt::Write as _;
 
@@ -25,6 +25,16 @@ pub(crate) fn random() -> Result<String, NoRandomBytes> {
         write!(text, "{byte:02x}").expect("strings take all");
     }
     Ok(text)
+}
+
+/// Whether the text is a UUID in lowercase.
+pub(crate) fn is_valid(text: &str) -> bool {
+    has_shape(text) && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b'-'))
+}
+
+/// Whether the text has the length and the dashes of a UUID, whatever its other characters are.
+pub(crate) fn has_shape(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod half_close;
 mod heads;
 mod limits;
 pub(crate) mod local;
+pub(crate) mod network;
 pub(crate) mod params;
 pub(crate) mod paths;
 mod progress;

@@ -9,6 +9,7 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 
 use super::access::reads;
 use super::endpoint::Endpoint;
+use super::network::Network;
 use super::params::argument;
 use super::response::Response;
 
@@ -32,10 +33,6 @@ pub struct Rules {
     requires_client_cert: bool,
     endpoints: Vec<Endpoint>,
 }
-
-/// An address and a prefix length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Network(IpAddr, u8);
 
 impl Rules {
     /// Builds rules from response headers, blocked path prefixes, and networks such as `10.0.0.0/8`.
@@ -128,31 +125,13 @@ impl Rules {
         if self.blocked.iter().any(|blocked| understood.starts_with(blocked.as_str())) {
             return forbidden("Endpoint is blocked by agent configuration");
         }
-        if !reads(method) && !self.writers.is_empty() && !self.writers.iter().any(|it| it.has(from)) {
+        if !reads(method)
+            && !self.writers.is_empty()
+            && !self.writers.iter().any(|it| it.contains(from.to_canonical()))
+        {
             return forbidden("Access is restricted");
         }
         None
-    }
-}
-
-impl Network {
-    fn parse(text: &str) -> Option<Network> {
-        let (addr, bits) = text.split_once('/')?;
-        let (addr, bits): (IpAddr, u8) = (addr.parse().ok()?, bits.parse().ok()?);
-        let all = if addr.is_ipv4() { 32 } else { 128 };
-        (bits <= all).then_some(Network(addr, bits))
-    }
-
-    fn has(self, addr: IpAddr) -> bool {
-        match (self.0, addr.to_canonical()) {
-            (IpAddr::V4(own), IpAddr::V4(addr)) => {
-                (own.to_bits() ^ addr.to_bits()).checked_shr(32 - u32::from(self.1)).unwrap_or(0) == 0
-            }
-            (IpAddr::V6(own), IpAddr::V6(addr)) => {
-                (own.to_bits() ^ addr.to_bits()).checked_shr(128 - u32::from(self.1)).unwrap_or(0) == 0
-            }
-            _ => false,
-        }
     }
 }
 

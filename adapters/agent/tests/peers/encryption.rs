@@ -1,4 +1,4 @@
-//! Encryption for a running cluster of both programs, as `docs/control.md` describes, and a new key after it.
+//! Encryption for a running cluster of both programs, as `docs/encryption.md` describes, and a new key after it.
 
 use std::fs;
 use std::path::Path;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Parser;
 use http::Method;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidings_client::consul::{Node, Pairs};
 
@@ -98,14 +98,34 @@ pub(super) struct CatalogNode {
     pub(super) registered: Registrations,
 }
 
+/// The body of `/v1/catalog/register`.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Registration<'a> {
+    #[serde(flatten)]
+    node: NodeFields<'a>,
+    checks: &'a [Check],
+    service: Option<&'a Instance>,
+}
+
+#[derive(PartialEq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct NodeFields<'a> {
+    #[serde(rename = "ID")]
+    id: &'a str,
+    node: &'a str,
+    address: &'a str,
+    tagged_addresses: Pairs,
+    node_meta: Pairs,
+}
+
 impl CatalogNode {
-    /// The node's part of a registration.
-    fn fields(&self) -> Value {
+    fn fields(&self) -> NodeFields<'_> {
         let Node { id, name, address, tagged_addresses, meta, .. } = &self.node;
         let mut meta: Pairs = meta.clone().unwrap_or_default();
         meta.retain(|key, value| key != "consul-network-segment" || !value.is_empty());
-        let tagged = tagged_addresses.clone().unwrap_or_default();
-        json!({ "ID": id, "Node": name, "Address": address, "TaggedAddresses": tagged, "NodeMeta": meta })
+        let tagged_addresses = tagged_addresses.clone().unwrap_or_default();
+        NodeFields { id, node: name, address, tagged_addresses, node_meta: meta }
     }
 
     /// Whether `other` has the checks of an instance, or of the node, with the same status.
@@ -217,10 +237,9 @@ impl Import<'_> {
         }
         // Checks are written together with their node or instance, which would look healthy without them.
         let registration = |id: &str| {
-            let mut body = node.fields();
-            body["Checks"] = json!(node.registered.checks(id).as_slice());
-            body["Service"] = json!(node.registered.instances.get(id));
-            body
+            let (checks, service) =
+                (node.registered.checks(id).as_slice(), node.registered.instances.get(id));
+            json!(Registration { node: node.fields(), checks, service })
         };
         let is_equal = known.map(|known| known.fields() == node.fields() && node.has_checks_in(known, ""));
         if !self.item(&label, is_equal, Method::PUT, "catalog/register", registration("")).await {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use http::StatusCode;
+use serde::Serialize;
 use serde_json::json;
 use tidings_core::registry::check::Health;
 use tokio::time::{Instant, sleep};
@@ -254,14 +255,14 @@ impl Mirror {
                 self.renewed.entry((*target, id.clone())).and_modify(|time| *time = Instant::now());
             }
             Action::Register(copy, health) => {
-                let mut body = json!(copy);
-                body["Check"] = json!({
-                    "CheckID": check,
-                    "Name": format!("Health in {}", target.other()),
-                    "Notes": "Updated by `tidings migrate mirror`",
-                    "TTL": duration::format(self.ttl),
-                    "Status": health.as_str(),
-                });
+                let ttl_check = TtlCheck {
+                    id: &check,
+                    name: format!("Health in {}", target.other()),
+                    notes: "Updated by `tidings migrate mirror`",
+                    ttl: duration::format(self.ttl),
+                    status: health.as_str(),
+                };
+                let body = json!(Registration { instance: copy, check: ttl_check });
                 if let Err(error) = api.put("agent/service/register", body).await {
                     // An outdated copy, if there is one, must not get traffic.
                     let _ = set_health(api, &check, Health::Critical).await;
@@ -290,4 +291,25 @@ async fn set_health(api: &Api, check: &str, health: Health) -> Result<(), ApiErr
     let output = format!("Mirrored from {}", api.system.other());
     let body = json!({ "Status": health.as_str(), "Output": output });
     api.put(&format!("agent/check/update/{}", part(check)), body).await
+}
+
+/// The body of `/v1/agent/service/register`.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Registration<'a> {
+    #[serde(flatten)]
+    instance: &'a Instance,
+    check: TtlCheck<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct TtlCheck<'a> {
+    #[serde(rename = "CheckID")]
+    id: &'a str,
+    name: String,
+    notes: &'a str,
+    #[serde(rename = "TTL")]
+    ttl: String,
+    status: &'a str,
 }

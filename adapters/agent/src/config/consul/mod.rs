@@ -122,11 +122,7 @@ fn translate(input: Input, is_dev: bool, overlay: Overlay) -> Result<Translation
 
 fn mode(translator: &mut Translator<'_>) -> ConsulMode {
     let node_id = translator.consul.text("node_id").map(str::to_ascii_lowercase);
-    let is_uuid = |id: &String| {
-        id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-            && id.chars().all(|c| c == '-' || c.is_ascii_hexdigit())
-    };
-    if !node_id.as_ref().is_none_or(is_uuid) {
+    if !node_id.as_deref().is_none_or(crate::util::uuid::is_valid) {
         translator.problems.push("'node_id' must be a UUID".to_owned());
     }
     ConsulMode {

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use if_addrs::IfAddr;
 
 use crate::os;
+use crate::web::network::Network;
 
 /// One address of a network interface.
 #[derive(Clone, Debug)]
@@ -20,42 +21,12 @@ pub(crate) struct HostAddress {
 impl HostAddress {
     /// The address with its prefix length, which is left out if the subnet has no other address.
     pub(super) fn cidr(&self) -> String {
-        if self.prefix_len == bits(self.ip) {
+        if self.prefix_len == Network::single(self.ip).prefix_len {
             self.ip.to_string()
         } else {
             format!("{}/{}", self.ip, self.prefix_len)
         }
     }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Network {
-    ip: IpAddr,
-    prefix_len: u8,
-}
-
-impl Network {
-    /// Parses `IP/LENGTH` or `IP`.
-    pub(super) fn parse(text: &str) -> Option<Network> {
-        let (ip, length) = text.split_once('/').map_or((text, None), |(ip, length)| (ip, Some(length)));
-        let ip = ip.parse().ok()?;
-        let prefix_len = length.map_or(Ok(bits(ip)), str::parse).ok()?;
-        (prefix_len <= bits(ip)).then_some(Network { ip, prefix_len })
-    }
-
-    /// As in go-sockaddr, the network must contain the address's whole subnet.
-    pub(super) fn contains(self, address: &HostAddress) -> bool {
-        let common_bits = match (self.ip, address.ip) {
-            (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-            (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-            _ => return false,
-        };
-        common_bits >= u32::from(self.prefix_len) && address.prefix_len >= self.prefix_len
-    }
-}
-
-const fn bits(ip: IpAddr) -> u8 {
-    if ip.is_ipv4() { 32 } else { 128 }
 }
 
 /// The addresses in Go's order, which is by interface. IPv6 link-local addresses are left out.

@@ -3,9 +3,9 @@
 use regex::{Regex, RegexBuilder};
 
 use super::error::TemplateError;
-use super::host::Network;
 use super::steps::{Order, Selector, SortKey, Step};
 use crate::util::quote::{Quoted, redacted};
+use crate::web::network::Network;
 
 /// Maximum bytes of a compiled pattern.
 const PATTERN_SIZE_MAX: usize = 1 << 18;
@@ -196,7 +196,8 @@ fn selectors(kind: &str, value: &str) -> Result<Vec<Selector>, TemplateError> {
 }
 
 fn network(text: &str) -> Result<Selector, TemplateError> {
-    let network = Network::parse(text).map(Selector::Network);
+    let network =
+        Network::parse(text).or_else(|| text.parse().ok().map(Network::single)).map(Selector::Network);
     network.ok_or(TemplateError::Step("a network must be in CIDR notation, such as \"10.0.0.0/8\""))
 }
 

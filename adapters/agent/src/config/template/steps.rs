@@ -4,7 +4,8 @@ use std::cmp::Ordering;
 
 use regex::Regex;
 
-use super::host::{HostAddress, Network, is_forwardable, is_link_local, is_special};
+use super::host::{HostAddress, is_forwardable, is_link_local, is_special};
+use crate::web::network::Network;
 
 #[derive(Debug)]
 pub(super) enum Step {
@@ -72,7 +73,10 @@ impl Selector {
         match self {
             Selector::Name(pattern) => pattern.is_match(&address.interface),
             Selector::Address(pattern) => pattern.is_match(&address.cidr()),
-            Selector::Network(network) => network.contains(address),
+            // As in go-sockaddr, the network must contain the address's whole subnet.
+            Selector::Network(network) => {
+                network.contains(address.ip) && address.prefix_len >= network.prefix_len
+            }
             Selector::PrefixLen(length) => address.prefix_len == *length,
             Selector::Ipv4 => ip.is_ipv4(),
             Selector::Ipv6 => ip.is_ipv6(),

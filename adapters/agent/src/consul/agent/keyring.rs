@@ -2,9 +2,12 @@
 //!
 //! Consul applies each operation to the WAN pool too. Here the WAN key must differ from all gossip keys, so it is left alone.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use http::header::{HOST, ORIGIN};
 use http::{HeaderValue, Method};
+use serde::Serialize;
 use serde_json::json;
 use tidings_core::KeyCommand;
 
@@ -126,17 +129,22 @@ fn read_key(body: &[u8]) -> Result<Bytes, Response> {
 }
 
 fn listing(datacenter: &str, report: &KeyReport) -> Response {
-    let mut pool = json!({
-        "WAN": false,
-        "Datacenter": datacenter,
-        "Segment": "",
-        "Keys": report.keys,
-        "PrimaryKeys": report.primary_keys,
-        "NumNodes": report.num_nodes,
-    });
-    if !report.messages.is_empty() {
-        pool["Messages"] = json!(report.messages);
+    #[derive(Serialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Pool<'a> {
+        #[serde(rename = "WAN")]
+        wan: bool,
+        datacenter: &'a str,
+        segment: &'a str,
+        keys: &'a BTreeMap<String, usize>,
+        primary_keys: &'a BTreeMap<String, usize>,
+        num_nodes: usize,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        messages: &'a BTreeMap<String, String>,
     }
+    let KeyReport { keys, primary_keys, num_nodes, messages, .. } = report;
+    let pool =
+        Pool { wan: false, datacenter, segment: "", keys, primary_keys, num_nodes: *num_nodes, messages };
     Response::json(json!([pool])).with("cache-control", "no-store")
 }
 

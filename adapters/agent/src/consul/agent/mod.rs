@@ -89,7 +89,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
             "Version": VERSION,
         },
         "Coord": coordinate.as_ref().map(json::coordinate),
-        "Member": view.get(&name).map(|it| member(api, it)),
+        "Member": view.get(&name).map(|it| member(api, it, &[])),
         "Stats": {
             "agent": { "checks": checks.to_string(), "services": services.to_string() },
             "registry": {
@@ -141,8 +141,8 @@ const fn status(status: Status) -> u8 {
     }
 }
 
-/// A member with its tags, and those that clients of the API look for.
-fn member(api: &ConsulApi, member: &Member) -> Value {
+/// A member with its tags, and those that clients of the API look for. `overrides` take precedence over both.
+fn member(api: &ConsulApi, member: &Member, overrides: &[(&str, &str)]) -> Value {
     let mut tags: Map<String, Value> =
         member.tags().iter().map(|(key, value)| (key.to_owned(), json!(value))).collect();
     let catalog = api.catalog.snapshot();
@@ -156,6 +156,7 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
     ] {
         tags.entry(key).or_insert_with(|| json!(value));
     }
+    tags.extend(overrides.iter().map(|&(key, value)| (key.to_owned(), json!(value))));
     let versions = member.identity().versions;
     json!({
         "Name": member.name(),
@@ -178,10 +179,9 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Result<Respon
         // Only gateways are in the WAN pool, as only Consul's servers are.
         let Some(gateway) = api.federation.gateway() else { return Ok(Response::json(Value::Null)) };
         let in_pool = |it: &Member| {
-            let mut entry = member(api, it);
-            entry["Tags"]["role"] = json!(it.tags().get("role").unwrap_or("consul"));
-            entry["Tags"]["dc"] = json!(datacenter_of(it.name()).unwrap_or_default());
-            entry
+            let tags = it.tags();
+            let role = tags.get("role").unwrap_or("consul");
+            member(api, it, &[("role", role), ("dc", datacenter_of(it.name()).unwrap_or_default())])
         };
         let view = gateway.node().view();
         let visible = view.iter().filter(|it| request.caller.sees_gateway(it.name()));
@@ -189,7 +189,7 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Result<Respon
     }
     let view = api.control.node().view();
     let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
-    Ok(Response::json(visible.map(|it| member(api, it)).filter(|it| filter.passes(it)).collect()))
+    Ok(Response::json(visible.map(|it| member(api, it, &[])).filter(|it| filter.passes(it)).collect()))
 }
 
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Response {

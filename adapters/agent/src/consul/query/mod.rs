@@ -146,9 +146,7 @@ fn new_id(request: &Request) -> Result<String, Response> {
     };
     // A chosen ID could capture the clients of a query with any name.
     request.caller.require_all(Level::Write, Resource::Query, "")?;
-    let is_uuid = id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-        && id.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b'-'));
-    if is_uuid {
+    if crate::util::uuid::is_valid(id) {
         Ok(id.to_owned())
     } else {
         Err(Response::bad(format!("{IMPORT_ID} must be a UUID in lowercase")))
