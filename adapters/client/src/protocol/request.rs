@@ -34,7 +34,7 @@ messages! {
         coalesce: bool = "Coalesce" @ 2,
         /// Name of the event.
         name: String = "Name" @ 0,
-        /// The event's payload. By default, the agent limits an event to 512 bytes, including its name.
+        /// The event's payload. By default, an event and its name are limited to 64 KiB (512 bytes in Serf).
         payload: Bytes = "Payload" @ 1,
     }
 
