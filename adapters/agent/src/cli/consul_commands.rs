@@ -62,7 +62,7 @@ const CONSUL_COMMANDS: &[ConsulCommand] = &[
     },
     ConsulCommand {
         names: &["operator"],
-        advice: "Tidings has no servers or Autopilot to manage. To check the cluster and its KV store, use \
+        advice: "Tidings manages its replicas automatically. To check the cluster and its KV store, use \
                  these commands:",
         equivalents: &[("operator raft list-peers", "store status"), ("operator autopilot state", "doctor")],
     },

@@ -24,9 +24,9 @@ pub(crate) async fn is_port_closed(addr: &str) -> bool {
 /// How to fix a failed connection to an agent's RPC, which Serf's error texts do not say.
 pub(crate) async fn for_rpc(error: &DialError) -> Option<&'static str> {
     match error {
-        DialError::Connect { addr, .. } if is_port_closed(addr).await => {
-            Some("start an agent with `tidings agent`, or point -rpc-addr at a running agent")
-        }
+        DialError::Connect { addr, .. } if is_port_closed(addr).await => Some(
+            "start an agent with `tidings agent`, or point -rpc-addr at a running agent. If its RPC is off, use -http-addr",
+        ),
         DialError::Unix { path, .. } => match UnixStream::connect(path).await.err()?.kind() {
             ErrorKind::ConnectionRefused => {
                 Some("the agent that created this socket is no longer running; restart it")

@@ -71,7 +71,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 pub(super) struct Query {
     /// How messages refer to the query.
     pub(super) label: String,
-    had_token: bool,
+    pub(super) had_token: bool,
     /// As Tidings would store it, without an ID, indexes or a token.
     pub(super) definition: Result<PreparedQuery, RegistrationError>,
 }

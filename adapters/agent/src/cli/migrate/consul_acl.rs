@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use thiserror::Error;
 
-use super::api::{Api, ApiError, nullable};
+use super::api::{Api, ApiError, System, nullable};
 use crate::access::rules::{self, entries};
 use crate::access::{GLOBAL_MANAGEMENT, Level, Resource, Rule, check_name, identity_rules};
 use crate::cli::connection::web::part;
@@ -192,7 +192,11 @@ impl Directory {
             let Shown { name, rules, datacenters } = api.get(&format!("acl/policy/{}", part(id))).await?;
             let is_usable = check_name(&name).is_ok() && name != GLOBAL_MANAGEMENT;
             let name = if is_usable { name } else { unique_name(&name, id) };
-            Policy { name, scope: datacenters, rules: parse_consul_rules(&rules) }
+            let rules = match api.system {
+                System::Consul => parse_consul_rules(&rules),
+                System::Tidings => parse_rules(&rules),
+            };
+            Policy { name, scope: datacenters, rules }
         };
         self.policies.insert(id.to_owned(), policy);
         Ok(())

@@ -28,13 +28,16 @@ const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[command(
     about = "Copies the KV keys under PREFIX from Consul to Tidings; use / for all keys. Stop the applications\n  \
              that write these keys first. Nothing is written if a key is locked, or has changed in Tidings\n  \
-             since its import. Running it again applies later changes in Consul, including deletions.",
+             since its import. Running it again applies later changes in Consul.",
     override_usage = "tidings migrate keys [options] PREFIX"
 )]
 pub(crate) struct Flags {
     /// List the changes without making them
     #[arg(long, switch = false)]
     dry_run: bool,
+    /// Delete the keys that were deleted in Consul since their import
+    #[arg(long, switch = false)]
+    delete: bool,
     /// Discard the changes that were made under the prefix in Tidings
     #[arg(long, switch = false)]
     force: bool,
@@ -62,7 +65,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     if state.consul.is_empty() && !changes.iter().any(|change| change.was_imported) {
         return Err(Failure::Nothing(format!("Consul has no keys under {prefix:?}")));
     }
-    check(&state, &changes, flags.force)?;
+    check(&state, &changes, &flags)?;
     let written = changes.iter().filter(|change| change.consul.is_some()).count();
     let summary = format!(
         "{} {prefix:?}: {written} written, {} deleted, {} unchanged",
@@ -122,8 +125,9 @@ async fn wait_for_locks(
 }
 
 /// Finds the reasons not to import before anything is written.
-fn check(state: &KeyState, changes: &[Difference<'_>], force: bool) -> Result<(), Failure> {
-    let conflicts = changes.iter().filter(|change| change.changed_in_tidings && !force);
+fn check(state: &KeyState, changes: &[Difference<'_>], flags: &Flags) -> Result<(), Failure> {
+    let conflicts = changes.iter().filter(|change| change.changed_in_tidings && !flags.force);
+    let deleted = changes.iter().filter(|it| it.consul.is_none() && it.changed_in_consul && !flags.delete);
     let unfit = changes.iter().filter_map(|change| Some(format!("{:?} ({})", change.key, obstacle(change)?)));
     for (keys, reason) in [
         (
@@ -131,6 +135,10 @@ fn check(state: &KeyState, changes: &[Difference<'_>], force: bool) -> Result<()
             "are locked in Consul. Stop the application, and use -wait until its sessions end",
         ),
         (locks(&state.tidings), "are locked in Tidings, so an application already uses the prefix there"),
+        (
+            deleted.map(|change| format!("{:?}", change.key)).collect(),
+            "were deleted in Consul, so Tidings has the only copy. Pass -delete if you want them gone there too",
+        ),
         (
             conflicts.map(|change| format!("{:?}", change.key)).collect(),
             "have changed in Tidings. Choose a narrower prefix, or pass -force to discard the changes",

@@ -12,3 +12,4 @@ pub(super) mod mirror;
 mod mirror_plan;
 mod report;
 pub(super) mod verify;
+mod verify_tokens;

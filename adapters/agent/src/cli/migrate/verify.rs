@@ -12,7 +12,9 @@ use super::catalog::{CatalogNode, read_nodes, read_queries};
 use super::instance::{Check, Instance, worst};
 use super::key_state::{KeyState, RECORDS};
 use super::report::Report;
+use super::verify_tokens;
 use crate::access::{Level, Resource};
+use crate::catalog::SERF_HEALTH;
 use crate::cli::flags::Switch as _;
 use crate::cli::kv;
 use crate::cli::terminal::{Failure, Terminal, no_words};
@@ -22,15 +24,18 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Compares the nodes, service instances, health, prepared queries and KV keys of Consul and Tidings,\n  \
+    about = "Compares the nodes, instances, health, prepared queries, tokens and KV keys of Consul and Tidings,\n  \
              and lists the instances that Tidings has only as copies. Keys that have changed only in Tidings\n  \
              are not a problem. Exits with status 2 if there are problems.",
     override_usage = "tidings migrate verify [options]"
 )]
 pub(crate) struct Flags {
-    /// Check that Consul can be stopped: copies in Tidings and locks in Consul are problems too
+    /// Check that Consul can be stopped: copies, missing node checks and locks in Consul are problems too
     #[arg(long = "final", switch = false)]
     is_final: bool,
+    /// Compare tokens and their permissions
+    #[arg(long, switch = true)]
+    acls: bool,
     /// Compare KV keys
     #[arg(long, switch = true)]
     keys: bool,
@@ -70,6 +75,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             false => 0,
         };
         let mut report = comparison.report;
+        if flags.acls {
+            report.problems.extend(verify_tokens::differences(&agents, terminal).await?);
+        }
         let count = report.problems.len();
         if count == 0 || started.elapsed() >= flags.wait {
             let outcome =
@@ -107,6 +115,9 @@ impl Comparison {
                 }
                 _ => {}
             }
+            if let [Some(old), Some(new)] = nodes {
+                self.node_checks(old, new);
+            }
             for id in
                 BTreeSet::from_iter(nodes.iter().flatten().flat_map(|it| it.registered.instances.keys()))
             {
@@ -116,6 +127,20 @@ impl Comparison {
             }
         }
         Ok(count)
+    }
+
+    /// The mirror does not copy node checks, so those that were registered through the API would end with Consul.
+    fn node_checks(&mut self, old: &CatalogNode, new: &CatalogNode) {
+        let list = if self.is_final { &mut self.report.problems } else { &mut self.report.notes };
+        let known = BTreeSet::from_iter(new.registered.checks("").map(|check| &check.id));
+        for check in old.registered.checks("") {
+            if check.id != SERF_HEALTH && !check.is_maintenance() && !known.contains(&check.id) {
+                let (id, node) = (&check.id, &old.node.name);
+                list.push(format!(
+                    "check {id:?} on node {node:?} exists only in Consul; register it in Tidings"
+                ));
+            }
+        }
     }
 
     /// Compares one instance. `found` is indexed by [`System`].
@@ -143,12 +168,14 @@ impl Comparison {
         if !fields.is_empty() {
             problems.push(format!("{label} differs in its {}", fields.join(", ")));
         }
+        let advice =
+            if old.1.is_copy() || new.1.is_copy() { "; is the mirror running on that node?" } else { "" };
         let [old, new] = [old, new].map(|(node, instance)| {
             let checks = node.registered.checks(&instance.id).chain(node.registered.checks(""));
             if checks.clone().any(Check::is_maintenance) { "in maintenance" } else { worst(checks).as_str() }
         });
         if old != new {
-            problems.push(format!("{label} is {old} in Consul, but {new} in Tidings"));
+            problems.push(format!("{label} is {old} in Consul, but {new} in Tidings{advice}"));
         }
     }
 
@@ -159,6 +186,9 @@ impl Comparison {
             let problem = match new.get(id) {
                 None => "is missing from Tidings",
                 Some(known) if known.definition != query.definition => "is different in Tidings",
+                Some(_) if query.had_token => {
+                    "has a token only in Consul; let its callers read the service, and then remove the token"
+                }
                 Some(_) => continue,
             };
             self.report.problems.push(format!("{} {problem}", query.label));
@@ -177,6 +207,7 @@ impl Comparison {
             let problem = match (difference.was_imported, difference.changed_in_tidings) {
                 (false, false) => "has not been imported",
                 (false, true) => "is different in Tidings",
+                (true, _) if difference.consul.is_none() => "was deleted in Consul after its import",
                 (true, false) => "has changed in Consul since its import",
                 (true, true) => "has changed in both systems since its import",
             };

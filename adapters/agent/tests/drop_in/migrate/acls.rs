@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use super::{Agent, Pair, identity};
 use crate::support::web::send;
 
-const POLICIES: [(&str, &str); 6] = [
+const POLICIES: [(&str, &str); 7] = [
+    ("dollar", r#"key "$${a}" { policy = "read" }"#),
     ("all", r#"key_prefix "" { policy = "write" }"#),
     ("read", r#"{"key_prefix": {"a/": {"policy": "read"}}}"#),
     ("list", r#"key_prefix "a/" { policy = "list" }"#),
@@ -70,6 +71,7 @@ async fn tokens_keep_their_permissions_and_gain_none() {
             json!({ "Roles": [{ "ID": "r" }], "ExpirationTime": tomorrow, "Description": "is secret-role" }),
         ),
         ("identity", identities),
+        ("dollar", with(&["dollar"])),
         ("legacy", json!({ "Rules": legacy })),
         ("denied", with(&["all", "odd"])),
         ("case", with(&["capital"])),
@@ -78,7 +80,7 @@ async fn tokens_keep_their_permissions_and_gain_none() {
         ("hidden", json!({ "SecretID": "<hidden>" })),
     ]);
     let file = pair.tidings.dir.path().join("a.hcl");
-    pair.expect("acls -dry-run a.hcl", 2, &["tokens: 3"]);
+    pair.expect("acls -dry-run a.hcl", 2, &["tokens: 4"]);
     assert!(!file.exists());
     let listed = [
         "consul-denied",
@@ -105,6 +107,8 @@ async fn tokens_keep_their_permissions_and_gain_none() {
         ("legacy", "key:write:b", Some(true)),
         ("legacy", "key:read:a/1", Some(false)),
         ("legacy", "acl:write:", Some(false)),
+        ("dollar", "key:read:$${a}", Some(true)),
+        ("dollar", "key:read:${a}", Some(false)),
         ("denied", "key:read:a/1", None),
         ("case", "service:write:vault", None),
     ] {
@@ -125,4 +129,29 @@ fn settings_that_change_what_rules_mean_are_reported() {
     agent["DebugConfig"] = json!({ "ACLDefaultPolicy": "allow" });
     pair.respond("agent/self", [agent]);
     pair.expect("acls a.hcl", 2, &["Not converted: default_policy"]);
+}
+
+#[test]
+fn tokens_that_changed_after_their_conversion_fail_the_verification() {
+    let [admin, app, late] = [1, 2, 3].map(|n| format!("aaaaaaaa-0000-0000-0000-00000000000{n}"));
+    let pair = consul_with(&[
+        (&admin, with(&["00000000-0000-0000-0000-000000000001"])),
+        (&app, with(&["read", "dollar", "remote"])),
+        (&late, with(&["all"])),
+    ]);
+    let list =
+        |ids: [&str; 2]| pair.respond("acl/tokens", [json!(ids.map(|id| json!({ "AccessorID": id })))]);
+    list([&admin, &app]);
+    pair.expect("acls a.hcl", 0, &[]);
+    let dir = pair.tidings.dir.path();
+    fs::write(dir.join("token"), format!("secret-{admin}")).unwrap();
+    let agent = Agent::start(&[&format!("-config-file={}", dir.join("a.hcl").display())]);
+    let verify = format!("verify -token-file=token -http-addr={}", agent.addr);
+    pair.expect(&verify, 0, &[]);
+
+    pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "" })]);
+    pair.expect(&verify, 2, &[&format!("{app}\" has different permissions"), "Problems found: 1"]);
+    list([&admin, &late]);
+    pair.expect(&verify, 2, &[&format!("{app}\" was deleted in Consul"), &format!("{late}\" is missing")]);
+    pair.expect(&format!("{verify} -acls=false"), 0, &[]);
 }

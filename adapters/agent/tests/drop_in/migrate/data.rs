@@ -63,8 +63,17 @@ fn changes_in_consul_are_imported_and_changes_in_tidings_are_kept() {
         assert_eq!(contents(tidings), contents(consul));
 
         consul.send(method, &format!("kv/{key}"), "consul");
-        pair.expect("verify", 2, &["has changed in Consul", key]);
-        pair.expect("keys a/", 0, &[]);
+        if method == "DELETE" {
+            let before = contents(tidings);
+            pair.expect("verify", 2, &["was deleted in Consul", key]);
+            pair.expect("keys a/", 1, &["Tidings has the only copy", key]);
+            pair.expect("keys -force a/", 1, &["Tidings has the only copy", key]);
+            assert_eq!(contents(tidings), before);
+            pair.expect("keys -delete a/", 0, &["1 deleted"]);
+        } else {
+            pair.expect("verify", 2, &["has changed in Consul", key]);
+            pair.expect("keys a/", 0, &[]);
+        }
         assert_eq!(contents(tidings), contents(consul));
     }
 }
@@ -118,6 +127,18 @@ fn queries_keep_their_ids_and_external_nodes_their_health() {
     consul.send("POST", "query", json!({ "Name": "q", "Token": "s3cret", "Service": { "Service": "db" } }));
     let printed = pair.expect("catalog", 2, &["Not converted: the token of prepared query \"q\""]);
     assert!(!format!("{printed}{}", tidings.get("query")).contains("s3cret"));
+    pair.expect("verify", 2, &["has a token only in Consul"]);
+}
+
+#[test]
+fn a_node_check_must_move_before_consul_stops() {
+    let pair = Pair::start();
+    let check = json!({ "Name": "disk", "TTL": "1h", "Status": "passing" });
+    pair.consul.put("agent/check/register", &check);
+    pair.expect("verify", 0, &["\"disk\" on node \"alpha\" exists only in Consul"]);
+    pair.expect("verify -final", 2, &["exists only in Consul"]);
+    pair.tidings.put("agent/check/register", &check);
+    pair.expect("verify -final", 0, &[]);
 }
 
 #[test]
