@@ -247,21 +247,23 @@ mod tests {
         gate.install(Arc::new(tokens));
         let keys: Vec<String> = (0..500).map(|n| format!("app/team-{}/db", 2 * n + 1)).collect();
         let connection = ProofCache::default();
-        let round = |_| {
+        let round = |proof_of: &dyn Fn(&str) -> Proof| {
             let start = Instant::now();
             for key in &keys {
-                let identity = Identity::Proof(connection.proof_of(black_box(secret)));
+                let identity = Identity::Proof(proof_of(black_box(secret)));
                 let caller = gate.identify(Credentials { identity, from: None });
                 assert!(caller.require(Access::Write, Resource::Key, key).is_ok());
             }
             start.elapsed() / 500
         };
-        let mut times: Vec<Duration> = (0..201).map(round).collect();
-        times.sort();
-        println!(
-            "{:?} for a secret that the connection has shown before, and one of 1,000 rules",
+        let median = |proof_of: &dyn Fn(&str) -> Proof| {
+            let mut times: Vec<Duration> = (0..201).map(|_| round(proof_of)).collect();
+            times.sort();
             times[100]
-        );
-        assert!(times[100] < Duration::from_micros(1));
+        };
+        let first = median(&|secret| ProofCache::default().proof_of(secret));
+        let later = median(&|secret| connection.proof_of(secret));
+        println!("With 1,000 rules: {first:?} for a connection's first request, {later:?} for later ones");
+        assert!(later < Duration::from_micros(1));
     }
 }
