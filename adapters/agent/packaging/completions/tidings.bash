@@ -35,9 +35,9 @@ _tidings_flags() {
     'migrate acls') echo '-allow-key-listing -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -format= -help' ;;
     'migrate catalog') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -force -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
     'migrate config') echo '-help' ;;
-    'migrate keys') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -force -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -wait= -help' ;;
+    'migrate keys') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -delete -dry-run -force -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -wait= -help' ;;
     'migrate mirror') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -ttl= -help' ;;
-    'migrate verify') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -final -format= -http-addr= -http-ca-file= -keys -prefix= -tls-server-name= -token= -token-file= -wait= -help' ;;
+    'migrate verify') echo '-acls -allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -final -format= -http-addr= -http-ca-file= -keys -prefix= -tls-server-name= -token= -token-file= -wait= -help' ;;
     'monitor') echo '-ca-file= -client-cert= -client-key= -http-addr= -http-ca-file= -log-level= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
     'nodes') echo '-ca-file= -client-cert= -client-key= -datacenter= -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
     'pass') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -note= -tls-server-name= -token= -token-file= -help' ;;
@@ -872,7 +872,7 @@ _tidings() {
         return 0
     fi
     case $command in
-    'backup'|'kv import'|'migrate acls'|'register'|'restore') _tidings_fill '<file>' "$cur" ;;
+    'backup'|'kv import'|'register'|'restore') _tidings_fill '<file>' "$cur" ;;
     watch) _tidings_fill 'service' "$cur" ;;&
     'force-leave'|'health'|'kv delete'|'kv export'|'kv get'|'kv list'|'kv put'|'lock'|'rtt'|'service'|'sync'|'watch') _tidings_names ;;
     help) _tidings_fill "$_tidings_commands" "$cur" ;;

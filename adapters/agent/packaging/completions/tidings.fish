@@ -595,7 +595,6 @@ complete -c tidings -n '__tidings_is migrate acls' -o consul-token-file -r -F -d
 complete -c tidings -n '__tidings_is migrate acls' -o dry-run -d 'Report what would be converted, without writing the file [default: false]'
 complete -c tidings -n '__tidings_is migrate acls' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is migrate acls' -o help -d 'Show help for this command'
-complete -c tidings -n '__tidings_is migrate acls' -F
 
 # migrate catalog
 complete -c tidings -n '__tidings_is migrate catalog' -o allow-no-acls -d 'Continue even though Consul has ACLs and Tidings has none [default: false]'
@@ -632,6 +631,7 @@ complete -c tidings -n '__tidings_is migrate keys' -o consul-client-cert -r -F -
 complete -c tidings -n '__tidings_is migrate keys' -o consul-client-key -r -F -d 'PEM file of that certificate\'s key [default: $CONSUL_CLIENT_KEY]'
 complete -c tidings -n '__tidings_is migrate keys' -o consul-tls-server-name -x -d 'Name to expect in Consul\'s certificate [default: $CONSUL_TLS_SERVER_NAME or the host in the address]'
 complete -c tidings -n '__tidings_is migrate keys' -o consul-token-file -r -F -d 'File containing the ACL token for Consul [default: $CONSUL_HTTP_TOKEN or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is migrate keys' -o delete -d 'Delete the keys that were deleted in Consul since their import [default: false]'
 complete -c tidings -n '__tidings_is migrate keys' -o dry-run -d 'List the changes without making them [default: false]'
 complete -c tidings -n '__tidings_is migrate keys' -o force -d 'Discard the changes that were made under the prefix in Tidings [default: false]'
 complete -c tidings -n '__tidings_is migrate keys' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -665,6 +665,7 @@ complete -c tidings -n '__tidings_is migrate mirror' -o ttl -x -d 'How long copi
 complete -c tidings -n '__tidings_is migrate mirror' -o help -d 'Show help for this command'
 
 # migrate verify
+complete -c tidings -n '__tidings_is migrate verify' -o acls -d 'Compare tokens and their permissions [default: true]'
 complete -c tidings -n '__tidings_is migrate verify' -o allow-no-acls -d 'Continue even though Consul has ACLs and Tidings has none [default: false]'
 complete -c tidings -n '__tidings_is migrate verify' -o ca-file -r -F -d 'Consul\'s name for -http-ca-file'
 complete -c tidings -n '__tidings_is migrate verify' -o client-cert -r -F -d 'PEM file with the client certificate to present over TLS [default: $TIDINGS_CLIENT_CERT, $CONSUL_CLIENT_CERT or none]'
@@ -675,7 +676,7 @@ complete -c tidings -n '__tidings_is migrate verify' -o consul-client-cert -r -F
 complete -c tidings -n '__tidings_is migrate verify' -o consul-client-key -r -F -d 'PEM file of that certificate\'s key [default: $CONSUL_CLIENT_KEY]'
 complete -c tidings -n '__tidings_is migrate verify' -o consul-tls-server-name -x -d 'Name to expect in Consul\'s certificate [default: $CONSUL_TLS_SERVER_NAME or the host in the address]'
 complete -c tidings -n '__tidings_is migrate verify' -o consul-token-file -r -F -d 'File containing the ACL token for Consul [default: $CONSUL_HTTP_TOKEN or $CONSUL_HTTP_TOKEN_FILE]'
-complete -c tidings -n '__tidings_is migrate verify' -o final -d 'Check that Consul can be stopped: copies in Tidings and locks in Consul are problems too [default: false]'
+complete -c tidings -n '__tidings_is migrate verify' -o final -d 'Check that Consul can be stopped: copies, missing node checks and locks in Consul are problems too [default: false]'
 complete -c tidings -n '__tidings_is migrate verify' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is migrate verify' -o http-addr -x -d 'Address of the agent\'s HTTP API; the port defaults to 8500. For TLS, use https://ADDR or set $CONSUL_HTTP_SSL to true [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or the agent on 127.0.0.1]'
 complete -c tidings -n '__tidings_is migrate verify' -o http-ca-file -r -F -d 'PEM file of CA certificates to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]'
