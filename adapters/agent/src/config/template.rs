@@ -75,12 +75,15 @@ pub(crate) fn split_addresses(text: &str) -> Vec<&str> {
             || word.parse::<IpAddr>().is_ok()
     };
     let mut found: Vec<std::ops::Range<usize>> = Vec::new();
-    let (mut start, mut is_in_template) = (0, false);
+    let (mut start, mut template_end) = (0, 0);
     for (at, c) in text.char_indices().chain([(text.len(), ' ')]) {
-        let rest = &text[at..];
-        is_in_template =
-            rest.starts_with("{{") || is_in_template && !rest.starts_with("}}") && !rest.is_empty();
-        if is_in_template || !c.is_ascii_whitespace() {
+        if let Some(inside) = text[at..].strip_prefix("{{").filter(|_| at >= template_end) {
+            // A quoted argument may contain `}}`. An invalid template is reported when it is evaluated.
+            let after_braces = || inside.split_once("}}").map_or("", |(_, rest)| rest);
+            template_end =
+                text.len() - parse::pipeline(inside).map_or_else(|_| after_braces(), |(_, rest)| rest).len();
+        }
+        if at < template_end || !c.is_ascii_whitespace() {
             continue;
         }
         match found.last_mut() {
