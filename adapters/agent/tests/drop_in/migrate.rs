@@ -113,7 +113,9 @@ fn serve(mut client: &TcpStream, backend: SocketAddr, canned: &Canned) -> io::Re
     let head: Vec<String> =
         (&mut reader).lines().map_while(Result::ok).take_while(|it| !it.is_empty()).collect();
     let Some(path) = head.first().and_then(|line| line.split([' ', '?']).nth(1)) else { return Ok(()) };
-    if let Some(bodies) = canned.lock().unwrap().get_mut(path).filter(|bodies| !bodies.is_empty()) {
+    if let Some(bodies) =
+        canned.lock().unwrap().get_mut(&path.replace("%2D", "-")).filter(|bodies| !bodies.is_empty())
+    {
         let body = if bodies.len() > 1 { bodies.remove(0) } else { bodies[0].clone() };
         return client.write_all(format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}").as_bytes());
     }
