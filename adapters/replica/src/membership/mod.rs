@@ -13,7 +13,7 @@ use openraft_rt::Instant as _;
 use tokio::time::{Instant, sleep};
 
 use self::departure::Departure;
-use self::plan::{Observed, Setback, Situation, Step};
+use self::plan::{LEARNER_GRACE, Observed, Setback, Situation, Step};
 use crate::host::{Lane, Level, lock};
 use crate::member::Member;
 use crate::message::Request;
@@ -200,6 +200,8 @@ fn next_step(
 
 async fn change(member: &Member) -> Infallible {
     let (shared, mut setbacks) = (&member.shared, BTreeMap::new());
+    // The removed replica that should become a spare, and since when.
+    let mut awaited: Option<(String, Instant)> = None;
     loop {
         // Longer than the interval of `observe`, which therefore has seen the last change.
         sleep(shared.settings.heartbeat * 2).await;
@@ -215,7 +217,24 @@ async fn change(member: &Member) -> Infallible {
             shared.log(Level::Warn, format_args!("Failed to add the spare {node} to the store: {reason}"));
             setbacks.insert(node.to_owned(), Setback { reason, retry_at: Instant::now() + pause });
         };
+        let awaited_before = awaited.take();
         let (change, description) = match step {
+            // A replica that cannot reach the leader does not learn that it was removed.
+            Step::Await(node) if membership.nodes().all(|(_, name)| *name != node) => {
+                let since =
+                    awaited_before.filter(|(name, _)| *name == node).map_or_else(Instant::now, |(_, at)| at);
+                if since.elapsed() < LEARNER_GRACE {
+                    awaited = Some((node, since));
+                } else {
+                    set_back(
+                        &node,
+                        "it has not learned of its earlier removal; check its connection to the leader"
+                            .to_owned(),
+                        INVITATION_PAUSE,
+                    );
+                }
+                continue;
+            }
             Step::Idle | Step::Await(_) | Step::NoSpare(_) | Step::Blocked(_) => continue,
             Step::Invite { replica, node } => {
                 if let Err(error) = invite(member, replica, &node).await {

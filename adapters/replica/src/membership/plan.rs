@@ -13,7 +13,7 @@ use crate::status::{MemberState, Peer};
 /// A voter that has been silent or failing for this long is replaced. Until then, it may be restarting.
 const RESTART_GRACE: Duration = Duration::from_secs(60);
 /// A learner that has been down or failing for this long makes way for the next spare.
-const LEARNER_GRACE: Duration = Duration::from_secs(15);
+pub(super) const LEARNER_GRACE: Duration = Duration::from_secs(15);
 
 /// What the leader knows about a member.
 #[derive(Clone, Debug)]
