@@ -86,7 +86,7 @@ pub(crate) fn decide(member: &Member, replica: u64) -> io::Result<LeaveStep> {
     // By then, a spare that has just started is known, and a voter that has just stopped is missed.
     let is_settled = departure.since.elapsed() >= settings.current_within();
     let step = match &departure.step {
-        Some(Step::Await(node) | Step::Invite { node, .. }) => {
+        Some(Step::Await(node) | Step::AwaitSpare(node) | Step::Invite { node, .. }) => {
             LeaveStep::Wait(format!("the spare {node} to catch up"))
         }
         Some(Step::SetVoters(_)) => LeaveStep::Wait("the spare to become a voter".to_owned()),

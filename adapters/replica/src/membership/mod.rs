@@ -209,7 +209,7 @@ async fn change(member: &Member) -> Infallible {
         let Some(step) = next_step(member, membership.membership(), &mut setbacks) else { continue };
         let name = |id: &u64| membership.get_node(id).map_or("", String::as_str);
         shared.set_waiting(match &step {
-            Step::Await(node) => Some(format!("waiting for {node} to catch up")),
+            Step::Await(node) | Step::AwaitSpare(node) => Some(format!("waiting for {node} to catch up")),
             Step::NoSpare(Some(reason)) | Step::Blocked(reason) => Some(reason.clone()),
             _ => None,
         });
@@ -220,7 +220,7 @@ async fn change(member: &Member) -> Infallible {
         let awaited_before = awaited.take();
         let (change, description) = match step {
             // A replica that cannot reach the leader does not learn that it was removed.
-            Step::Await(node) if membership.nodes().all(|(_, name)| *name != node) => {
+            Step::AwaitSpare(node) => {
                 let since =
                     awaited_before.filter(|(name, _)| *name == node).map_or_else(Instant::now, |(_, at)| at);
                 if since.elapsed() < LEARNER_GRACE {

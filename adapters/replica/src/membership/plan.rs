@@ -49,8 +49,10 @@ pub(super) struct Setback {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Idle,
-    /// This node is catching up, or is about to become a spare.
+    /// This learner is catching up.
     Await(String),
+    /// This node was removed, and becomes a spare as soon as it learns that.
+    AwaitSpare(String),
     /// No spare is running. The text says what to do, once that is due.
     NoSpare(Option<String>),
     /// Why the spares cannot be used.
@@ -184,7 +186,7 @@ impl Situation<'_> {
         let (replica, node) = (spare.advert.replica, spare.node.clone());
         Some(match self.obstacle(spare) {
             Some(reason) => Step::Blocked(format!("the spare {node} cannot join, because {reason}")),
-            None if spare.advert.store.is_some() => Step::Await(node),
+            None if spare.advert.store.is_some() => Step::AwaitSpare(node),
             None => Step::Invite { replica, node },
         })
     }

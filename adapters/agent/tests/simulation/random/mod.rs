@@ -209,12 +209,6 @@ fn three_voters_survive_random_faults() {
     run_seeds(0..4, 3);
 }
 
-/// In this run, the only spare is a former learner that is cut off from the leader just after its removal.
-#[test]
-fn a_leave_does_not_keep_waiting_for_a_removed_learner() {
-    run(372, 3, None).unwrap();
-}
-
 #[test]
 fn five_voters_survive_random_faults() {
     run_seeds(0..1, 5);

@@ -104,6 +104,27 @@ fn a_broken_spare_fails_a_handover_and_makes_way_for_the_next() {
 }
 
 #[test]
+fn a_leave_does_not_keep_waiting_for_a_removed_learner() {
+    let (mut world, _) = with_client(1);
+    let spare = add_spare(&mut world, "spare");
+    world.stop(2, AgentSignal::Terminate);
+    world.eventually("the spare has the data", |world| world.dump(spare).is_some());
+    let leader = world.leader().unwrap();
+    world.cut(leader, spare);
+    world.cut(spare, leader);
+    world.start(2);
+    world.eventually("the learner is removed", |world| world.count_logged(leader, "Removed the learner") > 0);
+
+    let asked = world.shared.now();
+    assert_refused(&mut world, leader, "has not learned of its earlier removal");
+    assert!(world.shared.now() - asked < secs(30));
+
+    world.heal();
+    world.leave(leader);
+    assert!(world.status(spare).unwrap().voters.contains(&"spare".to_owned()));
+}
+
+#[test]
 fn after_a_signal_a_spare_catches_up_and_votes_only_if_the_voter_stays_away() {
     let (mut world, client) = with_client(1);
     let spare = add_spare(&mut world, "spare");
