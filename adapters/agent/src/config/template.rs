@@ -78,10 +78,7 @@ pub(crate) fn split_addresses(text: &str) -> Vec<&str> {
     let (mut start, mut template_end) = (0, 0);
     for (at, c) in text.char_indices().chain([(text.len(), ' ')]) {
         if let Some(inside) = text[at..].strip_prefix("{{").filter(|_| at >= template_end) {
-            // A quoted argument may contain `}}`. An invalid template is reported when it is evaluated.
-            let after_braces = || inside.split_once("}}").map_or("", |(_, rest)| rest);
-            template_end =
-                text.len() - parse::pipeline(inside).map_or_else(|_| after_braces(), |(_, rest)| rest).len();
+            template_end = text.len() - parse::skip_pipeline(inside).len();
         }
         if at < template_end || !c.is_ascii_whitespace() {
             continue;

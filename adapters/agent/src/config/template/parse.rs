@@ -54,6 +54,14 @@ pub(super) fn pipeline(text: &str) -> Result<(Pipeline, &str), TemplateError> {
     Ok((pipeline, rest))
 }
 
+/// Returns the text after the closing `}}`, even if the pipeline is invalid. A quoted argument may contain `}}`.
+pub(super) fn skip_pipeline(text: &str) -> &str {
+    match tokenize(text) {
+        Some((_, rest)) => rest,
+        None => text.split_once("}}").map_or("", |(_, rest)| rest),
+    }
+}
+
 /// Splits a pipeline into its commands. Go's trim markers have no effect here.
 fn tokenize(text: &str) -> Option<(Vec<Vec<Token<'_>>>, &str)> {
     let (mut rest, mut commands) = (text.strip_prefix("- ").unwrap_or(text), vec![Vec::new()]);
