@@ -163,9 +163,17 @@ impl Need<'_> {
     ];
 }
 
+#[derive(Default)]
+pub(super) struct Setup {
+    pub(super) datacenter: String,
+    pub(super) both_have_acls: bool,
+}
+
 pub(super) struct Agents {
     pub(super) consul: Api,
     pub(super) tidings: Api,
+    /// What the agents reported when the command connected.
+    pub(super) setup: Setup,
     allow_no_acls: bool,
 }
 
@@ -176,8 +184,9 @@ impl Agents {
         terminal: &mut Terminal<'_>,
     ) -> Result<Agents, Failure> {
         let (consul, tidings) = (flags.consul.api(terminal)?, api(System::Tidings, &flags.web, terminal)?);
-        let agents = Agents { consul, tidings, allow_no_acls: flags.allow_no_acls };
-        agents.check(needs).await?;
+        let mut agents =
+            Agents { consul, tidings, setup: Setup::default(), allow_no_acls: flags.allow_no_acls };
+        agents.setup = agents.check(needs).await?;
         Ok(agents)
     }
 
@@ -189,7 +198,7 @@ impl Agents {
     }
 
     /// Checks that the agents belong together, and that both tokens have the permissions.
-    pub(super) async fn check(&self, needs: &[Need<'_>]) -> Result<(), ApiError> {
+    pub(super) async fn check(&self, needs: &[Need<'_>]) -> Result<Setup, ApiError> {
         let (old, new) = (identify(&self.consul).await?.config, identify(&self.tidings).await?.config);
         let same = |what: &str, old: &str, new: &str| {
             match old.eq_ignore_ascii_case(new) {
@@ -204,13 +213,14 @@ impl Agents {
             same("node name", &old.node_name, &new.node_name)?;
         }
         let had_acls = require(&self.consul, &old, needs).await?;
-        if !require(&self.tidings, &new, needs).await? && had_acls && !self.allow_no_acls {
+        let has_acls = require(&self.tidings, &new, needs).await?;
+        if had_acls && !has_acls && !self.allow_no_acls {
             return Err(self.tidings.error(
                 "ACLs are off, so what Consul protects would be open to every client. Add the output of `tidings \
                  migrate acls` to the configuration, or pass -allow-no-acls",
             ));
         }
-        Ok(())
+        Ok(Setup { datacenter: old.datacenter, both_have_acls: had_acls && has_acls })
     }
 }
 

@@ -75,11 +75,13 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             false => 0,
         };
         let mut report = comparison.report;
-        if flags.acls {
+        let is_last = started.elapsed() >= flags.wait;
+        // Each token takes a request, so tokens are compared only in a round that could end the command.
+        if flags.acls && agents.setup.both_have_acls && (is_last || report.problems.is_empty()) {
             report.problems.extend(verify_tokens::differences(&agents, terminal).await?);
         }
         let count = report.problems.len();
-        if count == 0 || started.elapsed() >= flags.wait {
+        if count == 0 || is_last {
             let outcome =
                 if count == 0 { "No problems found".to_owned() } else { format!("Problems found: {count}") };
             report.summary =

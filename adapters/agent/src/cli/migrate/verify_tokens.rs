@@ -2,30 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use http::StatusCode;
-use serde::de::IgnoredAny;
-
 use super::acls::{has_expired, read_acls, token_name};
-use super::agents::{Agents, identify};
+use super::agents::Agents;
 use super::api::ApiError;
 use super::consul_acl::{Directory, Token};
 use crate::access::{ANONYMOUS, Rights};
 use crate::cli::terminal::Terminal;
 use crate::util::uuid;
 
-/// Describes each difference. There are none if either system has no ACLs.
+/// Describes each difference. Both systems must have ACLs.
 pub(super) async fn differences(
     agents: &Agents,
     terminal: &mut Terminal<'_>,
 ) -> Result<Vec<String>, ApiError> {
-    for api in [&agents.consul, &agents.tidings] {
-        if api.get_unless::<IgnoredAny>("acl/token/self", StatusCode::UNAUTHORIZED).await?.is_none() {
-            return Ok(Vec::new());
-        }
-    }
-    let datacenter = identify(&agents.consul).await?.config.datacenter;
     let rights = |directory: &Directory, token: &Token| {
-        directory.flatten(token, &datacenter).ok().map(|grants| Rights::new(grants.rules()))
+        directory.flatten(token, &agents.setup.datacenter).map(|grants| Rights::new(grants.rules()))
     };
     let (in_consul, originals) = read_acls(&agents.consul, terminal).await?;
     let (mut in_tidings, mut converted) = (Directory::default(), BTreeMap::new());
@@ -37,19 +28,26 @@ pub(super) async fn differences(
     }
     let mut found = Vec::new();
     for original in originals.iter().filter(|token| !has_expired(token)) {
-        let problem = match converted.remove(&original.id.to_ascii_lowercase()) {
-            None => "is missing from Tidings",
-            Some(token) if rights(&in_tidings, &token) == rights(&in_consul, original) => continue,
-            Some(_) => "has different permissions in Tidings",
+        let name = token_name(original);
+        let Some(token) = converted.remove(&original.id.to_ascii_lowercase()) else {
+            found.push(outdated(&name, "is missing from Tidings"));
+            continue;
         };
-        found.push((token_name(original), problem));
+        match (rights(&in_consul, original), rights(&in_tidings, &token)) {
+            (Ok(old), Ok(new)) if old == new => {}
+            (Ok(_), Ok(_)) => found.push(outdated(&name, "has different permissions in Tidings")),
+            (Err(why), _) | (_, Err(why)) => found.push(format!(
+                "token {name:?} cannot be compared: {why}; check its permissions by hand, and pass -acls=false"
+            )),
+        }
     }
     let revoked = converted.into_values().map(|token| token.description).filter(|name| name != ANONYMOUS);
-    found.extend(revoked.map(|name| (name, "was deleted in Consul, but still works in Tidings")));
-    let describe = |(name, problem)| {
-        format!("token {name:?} {problem}; run `tidings migrate acls` again, and deploy the file")
-    };
-    Ok(found.into_iter().map(describe).collect())
+    found.extend(revoked.map(|name| outdated(&name, "was deleted in Consul, but still works in Tidings")));
+    Ok(found)
+}
+
+fn outdated(name: &str, problem: &str) -> String {
+    format!("token {name:?} {problem}; run `tidings migrate acls` again, and deploy the file")
 }
 
 /// The accessor ID that a Tidings token had in Consul. `None` if the token was not converted from Consul.

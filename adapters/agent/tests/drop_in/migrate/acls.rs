@@ -151,6 +151,8 @@ fn tokens_that_changed_after_their_conversion_fail_the_verification() {
 
     pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "" })]);
     pair.expect(&verify, 2, &[&format!("{app}\" has different permissions"), "Problems found: 1"]);
+    pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "key {" })]);
+    pair.expect(&verify, 2, &[&format!("{app}\" cannot be compared"), "Problems found: 1"]);
     list([&admin, &late]);
     pair.expect(&verify, 2, &[&format!("{app}\" was deleted in Consul"), &format!("{late}\" is missing")]);
     pair.expect(&format!("{verify} -acls=false"), 0, &[]);
