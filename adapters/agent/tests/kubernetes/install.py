@@ -2,7 +2,7 @@
 
 Usage: install.py PATH_TO_TIDINGS [RELEASED_TIDINGS RELEASED_MANIFESTS]
 
-With a release, the script installs that release first and tests the upgrade.
+With a release, the script installs that release first and tests the upgrade and the rollback.
 """
 
 import json
@@ -127,6 +127,14 @@ def install(kubelet: Kubelet) -> None:
     print(tidings("doctor"))
 
 
+def sync_and_read(kubelet: Kubelet) -> None:
+    """Reads through a running replica, which needs a quorum, to show that the store is available throughout."""
+    kubelet.sync()
+    running = [it for it in kubelet.pods.values() if it.name in REPLICAS and not it.is_stopping]
+    assert len(running) >= 2, f"two replicas are down: {running}"
+    run(PROGRAM, "kv", "get", f"-http-addr={running[0].ip}:8500", "-token-file=manifests/operator.token", "key")
+
+
 class Rollout:
     """Runs the page's commands for a restart in the background."""
 
@@ -135,15 +143,8 @@ class Rollout:
         with self.log.open("w") as log:
             self.script = subprocess.Popen(["bash", "-ec", documented("rollout restart")], stdout=log, stderr=log)
 
-    def sync_and_read(self) -> None:
-        """Reads through a running replica, which needs a quorum, to show that the store is available throughout."""
-        self.kubelet.sync()
-        running = [it for it in self.kubelet.pods.values() if it.name in REPLICAS and not it.is_stopping]
-        assert len(running) >= 2, f"two replicas are down: {running}"
-        run(PROGRAM, "kv", "get", f"-http-addr={running[0].ip}:8500", "-token-file=manifests/operator.token", "key")
-
     def finish(self) -> None:
-        wait("the rollout is complete", lambda: self.script.poll() is not None, self.sync_and_read)
+        wait("the rollout is complete", lambda: self.script.poll() is not None, lambda: sync_and_read(self.kubelet))
         assert self.script.returncode == 0 and self.old_pods.isdisjoint(self.kubelet.pods), self.log.read_text()
         assert check_cluster(self.kubelet, "api")("kv get", "key") == "value\n"
 
@@ -160,7 +161,7 @@ def roll_out_with_a_pending_replica(kubelet: Kubelet) -> None:
     # A changed pod template must not make Kubernetes stop a replica either.
     run("kubectl", "-n", "tidings", "rollout", "restart", "statefulset/tidings-store")
     rollout = Rollout(kubelet)
-    wait("the rollout keeps waiting", lambda: rollout.log.read_text().count("ServiceUnavailable") >= 10, rollout.sync_and_read)
+    wait("the rollout keeps waiting", lambda: rollout.log.read_text().count("ServiceUnavailable") >= 10, lambda: sync_and_read(kubelet))
     kubelet.unschedulable = set()
     rollout.finish()
 
@@ -192,6 +193,15 @@ def upgrade(kubelet: Kubelet, program: Path, manifests: Path) -> None:
     assert all(pod["spec"]["containers"][0]["image"] != "tidings:released" for pod in get("pods")["items"])
 
 
+def roll_back(kubelet: Kubelet) -> None:
+    """The manifests of 0.3.0 restart the replicas with a rolling update."""
+    old_pods = set(kubelet.pods)
+    run("kubectl", "apply", "-f", "manifests")
+    wait("the rollback is complete", lambda: old_pods.isdisjoint(kubelet.pods), lambda: sync_and_read(kubelet))
+    assert check_cluster(kubelet, "db")("kv get", "key") == "value\n"
+    assert all(pod["spec"]["containers"][0]["image"] == "tidings:released" for pod in get("pods")["items"])
+
+
 def main() -> None:
     run("ip", "link", "set", "lo", "up")
     run("mount", "-t", "tmpfs", "none", "/run")
@@ -200,7 +210,8 @@ def main() -> None:
     version = run(PROGRAM, "version").split()[1].lstrip("v")
     kubelet = Kubelet({f"tidings:{version}": PROGRAM})
     if RELEASE:
-        return upgrade(kubelet, *RELEASE)
+        upgrade(kubelet, *RELEASE)
+        return roll_back(kubelet)
     shutil.copytree(MANIFESTS, "manifests")
     install(kubelet)
     roll_out_with_a_pending_replica(kubelet)
