@@ -18,10 +18,10 @@ async fn run(options: Options) -> Result<(), Failure> {
     let start = Instant::now();
     let agents = fleet::start(&options, count, at_a_time).await?;
     let joined = start.elapsed();
+    println!("{count} agents, {at_a_time} at a time, started and joined after {joined:.2?}");
     fleet::agree(&agents).await?;
     let agreed = start.elapsed();
     let storm = fleet::usage(&agents)?;
-    println!("{count} agents, {at_a_time} at a time, started and joined after {joined:.2?}");
     println!("converged after {agreed:.2?}");
     let total: Duration = storm.iter().map(|usage| usage.cpu).sum();
     println!("CPU time until then: {total:.2?}, {:.1?} per agent", total / count as u32);
