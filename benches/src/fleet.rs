@@ -2,7 +2,6 @@
 
 use std::env;
 use std::fmt;
-use std::fs;
 use std::future::Future;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -10,6 +9,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
+use tempfile::TempDir;
 use tidings_client::Client;
 use tokio::task::JoinSet;
 
@@ -308,30 +308,23 @@ pub async fn start_with_store(options: &Options, count: usize, dir: &Path) -> Re
 
 /// A temporary directory, which is removed when it is dropped.
 #[derive(Debug)]
-pub struct Directory(PathBuf);
+pub struct Directory(TempDir);
 
 impl Directory {
-    /// Creates one whose name includes `name`.
+    /// Creates an empty directory with a unique name that includes `name`.
     ///
     /// # Errors
     /// It cannot be created.
     pub fn new(name: &str) -> Result<Directory, Failure> {
-        let path = env::temp_dir().join(format!("tidings-{name}-{}", std::process::id()));
-        fs::create_dir_all(&path).map_err(|error| format!("cannot create {}: {error}", path.display()))?;
-        Ok(Directory(path))
+        let dir = TempDir::with_prefix(format!("tidings-{name}-"))
+            .map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+        Ok(Directory(dir))
     }
 
     /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        // A leftover in the temporary directory does no harm.
-        let _ = fs::remove_dir_all(&self.0);
+        self.0.path()
     }
 }
 

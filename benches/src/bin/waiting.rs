@@ -4,11 +4,10 @@
 //! for changes of so many keys. Then each key is written there: shown are the times until the write is answered, and until
 //! the last client that waits for the key has the change.
 
-use std::fs;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use tidings_benches::fleet::{self, Agent, Failure, Options, Spread};
+use tidings_benches::fleet::{self, Agent, Directory, Failure, Options, Spread};
 use tidings_benches::web::Connection;
 use tokio::task::JoinSet;
 
@@ -24,14 +23,8 @@ fn main() -> ExitCode {
 
 async fn run(options: Options) -> Result<(), Failure> {
     let (clients, keys) = (options.numbers[0].max(1), options.numbers[1].max(1));
-    let data = std::env::temp_dir().join(format!("tidings-waiting-{}", std::process::id()));
-    let measured = measure(options, clients, keys, &data.display().to_string()).await;
-    // No longer needed; a reboot removes it at the latest.
-    let _ = fs::remove_dir_all(&data);
-    measured
-}
-
-async fn measure(options: Options, clients: usize, keys: usize, data: &str) -> Result<(), Failure> {
+    let dir = Directory::new("waiting")?;
+    let data = dir.path().display();
     let start = async |i: usize, more: &[String]| {
         let mut options = options.clone();
         options.flags.push(format!("-http-addr={}", fleet::address(i, 8500)));
