@@ -21,6 +21,8 @@ use crate::cli::terminal::{Failure, Terminal, no_words};
 use crate::util::duration;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The delay after a round that compared tokens. They change only when an operator acts.
+const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Parser)]
 #[command(
@@ -76,9 +78,11 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         };
         let mut report = comparison.report;
         let is_last = started.elapsed() >= flags.wait;
+        let mut delay = RETRY_DELAY;
         // Each token takes a request, so tokens are compared only in a round that could end the command.
         if flags.acls && agents.setup.both_have_acls && (is_last || report.problems.is_empty()) {
             report.problems.extend(verify_tokens::differences(&agents, terminal).await?);
+            delay = TOKEN_RETRY_DELAY;
         }
         let count = report.problems.len();
         if count == 0 || is_last {
@@ -91,7 +95,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         if std::mem::replace(&mut shown, count) != count {
             let _ = writeln!(terminal.stderr, "Waiting; problems left: {count}");
         }
-        sleep(RETRY_DELAY).await;
+        sleep(delay.min(flags.wait.saturating_sub(started.elapsed()))).await;
     }
 }
 

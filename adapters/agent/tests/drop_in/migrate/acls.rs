@@ -149,6 +149,10 @@ fn tokens_that_changed_after_their_conversion_fail_the_verification() {
     let verify = format!("verify -token-file=token -http-addr={}", agent.addr);
     pair.expect(&verify, 0, &[]);
 
+    // A short wait reads the tokens only at its start and end, so it never gets the third, matching response.
+    pair.respond("acl/policy/read", ["", "", POLICIES[2].1].map(|it| json!({ "Name": "read", "Rules": it })));
+    pair.expect(&format!("{verify} -wait=3s"), 2, &["Problems found: 1"]);
+
     pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "" })]);
     pair.expect(&verify, 2, &[&format!("{app}\" has different permissions"), "Problems found: 1"]);
     pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "key {" })]);
