@@ -1,4 +1,7 @@
 //! etcd as the store, and what else speaks to it.
+//!
+//! `etcdctl` blocks the test's thread, for seconds on a busy machine. Tests that poll with it need a worker thread, or the
+//! client would miss its renewals and responses in the meantime.
 
 use std::time::Duration;
 
@@ -247,7 +250,7 @@ async fn programs_of_go_discover_and_reception_are_found() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_record_comes_back_and_no_client_withdraws_that_of_another() {
     if !is_installed() {
         return;
@@ -277,7 +280,7 @@ async fn a_record_comes_back_and_no_client_withdraws_that_of_another() {
     assert_eq!(new.list("web").await.unwrap().available()[0].port, 4);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn etcdctl_and_ours_lead_in_turns() {
     if !is_installed() {
         return;
