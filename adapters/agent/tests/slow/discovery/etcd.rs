@@ -261,10 +261,14 @@ async fn a_record_comes_back_and_no_client_withdraws_that_of_another() {
     kept.accepted().await.unwrap();
     let created = kv(&etcd, "/discovery/web/1")["create_revision"].clone();
     kept.replace(web(2)).unwrap();
-    until_async("it is replaced", async || kv(&etcd, "/discovery/web/1")["version"] == 2).await;
+    let is_replaced = async || {
+        let record = etcd.ctl(&["get", "/discovery/web/1", "--print-value-only"]);
+        serde_json::from_str::<Value>(&record).is_ok_and(|record| record["port"] == 2)
+    };
+    until_async("it is replaced", is_replaced).await;
     assert_eq!(kv(&etcd, "/discovery/web/1")["create_revision"], created, "it is as old as it was");
     etcd.ctl(&["del", "/discovery/web/1"]);
-    until_async("it is back", async || kv(&etcd, "/discovery/web/1")["version"] == 1).await;
+    until_async("it is back", is_replaced).await;
     // Another client writes it without a lease.
     etcd.ctl(&["put", "/discovery/web/1", "{}"]);
     until_async("it is back on a lease", async || !kv(&etcd, "/discovery/web/1")["lease"].is_null()).await;
