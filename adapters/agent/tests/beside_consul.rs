@@ -1,7 +1,7 @@
 //! The requests of tools that run beside Consul, and what they expect in the responses.
 
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -175,7 +175,7 @@ fn no_command_lets_a_name_steer_the_terminal() {
     ];
     let outputs = commands.map(|words| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        Process::spawn(command.args([words[0], &rpc]).args(&words[1..]).stderr(Stdio::piped())).end().1
+        Process::spawn_with_stderr(command.args([words[0], &rpc]).args(&words[1..])).end().1
     });
     for output in outputs.into_iter().chain([agent.printed()]) {
         assert!(

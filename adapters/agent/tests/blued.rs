@@ -484,10 +484,9 @@ async fn an_agent_without_rest_reports_it_and_goes_on() {
 async fn run(words: &[&str], agent: SocketAddr) -> (Option<i32>, String) {
     let (command, rest) = words.split_first().unwrap();
     let rpc = format!("-rpc-addr={agent}");
-    // One pipe for stdout and stderr keeps their lines in order.
-    let mut program = Command::new("sh");
-    program.args(["-c", r#"exec "$0" "$@" 2>&1"#, env!("CARGO_BIN_EXE_tidings"), command, &rpc]).args(rest);
-    let run = move || Process::spawn(&mut program).end();
+    let mut program = Command::new(env!("CARGO_BIN_EXE_tidings"));
+    program.args([command, rpc.as_str()]).args(rest);
+    let run = move || Process::spawn_with_stderr(&mut program).end();
     tokio::task::spawn_blocking(run).await.unwrap()
 }
 

@@ -9,9 +9,8 @@ use crate::support::{Process, many_ips_or_skip, own_ip, start_tidings};
 
 /// The exit status, and stdout and stderr in one, as a terminal shows them.
 fn on_screen(dir: &Path, words: &str) -> (Option<i32>, String) {
-    let mut command = Command::new("sh");
-    command.args(["-c", &format!("exec \"$0\" {words} 2>&1"), env!("CARGO_BIN_EXE_tidings")]);
-    Process::spawn(command.current_dir(dir)).end()
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
+    Process::spawn_with_stderr(command.args(words.split(' ')).current_dir(dir)).end()
 }
 
 #[test]

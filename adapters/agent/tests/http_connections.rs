@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use tidings_test_support::wait::until;
@@ -99,8 +99,8 @@ fn http_is_served_on_a_socket_file() {
     assert_eq!(parse(std::io::read_to_string(stream).unwrap().as_bytes()).text(), "true");
     for words in ["kv get x", "lock a echo ok", "elect b echo ok"] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        command.args(words.split(' ')).env("CONSUL_HTTP_ADDR", &url).stderr(Stdio::piped());
-        assert_eq!(Process::spawn(&mut command).end(), (Some(0), "ok\n".to_owned()), "{words}");
+        command.args(words.split(' ')).env("CONSUL_HTTP_ADDR", &url);
+        assert_eq!(Process::spawn_with_stderr(&mut command).end(), (Some(0), "ok\n".to_owned()), "{words}");
     }
     agent.signal("INT");
     assert_eq!(agent.end().0, Some(0));

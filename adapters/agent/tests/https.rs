@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use tempfile::TempDir;
 use tidings_test_support::wait::poll;
@@ -137,7 +137,7 @@ fn errors_name_the_https_setting() {
     for (flags, expected) in cases {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
         command.args(["agent", "-bind=127.0.0.1:0", "-rpc-addr=off"]).args(HTTPS).args(flags);
-        let (status, printed) = Process::spawn(command.current_dir(dir).stderr(Stdio::piped())).end();
+        let (status, printed) = Process::spawn_with_stderr(command.current_dir(dir)).end();
         assert!(status == Some(1) && printed.contains(expected), "{flags:?}: {printed}");
     }
 }

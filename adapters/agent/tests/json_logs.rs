@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -18,7 +18,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 fn start(dir: &Path, flags: &[&str]) -> Process {
     let mut command = Command::new(PROGRAM);
     command.args(["agent", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-profile=local"]).args(flags);
-    Process::spawn(command.current_dir(dir).stderr(Stdio::piped()))
+    Process::spawn_with_stderr(command.current_dir(dir))
 }
 
 /// Parses every line, and checks that it has Consul's fields.

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::support::web::{request, send};
 use serde_json::json;
@@ -277,8 +277,7 @@ fn run(dir: &Path, addr: SocketAddr, words: &[&str]) -> (Option<i32>, String) {
     let (command, rest) = words.split_first().unwrap();
     let addr = format!("-http-addr={addr}");
     let mut program = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    Process::spawn(program.args([command, addr.as_str()]).args(rest).current_dir(dir).stderr(Stdio::piped()))
-        .end()
+    Process::spawn_with_stderr(program.args([command, addr.as_str()]).args(rest).current_dir(dir)).end()
 }
 
 #[test]

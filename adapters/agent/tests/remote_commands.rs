@@ -6,7 +6,7 @@ mod watch;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -40,7 +40,7 @@ impl Shell {
     }
 
     fn start(&self, line: &str) -> Process {
-        Process::spawn(self.command(line).stderr(Stdio::piped()))
+        Process::spawn_with_stderr(&mut self.command(line))
     }
 
     /// The output of a command: `Ok` with stdout if it succeeds, or else `Err` with both streams.

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
@@ -78,6 +78,6 @@ fn a_huge_file_is_refused_as_a_value_without_being_read() {
     let script = format!("ulimit -d 1000000; exec \"$0\" kv put -http-addr={} key @huge", own_addr());
     let mut command = Command::new("sh");
     command.args(["-c", &script, env!("CARGO_BIN_EXE_tidings")]).current_dir(dir.path());
-    let (status, output) = Process::spawn(command.stderr(Stdio::piped())).end();
+    let (status, output) = Process::spawn_with_stderr(&mut command).end();
     assert!(status == Some(1) && output.contains("524288 bytes"), "{output}");
 }

@@ -12,7 +12,7 @@ mod watchdog;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::Value;
 
@@ -262,8 +262,7 @@ fn a_start_that_fails_suggests_a_fix() {
     ] {
         let words = ["agent", "-node=x", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", flag];
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        let (status, printed) =
-            Process::spawn(command.args(words).current_dir(dir.path()).stderr(Stdio::piped())).end();
+        let (status, printed) = Process::spawn_with_stderr(command.args(words).current_dir(dir.path())).end();
         assert!(status == Some(1) && printed.contains(expected), "{flag}: {printed}");
     }
 }

@@ -16,28 +16,45 @@ use crate::wait::poll;
 pub struct Process {
     child: Child,
     printed: Arc<Mutex<String>>,
-    readers: Vec<JoinHandle<()>>,
+    reader: Option<JoinHandle<()>>,
 }
 
 impl Process {
-    /// Starts the command. Its stderr is collected too, if it is piped.
+    /// Starts the command, and collects its stdout.
     pub fn spawn(command: &mut Command) -> Process {
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+        let stdout = child.stdout.take().unwrap();
+        let process = Process::collect(child, stdout);
+        assert!(process.child.stderr.is_none(), "nothing would read stderr; use `spawn_with_stderr`");
+        process
+    }
+
+    /// Starts the command, and collects its stdout and stderr. They share one pipe, which keeps their lines in order.
+    pub fn spawn_with_stderr(command: &mut Command) -> Process {
+        let (reader, writer) = std::io::pipe().unwrap();
+        let child = command.stdin(Stdio::null()).stdout(writer.try_clone().unwrap()).stderr(writer).spawn();
+        // The reader sees the end of the output only after `command` has dropped its copies of the writer.
+        command.stdout(Stdio::null()).stderr(Stdio::null());
+        Process::collect(child.unwrap(), reader)
+    }
+
+    fn collect(child: Child, mut output: impl Read + Send + 'static) -> Process {
         let printed = Arc::new(Mutex::new(String::new()));
-        let outputs: [Option<Box<dyn Read + Send>>; 2] = [
-            child.stdout.take().map(|stdout| Box::new(stdout) as _),
-            child.stderr.take().map(|stderr| Box::new(stderr) as _),
-        ];
-        let readers =
-            outputs.into_iter().flatten().map(|output| read_all(output, Arc::clone(&printed))).collect();
-        Process { child, printed, readers }
+        let text = Arc::clone(&printed);
+        let reader = std::thread::spawn(move || {
+            let mut chunk = [0; 4096];
+            while let Ok(n @ 1..) = output.read(&mut chunk) {
+                text.lock().unwrap().push_str(&String::from_utf8_lossy(&chunk[..n]));
+            }
+        });
+        Process { child, printed, reader: Some(reader) }
     }
 
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Its stdout so far.
+    /// Its output so far.
     pub fn printed(&self) -> String {
         self.printed.lock().unwrap().clone()
     }
@@ -72,13 +89,13 @@ impl Process {
         self.child.try_wait().unwrap().is_none()
     }
 
-    /// Waits for its exit; returns its status and stdout.
+    /// Waits for its exit; returns its status and output.
     pub fn end(mut self) -> (Option<i32>, String) {
         let status = poll(|| {
             let status = self.child.try_wait().unwrap();
             status.map(|status| status.code()).ok_or_else(|| format!("it does not end:\n{}", self.printed()))
         });
-        for reader in self.readers.drain(..) {
+        if let Some(reader) = self.reader.take() {
             reader.join().unwrap();
         }
         (status, self.printed())
@@ -98,16 +115,6 @@ pub fn wait_for_exit(id: u32) {
         state if state.is_empty() || state.starts_with('Z') => Ok(()),
         state => Err(format!("process {id} is still in state {state}")),
     });
-}
-
-/// Collects an output of a process until it is closed.
-fn read_all(mut output: Box<dyn Read + Send>, printed: Arc<Mutex<String>>) -> JoinHandle<()> {
-    std::thread::spawn(move || {
-        let mut chunk = [0; 4096];
-        while let Ok(n @ 1..) = output.read(&mut chunk) {
-            printed.lock().unwrap().push_str(&String::from_utf8_lossy(&chunk[..n]));
-        }
-    })
 }
 
 impl Drop for Process {

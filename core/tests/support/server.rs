@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -91,10 +91,10 @@ impl Server {
             }
             None => self.host.command(&self.program),
         };
-        command.args(&self.words).current_dir(&self.dir).env("TZ", "UTC").stderr(Stdio::piped());
+        command.args(&self.words).current_dir(&self.dir).env("TZ", "UTC");
         // Debian builds etcd for machines for which its makers do not vouch.
         command.env("ETCD_UNSUPPORTED_ARCH", std::env::consts::ARCH.replace("aarch64", "arm64"));
-        self.process = Some(Process::spawn(&mut command));
+        self.process = Some(Process::spawn_with_stderr(&mut command));
     }
 
     pub fn process(&self) -> &Process {

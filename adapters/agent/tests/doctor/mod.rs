@@ -8,7 +8,7 @@ mod store;
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::Value;
 use tidings_test_support::wait::poll;
@@ -39,8 +39,7 @@ impl Host {
         let Host { gossip, rpc, http } = self;
         let own =
             format!("agent -node={name} -bind={gossip} -rpc-addr={rpc} -http-addr={http} -profile=local");
-        let process =
-            Process::spawn(command.args(own.split(' ')).args(flags).current_dir(dir).stderr(Stdio::piped()));
+        let process = Process::spawn_with_stderr(command.args(own.split(' ')).args(flags).current_dir(dir));
         process.wait_for("Serf agent running!", 1);
         process
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -16,13 +16,13 @@ use crate::tls::{make, make_client};
 /// A command in `dir`, with arguments that are separated by spaces.
 pub(super) fn command(dir: &Path, line: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    command.args(line.split(' ')).current_dir(dir).stderr(Stdio::piped());
+    command.args(line.split(' ')).current_dir(dir);
     command
 }
 
 /// The output of a command, as an error if it has failed.
 pub(super) fn outcome(command: &mut Command) -> Result<String, String> {
-    let (status, printed) = Process::spawn(command).end();
+    let (status, printed) = Process::spawn_with_stderr(command).end();
     if status == Some(0) { Ok(printed) } else { Err(printed) }
 }
 

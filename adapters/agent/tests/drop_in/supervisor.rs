@@ -20,12 +20,13 @@ fn assert_notified(socket: &UnixDatagram) {
 fn a_ready_agent_has_its_pid_file_and_serves_the_catalog() {
     let dir = tempfile::tempdir().unwrap();
     let (dir, [seed, http, nobody]) = (dir.path(), [(); 3].map(|()| own_addr()));
-    let peer = Process::spawn(&mut command(dir, &format!("{AGENT} -node=peer -bind={seed} -data-dir=peer")));
+    let mut peer = command(dir, &format!("{AGENT} -node=peer -bind={seed} -data-dir=peer"));
+    let peer = Process::spawn_with_stderr(&mut peer);
     peer.wait_for("Log data will now stream", 1);
     let socket = UnixDatagram::bind(dir.join("notify")).unwrap();
     let mut start = command(dir, &format!("{AGENT} -http-addr={http} -pid-file=pid -retry-join={seed}"));
     start.arg("-event-handler=echo ${NOTIFY_SOCKET-unset} >> seen").env("NOTIFY_SOCKET", dir.join("notify"));
-    let agent = Process::spawn(&mut start);
+    let agent = Process::spawn_with_stderr(&mut start);
     assert_notified(&socket);
     let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
     assert_eq!(read("pid"), agent.id().to_string());
@@ -60,6 +61,6 @@ fn a_first_member_whose_seeds_are_down_notifies_an_abstract_socket() {
     let address = std::os::unix::net::SocketAddr::from_abstract_name(&name).unwrap();
     let socket = UnixDatagram::bind_addr(&address).unwrap();
     let mut start = command(dir.path(), &format!("{AGENT} -retry-join={}", own_addr()));
-    let _agent = Process::spawn(start.env("NOTIFY_SOCKET", format!("@{name}")));
+    let _agent = Process::spawn_with_stderr(start.env("NOTIFY_SOCKET", format!("@{name}")));
     assert_notified(&socket);
 }

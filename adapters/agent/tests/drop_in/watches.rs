@@ -179,7 +179,7 @@ fn invalid_watches_are_rejected_without_quoting_values() {
 fn the_command_prints_once_or_runs_a_handler_until_it_fails() {
     let site = Site::start(&json!({ "http_addr": "127.0.0.1:0" }));
     assert_eq!(run(&site, "watch -type key -key a"), "null\n");
-    let watch = Process::spawn(client(&site, "watch -type=key -key=a").arg(recorder("seen")));
+    let watch = Process::spawn_with_stderr(client(&site, "watch -type=key -key=a").arg(recorder("seen")));
     inputs(&site, "seen", "null");
     run(&site, "kv put a one");
     inputs(&site, "seen", "b25l");

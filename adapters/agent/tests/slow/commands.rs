@@ -247,14 +247,14 @@ fn consuls_command_and_ours_take_turns_with_one_lock() {
         ["acquire", "release"].map(|verb| format!("/v1/kv/job/.lock?{verb}={consul}&flags={}", FLAGS[0]));
     // `cli-lock-4`: Consul's command has it.
     assert_eq!(store.send("PUT", &acquire, ""), json!(true));
-    let ours = store.command(&[
+    let mut ours = store.command(&[
         "lock",
         "-verbose",
         "/job/",
         "echo $CONSUL_LOCK_HELD $TIDINGS_LOCK_KEY; read x < go",
     ]);
     assert!(Command::new("mkfifo").arg(store.dir.path().join("go")).status().unwrap().success());
-    let ours = Process::spawn(ours_with_stderr(ours).stdout(Stdio::piped()));
+    let ours = Process::spawn_with_stderr(&mut ours);
     until("it waits", || store.send("GET", "/v1/session/list", "").as_array().unwrap().len() == 2);
     std::thread::sleep(Duration::from_millis(300));
     assert!(!ours.printed().contains("true"), "it has not waited");
@@ -272,12 +272,6 @@ fn consuls_command_and_ours_take_turns_with_one_lock() {
     assert_eq!(store.send("PUT", &acquire, ""), json!(true));
     store.send("PUT", &format!("/v1/session/destroy/{consul}"), "");
     assert_eq!(store.send("GET", "/v1/session/list", ""), json!([]));
-}
-
-/// Redirects the command's stderr to its stdout.
-fn ours_with_stderr(mut command: Command) -> Command {
-    command.stderr(Stdio::piped());
-    command
 }
 
 #[test]
@@ -359,8 +353,7 @@ fn who_loses_the_lock_is_stopped_with_all_that_it_started() {
     // It has a child in the background, and neither ends by itself.
     let script = "sh -c 'trap \"echo child >> ended; exit\" TERM; echo ready >> up; while :; do sleep 0.05; done' & \
                   trap 'echo parent >> ended; exit' TERM; echo ready >> up; while :; do sleep 0.05; done";
-    let ours =
-        Process::spawn(ours_with_stderr(store.command(&["lock", "job", script])).stdout(Stdio::piped()));
+    let ours = Process::spawn_with_stderr(&mut store.command(&["lock", "job", script]));
     until("both run", || store.file("up").lines().count() == 2);
     let session = store.entries()["job/.lock"]["Session"].as_str().unwrap().to_owned();
     store.stdout_of(&["session", "destroy", &session]);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::json;
 
@@ -18,7 +18,7 @@ const JOINED: &str = "Join completed. Synced with 1 initial agents";
 fn tidings(dir: &Path, words: &[&str]) -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
     command.env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
-    Process::spawn(command.args(words).current_dir(dir).stderr(Stdio::piped()))
+    Process::spawn_with_stderr(command.args(words).current_dir(dir))
 }
 
 fn agent(dir: &Path, name: &str, flags: &[&str]) -> Process {

@@ -1,7 +1,7 @@
 //! Commands that begin before the store or the agent that they need is there.
 
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use super::agents::Agent;
 use super::elsewhere::finds_the_store;
@@ -11,7 +11,7 @@ use crate::support::{Process, own_addr};
 /// Starts a command for an agent. Its stderr is kept with the rest.
 fn command(http: SocketAddr, words: &[&str]) -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    Process::spawn(command.args(words).env("TIDINGS_HTTP_ADDR", http.to_string()).stderr(Stdio::piped()))
+    Process::spawn_with_stderr(command.args(words).env("TIDINGS_HTTP_ADDR", http.to_string()))
 }
 
 const NO_STORE: &str =

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
@@ -142,6 +141,6 @@ impl Contender {
         command.arg(std::env::current_exe().unwrap());
         command.args(["--exact", "consistency::worker::work", "--ignored", "--nocapture"]);
         command.env(worker::ROLE, format!("{} {} {millis} {}", dir.display(), job.name, now()));
-        Process::spawn(command.current_dir(dir).stderr(Stdio::piped()))
+        Process::spawn_with_stderr(command.current_dir(dir))
     }
 }

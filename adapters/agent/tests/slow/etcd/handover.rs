@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ impl Setup {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
         command.args(flags.split(' ')).args([name, "sh", "-c", script, name]);
         command.env("TIDINGS_HTTP_ADDR", self.http().to_string());
-        Process::spawn(command.current_dir(self.members[0].dir()).stderr(Stdio::piped()))
+        Process::spawn_with_stderr(command.current_dir(self.members[0].dir()))
     }
 
     fn put(&self, path: &str, body: &str) -> Value {

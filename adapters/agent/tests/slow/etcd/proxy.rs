@@ -1,6 +1,6 @@
 //! An etcd behind its own gRPC proxy.
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
@@ -20,7 +20,7 @@ async fn behind_its_proxy_sessions_are_renewed_clients_woken_and_leaders_stay() 
     let store = format!("etcd://{addr}");
     let leader = {
         let words = ["elect", "-ttl=3s", &format!("-store={store}"), "job", "sleep", "8"];
-        Process::spawn(Command::new(env!("CARGO_BIN_EXE_tidings")).args(words).stderr(Stdio::piped()))
+        Process::spawn_with_stderr(Command::new(env!("CARGO_BIN_EXE_tidings")).args(words))
     };
     let agent = on("alpha", &store).await;
     let http = http(&agent);

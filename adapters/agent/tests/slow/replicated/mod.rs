@@ -143,8 +143,7 @@ impl Cluster {
     fn hold(&self, verb: &str) -> Holder {
         let script = self.path().join(format!("{verb}.sh"));
         fs::write(&script, "echo started; exec sleep 900").unwrap();
-        let process =
-            Process::spawn(self.command(&format!("{verb} {verb}-job sh")).arg(script).stderr(Stdio::piped()));
+        let process = Process::spawn_with_stderr(self.command(&format!("{verb} {verb}-job sh")).arg(script));
         process.wait_for("started", 1);
         Holder(process)
     }
@@ -167,7 +166,7 @@ impl Holder {
 fn failed_start(dir: &Path, flags: &str) -> String {
     let mut command = Command::new(TIDINGS);
     command.args(["agent", &format!("-bind={}", Host::own().addr(7946)), "-rpc-addr=127.0.0.1:0"]);
-    let mut process = Process::spawn(command.args(flags.split(' ')).current_dir(dir).stderr(Stdio::piped()));
+    let mut process = Process::spawn_with_stderr(command.args(flags.split(' ')).current_dir(dir));
     until("the agent has exited", || !process.is_running());
     let (status, output) = process.end();
     assert_eq!(status, Some(1), "{flags}: {output}");

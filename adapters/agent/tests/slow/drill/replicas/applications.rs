@@ -31,7 +31,7 @@ impl Applications {
         let patroni = Patroni::start(site, &token);
         let mut command = site.command(CLIENT, CURRENT);
         command.args(["lock", "job", "echo started; exec sleep infinity"]).env("TIDINGS_HTTP_TOKEN", &token);
-        let lock = Process::spawn(command.stderr(Stdio::piped()));
+        let lock = Process::spawn_with_stderr(&mut command);
         lock.wait_for("started", 1);
         let writes = Arc::default();
         let (agent, record) = (site.http(CLIENT), Arc::downgrade(&writes));

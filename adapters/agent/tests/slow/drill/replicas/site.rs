@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -155,7 +155,7 @@ impl Site {
     pub(super) fn run(&self, name: &str, words: &str) -> (i32, String) {
         let mut command = self.command(name, CURRENT);
         command.args(words.split(' ')).env("TIDINGS_HTTP_TOKEN", self.token("operator"));
-        let (status, printed) = Process::spawn(command.stderr(Stdio::piped())).end();
+        let (status, printed) = Process::spawn_with_stderr(&mut command).end();
         (status.unwrap(), printed)
     }
 
