@@ -5,8 +5,11 @@ use crate::peers::harness::{
 };
 
 /// Two that stay, one of each program, and one that goes.
+///
+/// The Serf agent that stays uses the `lan` profile. With `local`, it sends each message only twice, and one time in
+/// about 70 both copies go to a member that has just died. Serf never repeats a prune that was lost in this way.
 fn two_and(program: Program) -> [Agent; 3] {
-    let stay_s = Agent::start(Serf, "stay-s", &[]);
+    let stay_s = Agent::start(Serf, "stay-s", &["-profile=lan"]);
     let stay_t = Agent::start(Tidings, "stay-t", &[]);
     let goes = Agent::start(program, "goes", &["-tag=role=web"]);
     stay_t.join(&stay_s);
