@@ -3,13 +3,11 @@
 use std::fs;
 use std::path::Path;
 
+use super::SECTIONS;
 use super::row::{Setting, Slot};
 use super::values::Settings;
-use super::{SECTIONS, timings};
-use crate::config::resolve;
 
-const MARKER: &str =
-    "<!-- Generated from src/config/settings/mod.rs and timings.rs. Do not edit below this line. -->\n";
+const MARKER: &str = "<!-- Generated from src/config/settings/mod.rs. Do not edit below this line. -->\n";
 
 fn row(setting: &Setting) -> String {
     let Setting { key, help, .. } = setting;
@@ -41,14 +39,7 @@ fn tables() -> String {
         text += "| Key | Flag | Value | Default | Reloadable | Description |\n|---|---|---|---|---|---|\n";
         text.extend(rows.iter().map(row));
     }
-    text += "\n## Timings\n\n[Tuning gossip](../docs/timings.md) describes each key, with the defaults of all profiles. \
-        A change needs a restart.\n\n| Key | Value | Default (`lan`) |\n|---|---|---|\n";
-    let mut core = resolve(&Settings::default(), &mut |_| {}).unwrap().core;
-    for key in timings::keys() {
-        let timing = timings::find(key).unwrap();
-        text += &format!("| `{key}` | {} | {} |\n", timing.range(), timing.get(&mut core));
-    }
-    text
+    text + "\n## Timings\n\n[Gossip tuning](../docs/timings.md) lists the keys of the `timings` object.\n"
 }
 
 #[test]

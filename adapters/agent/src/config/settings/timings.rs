@@ -352,18 +352,21 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_every_key_with_its_defaults() {
+    fn the_page_has_every_key_with_its_defaults_and_range() {
         let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/timings.md");
         let page = std::fs::read_to_string(page).unwrap();
         let mut rows = page.lines().filter(|line| line.starts_with("| `")).map(|line| {
             let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-            (cells[0].trim_matches('`').to_owned(), cells[1..4].join(" "))
+            [cells[0].trim_matches('`'), cells[1], cells[2]].map(str::to_owned)
         });
         let mut presets = presets();
         for timing in TIMINGS {
             let name = timing.key.strip_prefix("timings.").unwrap();
-            let values = presets.each_mut().map(|core| timing.get(core).to_string());
-            assert_eq!(rows.next(), Some((name.to_owned(), values.join(" "))), "the next row");
+            let [lan, wan, local] = presets.each_mut().map(|core| timing.get(core).to_string());
+            let others = [("wan", wan), ("local", local)].into_iter().filter(|(_, value)| *value != lan);
+            let others: Vec<_> = others.map(|(profile, value)| format!("`{profile}`: {value}")).collect();
+            let defaults = if others.is_empty() { lan } else { format!("{lan} ({})", others.join(", ")) };
+            assert_eq!(rows.next(), Some([name.to_owned(), defaults, timing.range()]), "the next row");
         }
     }
 
