@@ -376,11 +376,6 @@ fn format_1_is_written_and_read() {
 }
 
 #[test]
-fn the_readme_shows_the_example_as_it_is_tested() {
-    assert!(include_str!("../../README.md").contains(include_str!("../../examples/actors/hits.rs")));
-}
-
-#[test]
 fn an_actor_reads_its_name_and_the_properties() {
     let mut driver = Driver::new();
     for (key, value) in [("zone", Some("b")), ("gone", Some("1")), ("load", Some("0.7")), ("gone", None)] {

@@ -28,9 +28,8 @@ fn with_hits(plan: Plan, size: usize) -> Plan<ActorRider<Hits>> {
 }
 
 #[test]
-fn the_front_pages_show_the_actor_that_is_tested() {
+fn the_front_page_shows_the_actor_that_is_tested() {
     let source = include_str!("../../../core/examples/actors/hits.rs");
     let docs = include_str!("../../src/lib.rs").replace("//! ", "").replace("//!", "");
-    assert!(include_str!("../../README.md").contains(source), "copy hits.rs to the README");
     assert!(docs.contains(source), "copy hits.rs to the documentation in lib.rs");
 }

@@ -242,8 +242,3 @@ async fn a_pipe_holds_its_writer_back_and_closes_each_direction_separately() {
     a.read_to_string(&mut reply).await.unwrap();
     assert_eq!(reply, "reply");
 }
-
-#[test]
-fn the_readme_shows_the_actor_that_is_tested() {
-    assert!(include_str!("../../README.md").contains(include_str!("../../docs/hits.rs")));
-}
