@@ -113,7 +113,14 @@ pub enum Event {
     },
     /// This node has learned that another member declared it failed, for example because this node was frozen or
     /// unreachable. If your application reassigns the tasks of failed members, this node's tasks may have moved.
-    /// Emitted once per incident, and never for failures from before a restart.
+    ///
+    /// Emitted once for each incarnation number at which this node was declared failed, even if it has already refuted
+    /// the suspicion, and never for failures from before a restart.
+    ///
+    /// The event is not guaranteed to arrive, because it can depend on a single datagram from a peer that notices the
+    /// member's return. If a partition outlasts `gossip.to_the_dead` (30 s), the peer sends that datagram only if the
+    /// returning member has `gossip.rings` or `registry.enabled` turned on. Either setting tells the peer that the
+    /// member runs Tidings rather than Serf.
     #[non_exhaustive]
     DeclaredFailed {},
     /// A member's [property](crate::Command::SetProperty) (a key-value pair that it publishes) has changed. After

@@ -1,4 +1,11 @@
 //! Benchmarks of the simulator itself: named, timed scenarios.
+//!
+//! The simulator's speed depends mostly on memory access. Each simulation event touches a different node, whose data is
+//! no longer in the CPU cache.
+//!
+//! The CPU profile has no single hot spot. The largest items are looking up members in shared tries, allocating and
+//! copying packets, and LZW compression. To be much faster, the simulator would have to pass packets between nodes
+//! without encoding them, and it would then no longer test the code that runs in production.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Replicates the key-value store across three or five agents. `adapters/replica/README.md` explains the design.
+//! Replicates the key-value store across three or five agents.
 //!
 //! This crate is an internal part of the agent, and its API can change in any release.
 //!
@@ -7,7 +7,44 @@
 //! ordinary commit.
 //!
 //! The network, the disk and gossip are supplied by a `Host`. Time comes from tokio, so a simulation runs this same code
-//! on a paused runtime. All tasks must run on one thread, but clients' reads and writes may come from any.
+//! on a paused runtime. All tasks must run on one thread, which is the only arrangement that the simulation tests.
+//! Clients' reads and writes may come from any thread.
+//!
+//! # Replication
+//!
+//! Changes are proposed in pieces of at most 256 KiB, and a batch of commits takes effect with its last piece. A new
+//! leader first commits a takeover entry, whose position in the log becomes that leader's *epoch*. Each piece carries
+//! its leader's epoch and a sequence number. Every replica skips a piece from another epoch, or one that follows a gap
+//! in the sequence. The leader then restarts all TTLs, which is why renewals need not be logged.
+//!
+//! Reads, failed conditions and renewals have no commit. The leader responds to them only after a quorum has confirmed
+//! its leadership, so they are linearizable regardless of clocks. A request fails either with `NotLeader`, which is
+//! safe to retry, or with `Unknown`, which means that the write may still take effect.
+//!
+//! A large write runs against a clone of the store, and so does the application of a large batch, so neither delays
+//! heartbeats, reads or renewals.
+//!
+//! The library's election timeout does not allow for the time that it takes to save a vote. After it has voted, a
+//! replica therefore rejects pre-votes for twice that time. Slow disks get longer elections, and fast ones keep a short
+//! failover.
+//!
+//! # Membership
+//!
+//! Every store starts with one voter and grows to its configured number of voters, N.
+//!
+//! - **Conversion.** A replica starts with the data directory of an unreplicated store. The store gets a new ID,
+//!   records the old ID as its predecessor, and serves requests while it grows.
+//! - **Bootstrap.** For 5 s, N spares have had the same settings, and none has known of an existing store. The spare
+//!   with the lowest name creates the store once it has run for 10 s. The store serves only after it has N voters.
+//! - **Growth.** Every voter is configured for more voters than the store has, and enough learners have caught up.
+//! - **Replacement.** A voter asks to leave, or has been silent or has rejected all data for 60 s. If its node has
+//!   returned with a new replica ID, 20 heartbeats are enough. Without a spare, nothing changes.
+//! - **Recovery** happens only at an operator's request.
+//!
+//! An agent picks a new random replica ID each time it becomes a spare, so an empty disk never votes in the place of a
+//! lost one.
+//!
+//! # Files
 //!
 //! | file | purpose |
 //! |---|---|

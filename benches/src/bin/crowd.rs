@@ -2,6 +2,10 @@
 //! other members are nodes in this one process.
 //!
 //! The agent joins them, and is watched once that has left no trace.
+//!
+//! The other members have their own sockets, and together constantly need about a fifth of a core. If a busy machine
+//! gives them less, they mark each other as failed. The agent then fails to join, or the first line of output shows too
+//! few members alive.
 
 use std::process::ExitCode;
 use std::time::Duration;

@@ -5,6 +5,9 @@
 //! accuse it or if it accuses many; a problem that only two report is in their link. Members that send no report, such
 //! as Serf's, are judged by the reports of others.
 //!
+//! The member that fails to communicate with the most peers is marked as faulty first, and the analysis is repeated
+//! without it. A member is therefore not blamed if its only problems were with a faulty member.
+//!
 //! ```
 //! use tidings_core::diagnosis::{Evidence, diagnose};
 //!

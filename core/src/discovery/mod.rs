@@ -8,7 +8,50 @@
 //! Drive them like a [`Node`](crate::Node): pass inputs, drain the requests, and come back no later than
 //! `poll_timeout`. Superfluous calls are harmless.
 //!
-//! The rules, with their bounds: `core/docs/discovery.md`.
+//! # Guarantees
+//!
+//! - A running program's registration is restored within 5 s after the store recovers, provided that the store then
+//!   responds within 0.2 s.
+//! - At most one leader is active at a time, and a lock that allows several holders never has more holders than it
+//!   allows. This requires that the store loses no confirmed writes, and that no clock runs more than 10% fast or slow.
+//! - Every leader gets a larger fencing token than the previous leader. This requires that the store's index never goes
+//!   backward, not even when the store loses data.
+//!
+//! The simulations in `sim/tests/discovery` check these guarantees while programs, agents, the store and the network
+//! fail at each stage of a renewal. They also introduce deliberate bugs, such as a lock delay that is too short, and
+//! check that each one is detected.
+//!
+//! # Renewals and retries
+//!
+//! Both state machines renew several times per TTL, so that one lost request does not cost them the lease.
+//!
+//! | Parameter | Value |
+//! |---|---|
+//! | Renewal interval of a registration | A third of the TTL, or the client's `check_interval` if that is shorter |
+//! | Renewal interval of a candidate | A fifth of the TTL |
+//! | Request timeout | 4 s, or the renewal interval if that is shorter |
+//! | Retry after a failure | See [`Backoff`]. A leader retries a renewal after a fifth of its TTL at most |
+//! | Retry after the store rejects a request | 30 s |
+//!
+//! A client that cannot deregister lets the registration expire. A candidate that cannot release its lease keeps trying
+//! for an hour.
+//!
+//! Candidates form a queue in the store, and the first one leads. A candidate can reach the front with a lease that it
+//! has not renewed recently, for example after a pause or an outage. If its last renewal is older than two fifths of
+//! the TTL, it renews the lease before it starts to lead.
+//!
+//! # How a lease ends
+//!
+//! Tidings agents and ZooKeeper end a lease one TTL after they received the last renewal, or when the leader releases
+//! it. The next candidate can lead immediately.
+//!
+//! etcd and Consul can end a lease while the holder's job is still running, so the next candidate must wait until the
+//! old leader is certain to have stopped. On etcd, it watches the leader's renewals. Consul ends a session when its
+//! node fails or leaves, or when a check turns critical, so the session has a lock delay.
+//! `adapters/agent/docs/locks.md#lock-timing` has the resulting failover times.
+//!
+//! A leader whose lease has already ended still resigns once its job has stopped, so that its successor does not have
+//! to wait for the rest of the TTL.
 
 mod backoff;
 mod candidate;

@@ -10,6 +10,11 @@
 //!
 //! A cached response is current only while its entry is `Watching`. A query that is forwarded without caching gets an
 //! entry too, which is removed when `Fetching` ends.
+//!
+//! The watch goes to the gateway that responded, and counts as open for as long as its keep-alives arrive. When a
+//! gateway is removed from the route, all requests to it are canceled, except for writes, and the responses that it
+//! supplied are fetched again. A response that names the wrong datacenter counts as a failure. A response that clients
+//! are waiting on is evicted last, and only if the cache exceeds its size limit.
 
 mod entry;
 mod renewal;

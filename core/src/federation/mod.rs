@@ -11,7 +11,13 @@
 //! the response, and keeps it fresh with a blocking query. This module treats the client's query (`question` in the
 //! code) and its response (`answer`) as opaque bytes.
 //!
-//! `adapters/agent/docs/datacenters.md` is the manual, and `core/docs/federation.md` has the rules.
+//! Each cached response holds one request open. A program that runs a [`Border`] must therefore raise the request
+//! limits of its LAN node, or the cache can use them up and cause other requests to be rejected.
+//!
+//! Gateways reuse their streams, because a new one costs two extra WAN round trips. A change in the remote datacenter
+//! then reaches the local gateway after half a round trip instead of 2.5.
+//!
+//! `adapters/agent/docs/datacenters.md` describes the cache's behavior, latencies and limits.
 //!
 //! | file | purpose |
 //! |---|---|

@@ -6,6 +6,13 @@
 //!
 //! Each entry of the tag is the lower 32 bits of `siphash13(key 0, NODE.DATACENTER)` in hexadecimal. The entries are
 //! sorted.
+//!
+//! The majority is computed over the gateways that the sender currently sees as alive. While the pool is forming, or
+//! while the larger cluster's gateways are down, the smaller cluster may be used. If both have the same number of
+//! gateways, the name is disputed and neither is used. A gateway never queries a member with its own datacenter's name.
+//!
+//! A gateway's node in the pool uses the `wan` preset, and different gossip keys than its LAN node. A datacenter name
+//! has 1 to 63 characters from `a-z`, `0-9`, `-` and `_`.
 
 use alloc::format;
 use alloc::string::String;

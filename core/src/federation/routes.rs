@@ -3,6 +3,11 @@
 //! A gateway derives its routes from the WAN pool, and announces a summary to the local cluster in the metadata of its
 //! [`GATEWAY_SERVICE`] instance. Other agents derive their routes from these announcements, so they need no
 //! configuration.
+//!
+//! The metadata has one entry for each remote datacenter. The key is the datacenter's name, and the value has the form
+//! `STATE DISTANCE`, such as `up 82ms`. The distance is the median of the estimated round-trip times to that
+//! datacenter's gateways. A gateway updates the instance when a state changes, or when a distance changes by more than
+//! 5 ms and also by more than 25%. Other agents use the live local gateways that announce the datacenter as `up`.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

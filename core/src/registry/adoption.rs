@@ -5,6 +5,9 @@
 //! may only have been cut off, and may have newer records.
 //!
 //! A provisional claim is one step earlier than the former owner's claim, and has the floor 1.
+//!
+//! Members are ranked by a hash of their names, and those without `registry.durable` go last. The first usually acts at
+//! once.
 
 mod cancel;
 

@@ -3,6 +3,9 @@
 //!
 //! Each member keeps its own copy of an orphan's records, and shows the copy to readers. The copy is outside the table,
 //! so it is never gossiped, compared or saved.
+//!
+//! A member keeps the copy for at most three minutes. A member that starts in the meantime has no copy, and lacks the
+//! node until it is adopted.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

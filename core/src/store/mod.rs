@@ -18,6 +18,41 @@
 //! assert!(commit.is_none());
 //! ```
 //!
+//! # What the caller must do
+//!
+//! - Write each [`Commit`] to disk before making the changes visible to readers or responding to the client.
+//! - Call [`Store::expire`] before each request, and again at [`Store::next_expiry`].
+//! - Decide which sessions to invalidate because a health check or node that they depend on has failed or is gone.
+//! - Check each request against the agent's own limits (`adapters/agent/docs/store.md#limits`). Here, the number of
+//!   keys and sessions is limited only by memory.
+//! - To compact a log, write the result of [`Store::to_commit`] to a new log, and replace the old file with it.
+//!
+//! # Guarantees
+//!
+//! - A transaction is atomic, and all of its writes get the same index.
+//! - A key has at most one lock holder. A key cannot be locked during its lock delay, and a session that has ended
+//!   cannot lock any key. Locks are advisory, so any client can still write or delete a locked key.
+//! - A transaction that combines a write with `CheckSession` is rejected once the session has lost the lock.
+//! - An index never decreases. A blocking query that passes the last index it received always sees the latest value,
+//!   although it may also wake up when nothing has changed.
+//! - Sessions and lock delays survive a restart, and their timers start over.
+//!
+//! The simulation in `sim/tests/store` checks that the store is linearizable under power loss, paused lock holders and
+//! network faults.
+//!
+//! # Rules
+//!
+//! The conditions of a write are checked in this order: the lock delay, the session, and then either the lock holder or
+//! the key's index. A write that changes nothing produces no commit and no new index.
+//!
+//! Each new holder of a key increments the key's `lock_index`. A write that neither acquires nor releases the lock
+//! resets it to 0. When a session ends, all of its keys are released or deleted in one commit.
+//!
+//! A blocking query on a key uses the index of the last change to that key, or to any key if it is missing. For a
+//! prefix, it uses the last change or deletion under that prefix.
+//!
+//! # Files
+//!
 //! | file | purpose |
 //! |---|---|
 //! | `entry`, `session` | the records |

@@ -2,6 +2,9 @@
 //!
 //! This node encrypts only to them. So it reaches both members without a key and members that refuse plaintext, as Serf
 //! agents with a key do.
+//!
+//! A peer that rejects plaintext responds to the first plaintext stream with an encrypted error, which tells this node
+//! to encrypt its next attempt.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;

@@ -73,6 +73,11 @@
 //! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and
 //! immutable views, which are cheap to store.
 //!
+//! While a fault slows a host or makes its clock wrong, the simulator allows that host to miss deadlines. The same
+//! applies to operations that began during the fault and finish after it. This exemption covers M7 (the suspicion
+//! timeout), M12 (probe timeouts scaled by local health), M14 (the timing of nacks) and S5 (how long an intent is
+//! kept).
+//!
 //! # Testing the checkers
 //!
 //! With the `testing` feature, the core contains deliberate bugs that scripts enable by name

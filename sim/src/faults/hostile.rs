@@ -1,4 +1,15 @@
 //! Hostile hosts: they forge messages, and seal them like genuine packets.
+//!
+//! Corrupted packets, or messages forged by an attacker who has the gossip key, can harm a cluster in these ways:
+//!
+//! * No single message can leave a node permanently stuck, but many messages can. Once a member's incarnation number
+//!   has reached 2^31, 16,384 forged messages about that member use up all its remaining incarnation numbers. A forged
+//!   message can advance a Lamport clock to 2^63, and each further message can advance it by another 65,536.
+//! * A forged message can change the protocol versions that a member appears to support. A node accepts these versions
+//!   if the minimum, maximum and current version do not contradict each other, even if no other member supports them.
+//!   The node then rejects push/pull exchanges until that member has been removed from its member list.
+//! * Pings and acks, including the updates piggybacked on them, are protected only by the UDP checksum. The same is
+//!   true in memberlist.
 
 use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! The invariants of multi-datacenter runs (`sim/docs/simulating-datacenters.md#invariants`).
+//! Checks the invariants of multi-datacenter runs, which [the parent module](super) defines.
 
 use std::time::Duration;
 

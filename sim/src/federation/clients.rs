@@ -1,5 +1,10 @@
-//! The workload: queries at random agents, a blocking query at each agent for each remote datacenter, and catalog
-//! changes.
+//! The workload of multi-datacenter runs.
+//!
+//! Each cluster has one service, which changes at random intervals. Half of these changes are quickly followed by a
+//! second change. Every agent watches the service of each remote datacenter with a blocking query.
+//!
+//! In each round of requests, a random agent makes a local request and an uncached remote request. It also reads the
+//! watched service twice, once requiring an up-to-date response and once accepting a stale one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,12 @@
 //! Exports a test as a script, so that a failure can be replayed, shrunk and explained.
+//!
+//! The script leaves out the following, and says so in comments:
+//!
+//! - Commands from actors or riders, such as sending user events or changing tags, and the calls that led to them.
+//! - A process that stopped because its disk was full.
+//! - The load that actors or riders cause, which can delay or reorder their member's actions. This matters if the run
+//!   has slow CPUs, slow links, full socket buffers, late timers or `shuffle_ties`.
+//! - Tags and other configuration, if they affect the protocol or how much data fits into a packet.
 
 use std::time::Duration;
 

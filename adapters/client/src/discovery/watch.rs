@@ -52,6 +52,37 @@ pub enum Event {
 /// # Ok(())
 /// # }
 /// ```
+///
+/// A watch can also update the endpoints of `tonic`'s built-in balancer. This code identifies them by address, because
+/// instances on different nodes can have the same ID:
+///
+/// ```no_run
+/// use std::collections::BTreeSet;
+/// use tidings_client::discovery::Watch;
+/// use tonic::transport::{Channel, Endpoint, channel::Change};
+///
+/// fn channel(mut watch: Watch) -> Channel {
+///     let (channel, changes) = Channel::balance_channel(64);
+///     tokio::spawn(async move {
+///         let mut known = BTreeSet::new();
+///         while let Some(Ok(_)) = watch.next().await {
+///             let now: BTreeSet<String> = watch.view().available().iter().map(|it| it.addr()).collect();
+///             let new = now.difference(&known).filter_map(|addr| {
+///                 let endpoint = Endpoint::from_shared(format!("http://{addr}")).ok()?;
+///                 Some(Change::Insert(addr.clone(), endpoint))
+///             });
+///             let removed = known.difference(&now).map(|addr| Change::Remove(addr.clone()));
+///             for change in new.chain(removed).collect::<Vec<_>>() {
+///                 if changes.send(change).await.is_err() {
+///                     return;
+///                 }
+///             }
+///             known = now;
+///         }
+///     });
+///     channel
+/// }
+/// ```
 #[must_use = "a watch reports nothing unless it is polled"]
 pub struct Watch {
     feed: Arc<Feed>,

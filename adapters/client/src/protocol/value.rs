@@ -1,4 +1,15 @@
-//! How each type of field looks on the wire (`adapters/agent/docs/control.md#encoding`).
+//! How each type of field looks on the wire.
+//!
+//! | Type | The agent sends | The agent also accepts |
+//! |---|---|---|
+//! | Structure | A map with its keys sorted by name | An array, or a map whose keys are in any order. Unknown keys are allowed, and a missing key is read as the zero value |
+//! | String | `str` | nil, which is read as the empty string |
+//! | Byte string (`Payload`, `Addr`) | `bin`, or nil for an empty payload | `str` |
+//! | Integer | The shortest encoding, which is unsigned unless the value is negative | Any integer encoding, if the value fits in the field |
+//! | IP address | 4 or 16 bytes | An IPv4 address in 16 bytes |
+//!
+//! Map keys are case-sensitive. The agent closes the connection if a string or a map key is encoded as `bin`, if a
+//! float appears in place of an integer, or if the data is not MessagePack.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -1,4 +1,7 @@
 //! Requests to gateways: the initial fetch, the watch for the next change, and retries.
+//!
+//! A change is not delivered until the next watch has reached the remote gateway. That takes half a round trip after a
+//! response, and 2.5 round trips when an old watch is replaced, which needs a new stream.
 
 use alloc::format;
 use alloc::string::{String, ToString};

@@ -5,6 +5,9 @@
 //! Earlier versions pass that on like any other deletion.
 //!
 //! For three minutes after a cancellation, members drop their copies of that claim and undo its adoption.
+//!
+//! If a member misses the cancellation and adopts the node, the node is visible until the agent has repeated the
+//! cancellation.
 
 use alloc::format;
 

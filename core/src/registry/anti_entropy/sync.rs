@@ -1,4 +1,7 @@
 //! Anti-entropy of the registry: schedules sessions, selects peers and manages the streams.
+//!
+//! A node that refutes a suspicion syncs immediately, because it may have missed changes. Otherwise, in a cluster of
+//! 1,000, hosts that were cut off for 8 s would wait two minutes or more for their next push/pull.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

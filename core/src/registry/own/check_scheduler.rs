@@ -1,5 +1,9 @@
 //! Schedules the checks registered at this agent: deadlines, probes, reports, and the updates of their records. The agent's
 //! `checks` module runs the probes.
+//!
+//! A new, changed or restored probe check runs within 1 s, plus 10 ms for each other check on the agent. The second
+//! probe runs at a random time within the interval, to spread the load. Each later probe starts one interval after the
+//! previous probe ended.
 
 use alloc::string::ToString;
 use alloc::sync::Arc;

@@ -1,7 +1,12 @@
-//! Decides whether the probe results that an earlier run saved can still be trusted (`core/docs/registry.md#restarts`).
+//! Decides whether the probe results that an earlier run saved can still be trusted.
 //!
 //! That depends on how long the agent was down. A crash leaves no time behind, so the log gets a heartbeat for as long as
 //! any probed check is not critical.
+//!
+//! The heartbeat is written every 4 s, and once more with `Command::AnnounceRestart`. If the last one is more than 10 s
+//! old at startup, or is older than `registry.host_uptime_secs`, probe checks are critical until their first result.
+//! Otherwise, their results and thresholds keep applying. If the system clock was stepped during the previous run, the
+//! step counts as downtime.
 
 use core::time::Duration;
 

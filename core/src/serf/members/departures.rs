@@ -1,6 +1,10 @@
 //! Tells other members who has failed, left or been pruned, whenever they joined (`core/docs/serf.md#former-members`).
 //!
 //! Such a member enters the table as one that SWIM has forgotten, so it is never probed or gossiped about.
+//!
+//! The receiver adds only members that it does not know. It keeps their age, so it reaps them when the others do. It
+//! ignores a name that it knows as pruned, or that it has reaped since that departure. The last eighth of `members.max`
+//! stays free for live members, and a full registry drops these members' records first.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;

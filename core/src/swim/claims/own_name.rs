@@ -2,6 +2,12 @@
 //!
 //! Records carry only their owner's name, and those of a later start replace all earlier ones. Peers therefore cannot tell
 //! a duplicate's records from those of a restarted member, and the duplicate itself has to hold them back.
+//!
+//! A node's name is in doubt if the first member list that it receives has the name at another address, or if the node
+//! loses the vote. Such a node neither gossips records nor takes part in anti-entropy, and it does not announce a
+//! leave. The doubt ends when the other address stops responding to pings, or when the node wins a vote. The node
+//! repeats that test whenever a peer lists the name at the node's own address. The member that had the name first keeps
+//! publishing throughout.
 
 use alloc::boxed::Box;
 

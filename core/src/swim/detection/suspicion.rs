@@ -1,5 +1,8 @@
 //! Suspicions: a deadline that independent confirmations shorten (`core/docs/gossip.md#suspicion`;
 //! the Lifeguard paper's local health aware suspicion).
+//!
+//! When members fail one after another, too few may be left to confirm a suspicion, so the timeout then drops to its
+//! minimum. In memberlist, the count includes dead members, so the last of many failures takes longest to detect.
 
 use alloc::sync::Arc;
 use core::time::Duration;

@@ -2,6 +2,14 @@
 //!
 //! The address of a member that is gone may belong to a node of another cluster by now. The accepting side of a push/pull
 //! merges whatever it receives, so this node first sends an empty state. The reply shows who is there.
+//!
+//! The reply must list a known member at its known address, or come from a peer that has a known name and is alone. The
+//! check runs when this node reconnects to a failed member, rejoins from its snapshot, or retries seeds that are marked
+//! as former members (`Seeds::former_members`).
+//!
+//! A seed that restarts without a snapshot knows no other members, and the cluster still considers it alive, so neither
+//! side would reconnect. A member that is alone or has just started therefore reconnects to unknown members that ping
+//! it by name. If the periodic push/pull is disabled, a ping never triggers a reconnect.
 
 use core::net::SocketAddr;
 

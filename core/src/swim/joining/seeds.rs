@@ -3,6 +3,10 @@
 //! One contact is not enough: hosts that start together before their network is up may each find a different part of
 //! the cluster, or only themselves. So the search never ends. A round costs a look-up per host name and a connection
 //! per address without a known live member, of which a complete cluster has none.
+//!
+//! While the node is alone, the pause between rounds doubles from 1 s to the retry interval. Once it knows other
+//! members, the pause grows to 4 intervals. A retry limit counts full intervals, so the quick first rounds do not use
+//! it up.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

@@ -59,6 +59,40 @@ pub struct Version(pub u64);
 ///
 /// Return [`Error::Unreachable`] to have the library retry soon, or [`Error::Refused`] to have it report the error to
 /// the application.
+///
+/// This example serves a fixed list of instances:
+///
+/// ```
+/// use std::time::Duration;
+/// use tidings_client::discovery::store::{Boxed, Lease, Store, Version};
+/// use tidings_client::discovery::{Discovery, Error, Instance};
+///
+/// struct Fixed(Vec<Instance>);
+///
+/// fn no<'a, T: Send>() -> Boxed<'a, T> {
+///     Box::pin(async { Err(Error::Unsupported("this list is fixed".into())) })
+/// }
+///
+/// impl Store for Fixed {
+///     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)> {
+///         Box::pin(async move {
+///             if after.is_some() {
+///                 tokio::time::sleep(Duration::from_secs(55)).await; // a real store waits for a change, for up to a minute
+///             }
+///             let found = self.0.iter().filter(|instance| instance.service == service);
+///             Ok((found.cloned().collect(), Version(1)))
+///         })
+///     }
+///     fn services(&self) -> Boxed<'_, Vec<String>> {
+///         Box::pin(async { Ok(self.0.iter().map(|instance| instance.service.clone()).collect()) })
+///     }
+///     fn put<'a>(&'a self, _: &'a Instance, _: Duration) -> Boxed<'a, Lease> { no() }
+///     fn keep<'a>(&'a self, _: &'a Lease) -> Boxed<'a, ()> { no() }
+///     fn remove<'a>(&'a self, _: &'a Lease) -> Boxed<'a, ()> { no() }
+/// }
+///
+/// let discovery = Discovery::with_store(Fixed(vec![Instance::new("web", "web-1", "10.0.0.1", 80)]));
+/// ```
 pub trait Store: Send + Sync + 'static {
     /// Registers an instance, replacing any instance of the same service that has the same ID. Returns a new [`Lease`]
     /// that identifies the registration. `ttl` is how long the lease lasts unless [`keep`](Self::keep) renews it.

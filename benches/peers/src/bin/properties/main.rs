@@ -8,6 +8,17 @@
 //! The number is chitchat's gossip interval in milliseconds. Without arguments, all three systems run in turn.
 //! Each member is a process. The benchmark runs in a private Linux network namespace, where the kernel's counters
 //! include no other program's traffic.
+//!
+//! Each member has a single-threaded tokio runtime and the system allocator. It owns 5,000 properties that resemble
+//! indexing tasks, each with a 39-byte key and a 61-byte value. Tidings uses `Config::lan` with the default registry
+//! limits. chitchat uses its compressed protocol. It joins through `ChitchatHandle::gossip` instead of a seed list, so
+//! it makes no extra exchanges with seeds. Except in a cold start, its first 20 members are preloaded with each other's
+//! properties, which shortens the untimed setup.
+//!
+//! The cluster settles for 30 s, and is then measured while idle for 30 s. Next, 15 members each change one property in
+//! turn, and every other member reports when it can read the new value. Finally, five members without properties join
+//! one at a time, and stay. A join counts only if all 100,000 keys and values are correct. That comparison is not part
+//! of the time.
 
 mod member;
 mod process;

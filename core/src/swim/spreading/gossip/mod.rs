@@ -1,5 +1,8 @@
 //! The broadcast queues of random gossip: which updates fill the next packet, and when the next round is due
 //! (`core/docs/gossip.md#dissemination`).
+//!
+//! A probe or a membership message that is larger than `packet.size` is sent anyway, because dropping it would make a
+//! live member fail. With names of up to 128 bytes and no label, all of those fit into 1,178 bytes.
 
 mod queue;
 mod schedule;

@@ -5,6 +5,10 @@
 //!
 //! A member's position on ring `r` (0 to 6) is `mix(siphash13(key 2, name), r + 1)`. Its successor is the next live
 //! member with the ring marker that is not already its successor on a lower-numbered ring.
+//!
+//! Before it repeats a request for an update, a member waits at least 1.5 times the measured round-trip time. If
+//! network coordinates are disabled, that time is unknown. On a link with a 200 ms round trip, a missing update is then
+//! requested and sent five times instead of once.
 
 mod age;
 mod digests;
