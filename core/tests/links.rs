@@ -46,8 +46,9 @@ fn copies_are_equal_to_their_originals() {
     let adapters = fs::read_dir(root.join("adapters")).unwrap().map(|entry| entry.unwrap().path());
     let packages = adapters.filter(|path| path.is_dir()).chain([root.join("core"), root.join("sim")]);
     let licenses = packages.map(|package| ("LICENSE-MIT", package.join("LICENSE-MIT")));
-    let example = ("core/examples/actors/hits.rs", root.join("adapters/tokio/docs/hits.rs"));
-    for (original, copy) in licenses.chain([example]) {
+    let examples = ["adapters/tokio/docs/hits.rs", "sim/docs/hits.rs"]
+        .map(|copy| ("core/examples/actors/hits.rs", root.join(copy)));
+    for (original, copy) in licenses.chain(examples) {
         let is_equal = fs::read(&copy).ok() == Some(fs::read(root.join(original)).unwrap());
         assert!(is_equal && !copy.is_symlink(), "copy {original} to {}", copy.display());
     }
