@@ -1,6 +1,8 @@
 //! Reads from any backend. A small result is copied at once, and a large one is taken from a snapshot.
 
+use std::cell::LazyCell;
 use std::ops::Deref;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use tidings_core::Time;
@@ -36,13 +38,13 @@ impl Drop for Snapshot {
 /// The entries that a read has found.
 pub(super) enum Entries {
     Copied(Vec<Entry>),
-    WithPrefix(Snapshot, Bytes),
+    WithPrefix(Arc<Snapshot>, Bytes),
 }
 
 impl Entries {
     fn with_prefix(store: &Store, prefix: &Bytes) -> Entries {
         if is_large(store.with_prefix(prefix)) {
-            Entries::WithPrefix(Snapshot::of(store), prefix.clone())
+            Entries::WithPrefix(Snapshot::of(store).into(), prefix.clone())
         } else {
             Entries::Copied(store.with_prefix(prefix).cloned().collect())
         }
@@ -107,11 +109,12 @@ pub(super) type Results = Result<Vec<Entries>, Vec<Failed>>;
 
 /// Without writes, the operations do not affect each other.
 fn read_each(store: &Store, operations: &[Operation], or_empty: &[usize]) -> Results {
+    let snapshot = LazyCell::new(|| Arc::new(Snapshot::of(store)));
     let (mut store, mut results, mut failed) = (store.clone(), Vec::new(), Vec::new());
     for (at, operation) in operations.iter().enumerate() {
         match operation {
             Operation::GetTree { prefix } if !prefix.is_empty() => {
-                results.push(Entries::WithPrefix(Snapshot::of(&store), prefix.clone()))
+                results.push(Entries::WithPrefix(Arc::clone(&snapshot), prefix.clone()))
             }
             Operation::Get { key }
                 if or_empty.contains(&at) && !key.is_empty() && store.get(key).is_none() =>

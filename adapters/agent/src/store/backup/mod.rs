@@ -167,7 +167,7 @@ impl StoreBackend {
                     .map(|it| (it.index, Entries::Copied(it.entries)));
             }
         };
-        Ok((store.index(), Entries::WithPrefix(store, Bytes::new())))
+        Ok((store.index(), Entries::WithPrefix(store.into(), Bytes::new())))
     }
 
     /// Replaces all entries with those of a backup, except those of held locks. The caller [raises](Self::raise) the index

@@ -6,7 +6,10 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::LazyLock;
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::task::{Context, Poll};
+use std::thread;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
@@ -20,6 +23,8 @@ pub(crate) const THREADS: usize = 2;
 pub(crate) const ITEMS: usize = 512;
 /// Encoding more bytes counts as large.
 pub(crate) const BYTES: usize = 256 << 10;
+/// Maximum number of discarded values that wait to be freed.
+const GARBAGE_MAX: usize = 1024;
 
 /// Work waits only for other work in the same queue.
 #[derive(Clone, Copy, Debug)]
@@ -117,11 +122,27 @@ pub(crate) async fn poll_now_if<F: Future>(may_be_large: bool, future: F) -> F::
     poll_fn(|cx| run_now_if(may_be_large, || future.as_mut().poll(cx))).await
 }
 
-/// Frees a large value on another thread.
+/// Frees a value that may be large on another thread, or in place if too many values already wait for that thread.
 pub(crate) fn discard(garbage: impl Send + 'static) {
+    static COLLECTOR: LazyLock<Collector> = LazyLock::new(Collector::start);
     env::simulated!(_ => drop(garbage));
-    if let Ok(runtime) = Handle::try_current() {
-        runtime.spawn_blocking(move || drop(garbage));
+    COLLECTOR.discard(Box::new(garbage));
+}
+
+/// One thread that frees values. Tokio's blocking pool would start a thread for almost every value of a burst.
+struct Collector(SyncSender<Box<dyn Send>>);
+
+impl Collector {
+    fn start() -> Collector {
+        let (sender, queue) = sync_channel(GARBAGE_MAX);
+        // If the thread cannot start, the queue is closed, and callers free their own values.
+        _ = thread::Builder::new().name("garbage".into()).spawn(move || queue.into_iter().for_each(drop));
+        Collector(sender)
+    }
+
+    /// Never waits for room in the queue. Most values are snapshots that share all their data, and are cheap to free.
+    fn discard(&self, garbage: Box<dyn Send>) {
+        drop(self.0.try_send(garbage));
     }
 }
 
@@ -155,5 +176,32 @@ mod tests {
             finish.send(()).unwrap();
             assert_eq!(job.await.unwrap(), Ok(()));
         }
+    }
+
+    #[test]
+    fn one_thread_frees_garbage_and_callers_free_what_exceeds_its_queue() {
+        struct OnDrop<F: FnMut()>(F);
+        impl<F: FnMut()> Drop for OnDrop<F> {
+            fn drop(&mut self) {
+                self.0();
+            }
+        }
+        const TIMEOUT: Duration = Duration::from_secs(60);
+        let (collector, (freed, freed_by), (finish, finished)) =
+            (Collector::start(), mpsc::channel(), mpsc::channel());
+        let report = move || _ = freed.send(thread::current().id());
+
+        let report_start = report.clone();
+        collector.discard(Box::new(OnDrop(move || {
+            report_start();
+            _ = finished.recv_timeout(TIMEOUT);
+        })));
+        let (caller, other) = (thread::current().id(), freed_by.recv_timeout(TIMEOUT).unwrap());
+        assert_ne!(caller, other);
+
+        (0..GARBAGE_MAX + 3).for_each(|_| collector.discard(Box::new(OnDrop(report.clone()))));
+        assert_eq!(Vec::from_iter(freed_by.try_iter()), [caller; 3]);
+        finish.send(()).unwrap();
+        (0..GARBAGE_MAX).for_each(|_| assert_eq!(freed_by.recv_timeout(TIMEOUT), Ok(other)));
     }
 }

@@ -7,3 +7,4 @@ mod early;
 mod elsewhere;
 mod large;
 mod recorded;
+mod threads;
