@@ -186,7 +186,8 @@ def upgrade(kubelet: Kubelet, program: Path, manifests: Path) -> None:
     for file in Path(shutil.copytree(manifests, "manifests")).glob("*.yaml"):
         file.write_text(re.sub("image: .*", "image: tidings:released", file.read_text()))
     # The agents of 0.3.0 do not tolerate taints.
-    run("kubectl", "taint", "node", NODES[-1], "dedicated-")
+    if not any("tolerations:" in file.read_text() for file in manifests.glob("*.yaml")):
+        run("kubectl", "taint", "node", NODES[-1], "dedicated-")
     install(kubelet)
     run("kubectl", "apply", "-f", MANIFESTS)
     Rollout(kubelet).finish()
@@ -194,9 +195,11 @@ def upgrade(kubelet: Kubelet, program: Path, manifests: Path) -> None:
 
 
 def roll_back(kubelet: Kubelet) -> None:
-    """The manifests of 0.3.0 restart the replicas with a rolling update."""
     old_pods = set(kubelet.pods)
     run("kubectl", "apply", "-f", "manifests")
+    # The manifests of 0.3.0 restart the replicas with a rolling update. Later ones leave that to the operator.
+    if get("statefulset/tidings-store")["spec"]["updateStrategy"]["type"] == "OnDelete":
+        Rollout(kubelet).finish()
     wait("the rollback is complete", lambda: old_pods.isdisjoint(kubelet.pods), lambda: sync_and_read(kubelet))
     assert check_cluster(kubelet, "db")("kv get", "key") == "value\n"
     assert all(pod["spec"]["containers"][0]["image"] == "tidings:released" for pod in get("pods")["items"])

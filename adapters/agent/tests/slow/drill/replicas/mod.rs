@@ -62,7 +62,7 @@ fn take_next(site: &Site, remaining: &mut Vec<&'static str>) -> Option<&'static 
     remaining.pop()
 }
 
-/// Waits with `store status`, because the last release may not have the HTTP checks.
+/// Waits with `store status`, because 0.3.0 does not have the HTTP checks.
 fn upgrade(site: &mut Site, applications: &mut Applications) {
     let (mut replicas, mut others) = (site.replicas(), APPLICATION_HOSTS.into_iter());
     while let Some(name) = take_next(site, &mut replicas).or_else(|| others.next()) {
