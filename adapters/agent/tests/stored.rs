@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
+use tidings_core::registry::record::Kind;
 use tidings_core::serf::told::DeliveredEvents;
-use tidings_core::{Config, LamportTime, Node, Restored, Time};
+use tidings_core::{Config, Input, LamportTime, Node, Restored, Time};
 
 use crate::support::web::{request, send};
 use crate::support::{start_alpha, start_tidings, until};
@@ -294,4 +295,45 @@ async fn an_agent_serves_the_queries_keys_and_tokens_of_0_2_0() {
     assert_eq!(read_from_0_2_0("host", &["-store"], "/v1/query").await, recorded("queries.json"));
     assert_eq!(read_from_0_2_0("host", &["-store"], "/v1/kv/?recurse").await, recorded("keys.json"));
     assert_eq!(read_from_0_2_0("other", &["-node=beta"], "/v1/query").await, recorded("queries.json"));
+}
+
+fn from_0_4_0(name: &str) -> Vec<u8> {
+    fs::read(Path::new(STORED).join("0.4.0").join(name)).unwrap()
+}
+
+/// Restores a node from a log of 0.4.0, at this Unix time in milliseconds.
+fn restore_0_4_0(name: &str, log: &str, time: u64) -> Node {
+    let stored = Restored { registrations: from_0_4_0(log).into(), ..Restored::default() };
+    let mut config = Config::lan(name, "127.0.0.1:7946".parse().unwrap());
+    (config.registry.enabled, config.registry.generation) = (true, time);
+    Node::restore(config, [1; 32], Time::ZERO, &stored).unwrap()
+}
+
+#[test]
+fn the_heartbeat_of_0_4_0_decides_whether_a_probe_result_is_trusted() {
+    let killed_at: u64 = serde_json::from_slice(&from_0_4_0("answers/killed-at.json")).unwrap();
+    for (downtime_secs, status) in [(2, Health::Passing), (12, Health::Critical)] {
+        let node = restore_0_4_0("other", "other/registrations.log", (killed_at + downtime_secs) * 1000);
+        assert_eq!(node.check("probed").unwrap().status, status, "after {downtime_secs} s");
+    }
+}
+
+#[test]
+fn a_log_of_0_4_0_tells_which_registrations_came_from_clients() {
+    let node = restore_0_4_0("other", "other/registrations.log", 0);
+    let by_client =
+        ["from-file", "from-both", "web"].map(|id| node.is_registered_by_client(Kind::Service, id));
+    assert_eq!(by_client, [false, true, true]);
+    assert!(node.is_registered_by_client(Kind::Check, "probed"));
+}
+
+#[test]
+fn a_property_of_0_4_0_keeps_its_remaining_ttl() {
+    // `properties.rs` set the properties 10 minutes before this time.
+    let mut node = restore_0_4_0("alpha", "properties.log", 1_800_000_600_000);
+    let both = [("lease", "held"), ("zone", "eu")];
+    for (secs, expected) in [(0, &both[..]), (2999, &both), (3001, &both[1..])] {
+        node.handle_input(Time::ZERO + Duration::from_secs(secs), Input::Timeout).unwrap();
+        assert_eq!(Vec::from_iter(node.list_properties("alpha", "")), expected, "after {secs} s");
+    }
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::{STORED, copy_stored};
 use crate::routine::dns_status;
 use crate::support::web::{Response, request};
 use crate::support::{Process, many_ips_or_skip, own_ip, skipped, until};
@@ -230,6 +231,31 @@ fn the_name_alone_does_not_change_a_setup_with_our_settings() {
             site.run(&format!("consul agent -check-config -bind=127.0.0.1 -protocol=4 {flags}")).unwrap();
         assert_eq!(printed.contains("no effect in Tidings: protocol"), is_translated, "{flags}: {printed}");
     }
+}
+
+#[test]
+fn a_directory_that_0_4_0_translated_stays_translated_and_keeps_its_keyring() {
+    if !many_ips_or_skip() {
+        return;
+    }
+    let (site, a, b) = (Site::new(), own_ip(), own_ip());
+    copy_stored("translated", &site.0.path().join(a.to_string()));
+    copy_stored("other", &site.0.path().join("untranslated"));
+    for (dir, is_translated) in [(a.to_string(), true), ("untranslated".to_owned(), false)] {
+        let printed = site
+            .run(&format!("consul agent -check-config -bind=127.0.0.1 -protocol=4 -data-dir={dir}"))
+            .unwrap();
+        assert_eq!(printed.contains("no effect in Tidings: protocol"), is_translated, "{dir}: {printed}");
+    }
+
+    let agent = site.start(a, &format!("-node=translated -encrypt={KEY}"));
+    agent.wait_for("Restored keyring with 2 keys", 1);
+    let node_id = fs::read_to_string(format!("{STORED}/translated/node-id")).unwrap();
+    assert_eq!(call(a, "GET", "agent/self").json()["Config"]["NodeID"], node_id);
+    assert_eq!(call(a, "GET", "agent/services").json()["web"]["Port"], 80);
+    // The stored primary key is used instead of the one in the flag.
+    let _peer = site.start(b, &format!("-join={a} -encrypt={OTHER_KEY}"));
+    until("the peer has joined", || call(b, "GET", "agent/members").json().as_array().unwrap().len() == 2);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod acls;
 mod data;
 mod mirror;
+mod stored;
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -25,7 +26,10 @@ struct Agent {
 
 impl Agent {
     fn start(flags: &[&str]) -> Agent {
-        let dir = tempfile::tempdir().unwrap();
+        Agent::start_in(tempfile::tempdir().unwrap(), flags)
+    }
+
+    fn start_in(dir: TempDir, flags: &[&str]) -> Agent {
         let process = start_alpha(
             dir.path(),
             &[&["-http-addr=127.0.0.1:0", "-store", "-data-dir=data"], flags].concat(),
@@ -71,10 +75,13 @@ fn identity(datacenter: &str, node: &str) -> Value {
 
 impl Pair {
     fn start() -> Pair {
+        Pair::with(Agent::start(&[]))
+    }
+
+    fn with(tidings: Agent) -> Pair {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let proxy = listener.local_addr().unwrap();
-        let pair =
-            Pair { consul: Agent::start(&[]), tidings: Agent::start(&[]), proxy, canned: Arc::default() };
+        let pair = Pair { consul: Agent::start(&[]), tidings, proxy, canned: Arc::default() };
         pair.respond("agent/self", [identity("dc1", "alpha")]);
         let (backend, canned) = (pair.consul.addr, Arc::clone(&pair.canned));
         thread::spawn(move || listener.incoming().flatten().for_each(|it| _ = serve(&it, backend, &canned)));

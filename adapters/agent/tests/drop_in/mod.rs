@@ -6,3 +6,16 @@ mod listeners;
 mod migrate;
 mod supervisor;
 mod watches;
+
+use std::fs;
+use std::path::Path;
+
+const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/0.4.0");
+
+/// Copies a data directory that 0.4.0 wrote.
+fn copy_stored(name: &str, to: &Path) {
+    fs::create_dir(to).unwrap();
+    for file in fs::read_dir(Path::new(STORED).join(name)).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    }
+}

@@ -14,3 +14,4 @@ mod unchanged;
 mod v04f554d;
 mod v442c6c57;
 mod v915e74c;
+mod v94df75ba;

@@ -1,0 +1,11 @@
+//! Programs against the API of commit 94df75ba, which is release 0.4.0.
+
+mod additions;
+mod docs;
+mod hits;
+#[path = "../../../../../core/examples/minimal.rs"]
+mod minimal;
+#[path = "../../../../../adapters/tokio/examples/shards.rs"]
+mod shards;
+#[path = "../../../../../adapters/tokio/examples/tls/transport/mod.rs"]
+mod transport;
