@@ -3,54 +3,45 @@
 //! A store exists from the moment an agent uses it until `leave` or `force-leave` removes it. In between, requests that
 //! cannot reach it fail with a retryable error, and no other store is accepted in its place.
 
+mod context;
+mod locate;
 mod memory;
 mod replicas;
 mod saved;
 mod state;
+mod strays;
 
-use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
 use tidings_core::registry::REPLICA_PROPERTY;
-use tidings_core::{Event, MemberEventKind, Status};
-use tidings_replica::{Advert, BoxFuture, Peer};
+use tidings_core::{Event, MemberEventKind};
 use tidings_tokio::{Events, Notice};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use self::memory::{Cluster, Decision, Memory};
+use self::context::Context;
+pub(crate) use self::context::OwnBackend;
+pub(crate) use self::locate::Location;
+use self::locate::Tracking;
 use self::replicas::CLAIM_TIME;
 pub(crate) use self::replicas::{Claim, Replication};
 pub(crate) use self::saved::FILE;
 use self::saved::{PROPERTY, Saved};
-pub(crate) use self::state::{Away, AwayCause, Replaced, StoreState};
+pub(crate) use self::state::{Away, StoreState};
 use super::announce::{self, HostedStore, SERVICE};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::Log;
 use crate::util::mutex::lock;
-use crate::util::{env, task};
+use crate::util::task;
 
-/// Bytes of a peer's memory; a larger one is ignored.
-const MEMORY_BYTES_MAX: usize = 8 << 10;
 /// An update reads a property of every member. It is followed by a pause this many times as long as it took, which bounds
 /// its share of the CPU in a large cluster.
 const PAUSE_FACTOR: u32 = 20;
 
 /// Interval at which an agent that has not found the store checks whether its catalog is complete.
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// What the tracker needs from this agent's own backend.
-pub(crate) trait OwnBackend: Send + Sync {
-    /// Why the last write to disk failed, if it did.
-    fn write_error(&self) -> Option<String>;
-    /// That of a replica or spare. It has no voters until the replica has read its files.
-    fn advert(&self) -> Option<Advert>;
-    /// Stops a replica, and does nothing to any other backend.
-    fn stop_replica(&self) -> BoxFuture<'_, ()>;
-}
 
 /// Clones share the state.
 #[derive(Clone, Default)]
@@ -65,53 +56,6 @@ struct Inner {
     saved: watch::Sender<Saved>,
     /// Requests an update.
     outdated: Notify,
-}
-
-struct Context {
-    catalog: LiveCatalog,
-    /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
-    backend: Option<Weak<dyn OwnBackend>>,
-    /// The single store that this agent hosts for the cluster.
-    single: Option<HostedStore>,
-    is_private: bool,
-    log: Log,
-}
-
-#[derive(Default)]
-struct Tracking {
-    saved: Saved,
-    /// The host has failed or was named in a `force-leave`, so that its next leave is a forced one.
-    is_leave_forced: bool,
-    /// The host was last seen with the store, and stays a member when it is stopped: it leaves only on request.
-    is_leave_explicit: bool,
-    /// This agent is leaving, and must not adopt its own store again.
-    is_leaving: bool,
-    /// The other agents with `-store=N`.
-    peers: Vec<Peer>,
-    claim: Option<Claim>,
-    /// The hosts of the stores that this agent ignores.
-    strays: Vec<String>,
-}
-
-/// The state of the store, and what forwarding a request needs besides.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Location {
-    pub(crate) state: StoreState,
-    /// The ID of the store in use, if it is announced. Its host may be reachable even though it is marked as failed.
-    pub(crate) id: Option<String>,
-    /// Set if the store in use is replicated, or spares are waiting to create one.
-    pub(crate) replication: Option<Arc<Replication>>,
-}
-
-impl Location {
-    const fn of(state: StoreState) -> Location {
-        Location { state, id: None, replication: None }
-    }
-
-    /// The leader of a replicated store, which may be this agent.
-    pub(crate) fn leader(&self) -> Option<&str> {
-        Some(&self.replication.as_ref()?.leader.as_ref()?.node)
-    }
 }
 
 impl StoreTracker {
@@ -357,125 +301,5 @@ impl StoreTracker {
             before != *known
         });
         tracking.claim.is_some()
-    }
-}
-
-impl Tracking {
-    /// The host of the store that this agent has used.
-    fn host(&self) -> Option<&str> {
-        self.saved.memory.used.as_ref().map(|used| &*used.host)
-    }
-
-    fn locate(&mut self, context: &Context) -> Location {
-        let (mut cluster, view) = (context.cluster(), context.catalog.node().view());
-        let strays = self.saved.memory.take_strays(&mut cluster);
-        for host in strays.iter().filter(|host| !self.strays.contains(host)) {
-            context.log.warn(
-                "store",
-                format_args!("Ignoring the store on {host:?}, because the cluster already uses another one"),
-            );
-        }
-        self.strays = strays;
-        let status = |host: &str| view.get(host).map(|member| member.status());
-        let before = self.host().map(str::to_owned);
-        let decision = self.saved.memory.decide(&cluster);
-        if self.host() != before.as_deref() {
-            (self.is_leave_forced, self.is_leave_explicit) = (false, false);
-        }
-        if self.host().is_some_and(|host| status(host) == Some(Status::Alive)) {
-            let used = self.saved.memory.used.as_ref();
-            let is_used = |it: &&announce::Announcement| {
-                used.is_some_and(|used| (&used.id, &used.host) == (&it.id, &it.host))
-            };
-            self.is_leave_explicit = cluster.stores.iter().find(is_used).is_some_and(|it| it.stays);
-        }
-        let id = if let Decision::Use(store) = decision { Some(store.id.clone()) } else { None };
-        let replication = self.replication(context, &decision);
-        let state = match decision {
-            Decision::NoStore | Decision::Missing(_) if !context.catalog.is_complete() => {
-                StoreState::Starting
-            }
-            _ if replication.is_some() => match replication.as_ref().and_then(|it| it.leader.as_ref()) {
-                Some(leader) if leader.node == cluster.me => StoreState::Here { write_error: None },
-                Some(leader) => StoreState::At { host: leader.node.clone() },
-                None => {
-                    StoreState::Leaderless(replication.iter().flat_map(|it| it.replicas.clone()).collect())
-                }
-            },
-            Decision::NoStore => StoreState::None,
-            Decision::Several(hosts) => StoreState::Several(hosts),
-            Decision::Replaced { by, previous_host } => {
-                StoreState::Replaced(Replaced { host: by.host.clone(), previous_host })
-            }
-            Decision::Use(store) if store.host == cluster.me => StoreState::Here { write_error: None },
-            Decision::Use(store) => match store.stopped {
-                Some(time) => self.away(store.host.clone(), AwayCause::Stopped, Some(time)),
-                None if store.status == Status::Failed => {
-                    self.away(store.host.clone(), AwayCause::Unreachable, None)
-                }
-                None => StoreState::At { host: store.host.clone() },
-            },
-            Decision::Missing(host) => {
-                let cause = match status(&host) {
-                    Some(Status::Alive) => AwayCause::WithoutStore,
-                    Some(Status::Leaving | Status::Left) => AwayCause::Left,
-                    _ => AwayCause::Unreachable,
-                };
-                self.away(host, cause, None)
-            }
-        };
-        if matches!(state, StoreState::None | StoreState::Here { .. } | StoreState::At { .. }) {
-            self.saved.away_since = None;
-        }
-        Location { state, id, replication: replication.map(Arc::new) }
-    }
-
-    fn replication(&mut self, context: &Context, decision: &Decision<'_>) -> Option<Replication> {
-        let node = context.catalog.node();
-        self.peers = replicas::peers(node);
-        self.claim.take_if(|claim| claim.at.elapsed() >= CLAIM_TIME);
-        let own =
-            context.advert().map(|advert| Peer { node: node.config().name.clone(), is_alive: true, advert });
-        let agents: Vec<Peer> = self.peers.iter().cloned().chain(own).collect();
-        let store = match decision {
-            Decision::Use(store) if !store.replicas.is_empty() => Some((&*store.id, &store.replicas[..])),
-            Decision::NoStore if agents.iter().any(|agent| agent.is_alive) => None,
-            _ => return None,
-        };
-        Some(Replication::new(&agents, store, self.claim.as_ref()))
-    }
-
-    fn away(&mut self, host: String, cause: AwayCause, stopped: Option<DateTime<Utc>>) -> StoreState {
-        let noticed = self.saved.away_since.and_then(|seconds| DateTime::from_timestamp(seconds, 0));
-        let since = stopped.or(noticed).unwrap_or_else(env::now);
-        self.saved.away_since = Some(since.timestamp());
-        StoreState::Away(Away { host, since, cause })
-    }
-}
-
-impl Context {
-    fn advert(&self) -> Option<Advert> {
-        self.backend.as_ref()?.upgrade()?.advert()
-    }
-
-    fn hosted(&self) -> Option<HostedStore> {
-        self.single.clone().or_else(|| HostedStore::of_replica(&self.advert()?))
-    }
-
-    /// Runs in time proportional to the number of members.
-    fn cluster(&self) -> Cluster {
-        let node = self.catalog.node();
-        let (view, registry, me) = (node.view(), node.registry(), node.config().name.clone());
-        // Nearly all members remember the same, so each distinct text is parsed once.
-        let mut parsed: HashMap<&str, Option<Arc<Memory>>> = HashMap::new();
-        let others = view.iter().filter(|member| member.name() != me && member.status() != Status::Left);
-        let peers = others.filter_map(|member| {
-            let text =
-                registry.property(member.name(), PROPERTY).filter(|it| it.len() <= MEMORY_BYTES_MAX)?;
-            let memory = parsed.entry(text).or_insert_with(|| serde_json::from_str(text).ok().map(Arc::new));
-            Some((member.identity().name.clone(), memory.clone()?))
-        });
-        let peers = peers.collect();
-        Cluster { stores: announce::all(&self.catalog, self.hosted().as_ref()), peers, me }
     }
 }

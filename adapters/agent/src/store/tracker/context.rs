@@ -1,0 +1,63 @@
+//! What the tracker reads: this agent's own store, and what the other members announce and remember.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+
+use tidings_core::Status;
+use tidings_replica::{Advert, BoxFuture};
+
+use super::memory::{Cluster, Memory};
+use super::saved::PROPERTY;
+use crate::catalog::LiveCatalog;
+use crate::log::Log;
+use crate::store::announce::{self, HostedStore};
+
+/// Bytes of a peer's memory; a larger one is ignored.
+const MEMORY_BYTES_MAX: usize = 8 << 10;
+
+/// What the tracker needs from this agent's own backend.
+pub(crate) trait OwnBackend: Send + Sync {
+    /// Why the last write to disk failed, if it did.
+    fn write_error(&self) -> Option<String>;
+    /// That of a replica or spare. It has no voters until the replica has read its files.
+    fn advert(&self) -> Option<Advert>;
+    /// Stops a replica, and does nothing to any other backend.
+    fn stop_replica(&self) -> BoxFuture<'_, ()>;
+}
+
+pub(super) struct Context {
+    pub(super) catalog: LiveCatalog,
+    /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
+    pub(super) backend: Option<Weak<dyn OwnBackend>>,
+    /// The single store that this agent hosts for the cluster.
+    pub(super) single: Option<HostedStore>,
+    pub(super) is_private: bool,
+    pub(super) log: Log,
+}
+
+impl Context {
+    pub(super) fn advert(&self) -> Option<Advert> {
+        self.backend.as_ref()?.upgrade()?.advert()
+    }
+
+    pub(super) fn hosted(&self) -> Option<HostedStore> {
+        self.single.clone().or_else(|| HostedStore::of_replica(&self.advert()?))
+    }
+
+    /// Runs in time proportional to the number of members.
+    pub(super) fn cluster(&self) -> Cluster {
+        let node = self.catalog.node();
+        let (view, registry, me) = (node.view(), node.registry(), node.config().name.clone());
+        // Nearly all members remember the same, so each distinct text is parsed once.
+        let mut parsed: HashMap<&str, Option<Arc<Memory>>> = HashMap::new();
+        let others = view.iter().filter(|member| member.name() != me && member.status() != Status::Left);
+        let peers = others.filter_map(|member| {
+            let text =
+                registry.property(member.name(), PROPERTY).filter(|it| it.len() <= MEMORY_BYTES_MAX)?;
+            let memory = parsed.entry(text).or_insert_with(|| serde_json::from_str(text).ok().map(Arc::new));
+            Some((member.identity().name.clone(), memory.clone()?))
+        });
+        let peers = peers.collect();
+        Cluster { stores: announce::all(&self.catalog, self.hosted().as_ref()), peers, me }
+    }
+}

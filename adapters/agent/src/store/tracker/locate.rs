@@ -1,0 +1,145 @@
+//! Turns what the cluster announces and remembers into the location of the store.
+
+use std::sync::Arc;
+
+use chrono::{DateTime, Utc};
+use tidings_core::Status;
+use tidings_replica::Peer;
+
+use super::context::Context;
+use super::memory::Decision;
+use super::replicas::{self, CLAIM_TIME, Claim, Replication};
+use super::saved::Saved;
+use super::state::{Away, AwayCause, Replaced, StoreState};
+use crate::store::announce;
+use crate::util::env;
+
+/// The state of the store, and what forwarding a request needs besides.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Location {
+    pub(crate) state: StoreState,
+    /// The ID of the store in use, if it is announced. Its host may be reachable even though it is marked as failed.
+    pub(crate) id: Option<String>,
+    /// Set if the store in use is replicated, or spares are waiting to create one.
+    pub(crate) replication: Option<Arc<Replication>>,
+}
+
+impl Location {
+    pub(super) const fn of(state: StoreState) -> Location {
+        Location { state, id: None, replication: None }
+    }
+
+    /// The leader of a replicated store, which may be this agent.
+    pub(crate) fn leader(&self) -> Option<&str> {
+        Some(&self.replication.as_ref()?.leader.as_ref()?.node)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Tracking {
+    pub(super) saved: Saved,
+    /// The host has failed or was named in a `force-leave`, so that its next leave is a forced one.
+    pub(super) is_leave_forced: bool,
+    /// The host was last seen with the store, and stays a member when it is stopped: it leaves only on request.
+    pub(super) is_leave_explicit: bool,
+    /// This agent is leaving, and must not adopt its own store again.
+    pub(super) is_leaving: bool,
+    /// The other agents with `-store=N`.
+    pub(super) peers: Vec<Peer>,
+    pub(super) claim: Option<Claim>,
+    /// The hosts of the stores that this agent ignores.
+    pub(super) strays: Vec<String>,
+}
+
+impl Tracking {
+    /// The host of the store that this agent has used.
+    pub(super) fn host(&self) -> Option<&str> {
+        self.saved.memory.used.as_ref().map(|used| &*used.host)
+    }
+
+    pub(super) fn locate(&mut self, context: &Context) -> Location {
+        let (mut cluster, view) = (context.cluster(), context.catalog.node().view());
+        let strays = self.saved.memory.take_strays(&mut cluster);
+        for host in strays.iter().filter(|host| !self.strays.contains(host)) {
+            context.log.warn(
+                "store",
+                format_args!("Ignoring the store on {host:?}, because the cluster already uses another one"),
+            );
+        }
+        self.strays = strays;
+        let status = |host: &str| view.get(host).map(|member| member.status());
+        let before = self.host().map(str::to_owned);
+        let decision = self.saved.memory.decide(&cluster);
+        if self.host() != before.as_deref() {
+            (self.is_leave_forced, self.is_leave_explicit) = (false, false);
+        }
+        if self.host().is_some_and(|host| status(host) == Some(Status::Alive)) {
+            let used = self.saved.memory.used.as_ref();
+            let is_used = |it: &&announce::Announcement| {
+                used.is_some_and(|used| (&used.id, &used.host) == (&it.id, &it.host))
+            };
+            self.is_leave_explicit = cluster.stores.iter().find(is_used).is_some_and(|it| it.stays);
+        }
+        let id = if let Decision::Use(store) = decision { Some(store.id.clone()) } else { None };
+        let replication = self.replication(context, &decision);
+        let state = match decision {
+            Decision::NoStore | Decision::Missing(_) if !context.catalog.is_complete() => {
+                StoreState::Starting
+            }
+            _ if replication.is_some() => match replication.as_ref().and_then(|it| it.leader.as_ref()) {
+                Some(leader) if leader.node == cluster.me => StoreState::Here { write_error: None },
+                Some(leader) => StoreState::At { host: leader.node.clone() },
+                None => {
+                    StoreState::Leaderless(replication.iter().flat_map(|it| it.replicas.clone()).collect())
+                }
+            },
+            Decision::NoStore => StoreState::None,
+            Decision::Several(hosts) => StoreState::Several(hosts),
+            Decision::Replaced { by, previous_host } => {
+                StoreState::Replaced(Replaced { host: by.host.clone(), previous_host })
+            }
+            Decision::Use(store) if store.host == cluster.me => StoreState::Here { write_error: None },
+            Decision::Use(store) => match store.stopped {
+                Some(time) => self.away(store.host.clone(), AwayCause::Stopped, Some(time)),
+                None if store.status == Status::Failed => {
+                    self.away(store.host.clone(), AwayCause::Unreachable, None)
+                }
+                None => StoreState::At { host: store.host.clone() },
+            },
+            Decision::Missing(host) => {
+                let cause = match status(&host) {
+                    Some(Status::Alive) => AwayCause::WithoutStore,
+                    Some(Status::Leaving | Status::Left) => AwayCause::Left,
+                    _ => AwayCause::Unreachable,
+                };
+                self.away(host, cause, None)
+            }
+        };
+        if matches!(state, StoreState::None | StoreState::Here { .. } | StoreState::At { .. }) {
+            self.saved.away_since = None;
+        }
+        Location { state, id, replication: replication.map(Arc::new) }
+    }
+
+    fn replication(&mut self, context: &Context, decision: &Decision<'_>) -> Option<Replication> {
+        let node = context.catalog.node();
+        self.peers = replicas::peers(node);
+        self.claim.take_if(|claim| claim.at.elapsed() >= CLAIM_TIME);
+        let own =
+            context.advert().map(|advert| Peer { node: node.config().name.clone(), is_alive: true, advert });
+        let agents: Vec<Peer> = self.peers.iter().cloned().chain(own).collect();
+        let store = match decision {
+            Decision::Use(store) if !store.replicas.is_empty() => Some((&*store.id, &store.replicas[..])),
+            Decision::NoStore if agents.iter().any(|agent| agent.is_alive) => None,
+            _ => return None,
+        };
+        Some(Replication::new(&agents, store, self.claim.as_ref()))
+    }
+
+    fn away(&mut self, host: String, cause: AwayCause, stopped: Option<DateTime<Utc>>) -> StoreState {
+        let noticed = self.saved.away_since.and_then(|seconds| DateTime::from_timestamp(seconds, 0));
+        let since = stopped.or(noticed).unwrap_or_else(env::now);
+        self.saved.away_since = Some(since.timestamp());
+        StoreState::Away(Away { host, since, cause })
+    }
+}
