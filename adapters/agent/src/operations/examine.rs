@@ -4,6 +4,7 @@ mod access;
 pub(crate) mod finding;
 pub(crate) mod join;
 pub(crate) mod local;
+mod other_stores;
 pub(crate) mod settings;
 pub(crate) mod store;
 

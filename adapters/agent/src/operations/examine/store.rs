@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::finding::Finding;
-use super::settings;
+use super::{other_stores, settings};
 use crate::control::Control;
 use crate::store::StoreBackend;
 use crate::store::etcd::EtcdHealth;
@@ -147,15 +147,7 @@ fn out_of_space(host: &str, error: &str) -> Finding {
 
 /// Problems that leave the store working.
 pub(crate) fn warnings(control: &Control, report: Option<&ReplicaReport>) -> Vec<Finding> {
-    let stray = |host: String| {
-        let seen = format!(
-            "{host} hosts a second store, which the other agents ignore. Its own clients cannot use any store."
-        );
-        let advice =
-            format!("Restart {host} without -store. If it is gone, run `tidings force-leave {host}`.");
-        Finding::new("store-stray", vec![host], seen, advice)
-    };
-    let mut found: Vec<Finding> = control.store().strays().into_iter().map(stray).collect();
+    let mut found = other_stores::findings(control);
     let Some(ReplicaReport { replicas, leader, leader_status, .. }) = report else { return found };
     for ReplicaRow { node, sync_ms, contact, .. } in replicas {
         if *sync_ms >= SLOW_SYNC_MS {

@@ -11,6 +11,7 @@ use super::memory::Decision;
 use super::replicas::{self, CLAIM_TIME, Claim, Replication};
 use super::saved::Saved;
 use super::state::{Away, AwayCause, Replaced, StoreState};
+use super::strays::Stray;
 use crate::store::announce;
 use crate::util::env;
 
@@ -47,8 +48,8 @@ pub(super) struct Tracking {
     /// The other agents with `-store=N`.
     pub(super) peers: Vec<Peer>,
     pub(super) claim: Option<Claim>,
-    /// The hosts of the stores that this agent ignores.
-    pub(super) strays: Vec<String>,
+    /// The stores that this agent ignores.
+    pub(super) strays: Vec<Stray>,
 }
 
 impl Tracking {
@@ -60,7 +61,7 @@ impl Tracking {
     pub(super) fn locate(&mut self, context: &Context) -> Location {
         let (mut cluster, view) = (context.cluster(), context.catalog.node().view());
         let strays = self.saved.memory.take_strays(&mut cluster);
-        for host in strays.iter().filter(|host| !self.strays.contains(host)) {
+        for Stray { host, .. } in strays.iter().filter(|it| !self.strays.contains(it)) {
             context.log.warn(
                 "store",
                 format_args!("Ignoring the store on {host:?}, because the cluster already uses another one"),

@@ -30,6 +30,7 @@ pub(crate) use self::replicas::{Claim, Replication};
 pub(crate) use self::saved::FILE;
 use self::saved::{PROPERTY, Saved};
 pub(crate) use self::state::{Away, StoreState};
+pub(crate) use self::strays::{Stray, StrayKind};
 use super::announce::{self, HostedStore, SERVICE};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::Log;
@@ -160,8 +161,8 @@ impl StoreTracker {
         tidings_replica::Cluster { peers, known_store_host, is_complete }
     }
 
-    /// The other agents that were started with `-store` although the cluster has a store.
-    pub(crate) fn strays(&self) -> Vec<String> {
+    /// The stores of other agents that this agent ignores.
+    pub(crate) fn strays(&self) -> Vec<Stray> {
         lock(&self.0.tracking).strays.clone()
     }
 

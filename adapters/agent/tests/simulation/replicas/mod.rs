@@ -11,6 +11,7 @@ mod margins;
 mod monitoring;
 mod sessions;
 mod space;
+mod strays;
 
 use std::time::Duration;
 

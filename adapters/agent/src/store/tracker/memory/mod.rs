@@ -96,8 +96,9 @@ impl Memory {
         let own = self.used.as_ref().filter(|used| used.host != cluster.me || store.host == cluster.me);
         let previous = match own {
             Some(used) if !store.continues(&used.id) => Some(used),
-            Some(_) if store.host != cluster.me => None,
-            // A host's memory of its own store proves nothing: it may have started alone, on an empty disk.
+            Some(used) if store.host != cluster.me && used.id == store.id => None,
+            // A host's memory of its own store proves nothing: it may have started alone, on an empty disk. Nor
+            // does the memory of a predecessor, which may have been converted twice.
             _ => cluster.outvoted_by(store, &removed),
         };
         match previous.map(|used| used.host.clone()) {
@@ -207,7 +208,11 @@ impl Cluster {
     fn outvoted_by(&self, store: &Announcement, removed: &BTreeMap<String, u64>) -> Option<&UsedStore> {
         let votes = self.votes(removed).filter(|(name, _)| *name != store.host).map(|it| it.1);
         let (same, others): (Vec<_>, Vec<_>) = votes.partition(|used| store.continues(&used.id));
-        if others.len() > same.len() { most_common(others.into_iter()) } else { None }
+        let rival = most_common(others.iter().copied())?;
+        // The memory of a predecessor of both stores counts for neither.
+        let supporters =
+            same.iter().filter(|used| used.id == store.id || !rival.predecessors.contains(&used.id));
+        (others.len() > supporters.count()).then_some(rival)
     }
 }
 

@@ -3,6 +3,7 @@
 use chrono::DateTime;
 
 use super::*;
+use crate::store::tracker::{Stray, StrayKind};
 
 fn live(id: &str, host: &str) -> Announcement {
     let (id, host, predecessors, replicas) = (id.into(), host.into(), Vec::new(), Vec::new());
@@ -127,8 +128,45 @@ fn only_an_unrelated_store_without_other_users_is_a_stray() {
         ("restored after a loss", [failed(live("1", "h")), live("2", "n")], &old, false),
     ] {
         let strays = old.take_strays(&mut cluster(&stores, &[("n", &own), ("a", other)]));
-        assert_eq!(strays, Vec::from_iter(is_stray.then_some("n")), "{name}");
+        let expected = is_stray.then(|| Stray { host: "n".into(), kind: StrayKind::Unrelated });
+        assert_eq!(strays, Vec::from_iter(expected), "{name}");
     }
+}
+
+/// A replicated store that was converted from the store "1".
+fn converted(id: &str, hosts: &[&str]) -> Announcement {
+    let replicas = hosts.iter().map(|host| (*host).to_owned()).collect();
+    Announcement { predecessors: vec!["1".into()], replicas, ..live(id, hosts[0]) }
+}
+
+#[test]
+fn an_old_copy_is_a_stray_unless_others_use_it_or_the_store_was_recovered() {
+    let (before, current, copy) = (using("1", "a"), using("2", "b"), using("3", "a"));
+    let main = converted("2", &["b", "c"]);
+    let recovered = Announcement { predecessors: vec!["2".into(), "1".into()], ..live("3", "a") };
+    let old_replica = Announcement { predecessors: Vec::new(), ..converted("1", &["a"]) };
+    for (name, store, other, is_stray) in [
+        ("converted again", converted("3", &["a"]), &before, true),
+        ("not converted", live("1", "a"), &current, true),
+        ("used by another agent", converted("3", &["a"]), &copy, false),
+        ("possibly used by another agent", live("1", "a"), &before, false),
+        ("grown", converted("3", &["a", "d"]), &current, false),
+        ("recovered from the store", recovered, &current, false),
+        ("a replica from before a recovery", old_replica, &current, false),
+    ] {
+        let peers = [("a", &copy), ("c", &current), ("other", other)];
+        let strays = current.take_strays(&mut cluster(&[store, main.clone()], &peers));
+        let expected = is_stray.then(|| Stray { host: "a".into(), kind: StrayKind::OldCopy });
+        assert_eq!(strays, Vec::from_iter(expected), "{name}");
+    }
+}
+
+#[test]
+fn an_agent_that_missed_the_conversion_rejects_a_second_one() {
+    let (before, mut current) = (using("1", "a"), using("1", "a"));
+    decide(&mut current, &[converted("2", &["b", "c"])], &[]);
+    let peers = [("absent", &before), ("client", &current)];
+    assert_eq!(decide(&mut before.clone(), &[converted("3", &["a"])], &peers), "a replaced b");
 }
 
 #[test]
