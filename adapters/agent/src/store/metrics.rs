@@ -19,11 +19,13 @@ impl StoreService {
             StoreState::Away(_) | StoreState::Leaderless(_) => (1, 1),
             // The unknown store, and the missing one.
             StoreState::Replaced(_) => (2, 1),
-            StoreState::Several(hosts) => (hosts.len(), hosts.iter().filter(has_failed).count()),
+            StoreState::Several(stores) => {
+                (stores.hosts().count(), stores.hosts().filter(has_failed).count())
+            }
         };
         let names: Vec<&str> = match &state {
             StoreState::Here { .. } => vec![self.agent.name()],
-            StoreState::Several(hosts) => hosts.iter().map(String::as_str).collect(),
+            StoreState::Several(stores) => stores.hosts().map(String::as_str).collect(),
             other => other.host().into_iter().collect(),
         };
         let names = names.into_iter().filter(|name| caller.sees(Resource::Node, name)).take(NAMES_MAX);

@@ -54,7 +54,7 @@ mod types;
 use std::sync::Arc;
 
 use tidings_core::Time;
-use tidings_core::store::{Commit, Entry, Operation, Outcome, Session, SessionId, Store};
+use tidings_core::store::{Commit, Entry, Operation, Outcome, RESERVED, Session, SessionId, Store};
 use tidings_replica::{Advert, BoxFuture, Room, Space, holds_many_locks};
 
 pub use self::disk::LogError;
@@ -98,6 +98,10 @@ impl OwnBackend for StoreBackend {
 
     fn advert(&self) -> Option<Advert> {
         Some(self.replicated()?.advert().clone())
+    }
+
+    fn key_count(&self) -> Option<u64> {
+        self.peek(|store| (store.len() - store.with_prefix(RESERVED).count()) as u64)
     }
 
     fn stop_replica(&self) -> BoxFuture<'_, ()> {

@@ -111,10 +111,7 @@ pub(crate) enum StoreError {
     #[error(transparent)]
     Refused(Failure),
     /// Several agents host a store, and none is authoritative.
-    #[error(
-        "multiple agents host a store: {0}. Run `tidings leave` on the agents whose data you do not need, or remove \
-         them with `tidings force-leave` if they have failed"
-    )]
+    #[error("multiple agents host a store: {0}")]
     MultipleStores(String),
     /// The store host is unavailable, or has rejected the request. Nothing has changed.
     #[error("No cluster leader: {0}")]

@@ -185,7 +185,8 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
         StoreState::Away(away) => {
             ("store-missing", vec![away.host], format!("The store is missing. {ALL_FAIL}"))
         }
-        StoreState::Several(hosts) => {
+        StoreState::Several(stores) => {
+            let hosts = stores.hosts().cloned().collect();
             ("store-duplicate", hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
         }
         StoreState::Replaced(replaced) => {

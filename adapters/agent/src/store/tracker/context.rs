@@ -21,6 +21,8 @@ pub(crate) trait OwnBackend: Send + Sync {
     fn write_error(&self) -> Option<String>;
     /// That of a replica or spare. It has no voters until the replica has read its files.
     fn advert(&self) -> Option<Advert>;
+    /// The number of clients' KV keys in this agent's copy of the store, if it has one.
+    fn key_count(&self) -> Option<u64>;
     /// Stops a replica, and does nothing to any other backend.
     fn stop_replica(&self) -> BoxFuture<'_, ()>;
 }
@@ -36,8 +38,12 @@ pub(super) struct Context {
 }
 
 impl Context {
+    pub(super) fn backend(&self) -> Option<Arc<dyn OwnBackend>> {
+        self.backend.as_ref()?.upgrade()
+    }
+
     pub(super) fn advert(&self) -> Option<Advert> {
-        self.backend.as_ref()?.upgrade()?.advert()
+        self.backend()?.advert()
     }
 
     pub(super) fn hosted(&self) -> Option<HostedStore> {

@@ -1,5 +1,6 @@
 //! Turns what the cluster announces and remembers into the location of the store.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
@@ -7,7 +8,8 @@ use tidings_core::Status;
 use tidings_replica::Peer;
 
 use super::context::Context;
-use super::memory::Decision;
+use super::duplicates::{Duplicate, Duplicates};
+use super::memory::{Cluster, Decision};
 use super::replicas::{self, CLAIM_TIME, Claim, Replication};
 use super::saved::Saved;
 use super::state::{Away, AwayCause, Replaced, StoreState};
@@ -70,6 +72,7 @@ impl Tracking {
         self.strays = strays;
         let status = |host: &str| view.get(host).map(|member| member.status());
         let before = self.host().map(str::to_owned);
+        self.saved.memory.keys = None;
         let decision = self.saved.memory.decide(&cluster);
         if self.host() != before.as_deref() {
             (self.is_leave_forced, self.is_leave_explicit) = (false, false);
@@ -95,7 +98,9 @@ impl Tracking {
                 }
             },
             Decision::NoStore => StoreState::None,
-            Decision::Several(hosts) => StoreState::Several(hosts),
+            Decision::Several(stores) => {
+                self.several(context, &cluster, stores.into_iter().map(Duplicate::of).collect())
+            }
             Decision::Replaced { by, previous_host } => {
                 StoreState::Replaced(Replaced { host: by.host.clone(), previous_host })
             }
@@ -135,6 +140,20 @@ impl Tracking {
             _ => return None,
         };
         Some(Replication::new(&agents, store, self.claim.as_ref()))
+    }
+
+    /// Also publishes the number of keys in this agent's own store.
+    fn several(&mut self, context: &Context, cluster: &Cluster, mut stores: Vec<Duplicate>) -> StoreState {
+        let own = &mut self.saved.memory.keys;
+        *own = context.backend().and_then(|it| it.key_count());
+        let peers = cluster.peers.iter().map(|(name, memory)| (&**name, memory.keys));
+        let counts: BTreeMap<&str, u64> =
+            peers.chain([(&*cluster.me, *own)]).filter_map(|(name, keys)| Some((name, keys?))).collect();
+        for store in &mut stores {
+            // A replica that has just started may not have applied its log yet.
+            store.keys = store.hosts.iter().filter_map(|host| counts.get(&**host).copied()).max();
+        }
+        StoreState::Several(Duplicates(stores))
     }
 
     fn away(&mut self, host: String, cause: AwayCause, stopped: Option<DateTime<Utc>>) -> StoreState {

@@ -4,6 +4,7 @@
 //! cannot reach it fail with a retryable error, and no other store is accepted in its place.
 
 mod context;
+mod duplicates;
 mod locate;
 mod memory;
 mod replicas;
@@ -43,6 +44,8 @@ const PAUSE_FACTOR: u32 = 20;
 
 /// Interval at which an agent that has not found the store checks whether its catalog is complete.
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Interval at which an agent checks what it has published about the contents of its own store.
+const OWN_STORE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Clones share the state.
 #[derive(Clone, Default)]
@@ -119,7 +122,7 @@ impl StoreTracker {
     }
 
     fn backend(&self) -> Option<Arc<dyn OwnBackend>> {
-        self.0.context.get()?.backend.as_ref()?.upgrade()
+        self.0.context.get()?.backend()
     }
 
     /// The store that this agent holds for the cluster.
@@ -152,7 +155,8 @@ impl StoreTracker {
         let known_store_host = match &state {
             StoreState::Here { .. } => Some(context.catalog.node().config().name.clone()),
             StoreState::Replaced(replaced) => Some(replaced.host.clone()),
-            StoreState::Leaderless(hosts) | StoreState::Several(hosts) => hosts.first().cloned(),
+            StoreState::Leaderless(hosts) => hosts.first().cloned(),
+            StoreState::Several(stores) => stores.hosts().next().cloned(),
             state => state.host().map(str::to_owned),
         };
         // A host of version 0.2.0 leaves when it reboots, and agents that have started since do not remember its store.
@@ -228,13 +232,13 @@ impl StoreTracker {
             loop {
                 context.catalog.catch_up().await;
                 let begun = Instant::now();
-                let has_claim = self.update(context);
+                let valid_for = self.update(context);
                 tokio::time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
                 task::select! {
                     () = self.0.outdated.notified() => {}
                     Ok(()) = announcements.changed() => {}
                     () = tokio::time::sleep(STARTING_POLL_INTERVAL), if self.state() == StoreState::Starting => {}
-                    () = tokio::time::sleep(CLAIM_TIME), if has_claim => {}
+                    () = tokio::time::sleep(valid_for.unwrap_or_default()), if valid_for.is_some() => {}
                 }
             }
         };
@@ -279,11 +283,11 @@ impl StoreTracker {
         true
     }
 
-    /// Returns whether the result rests on a claim, which will expire.
-    fn update(&self, context: &Context) -> bool {
+    /// Returns the time until the next update, if the result rests on something that changes without an event.
+    fn update(&self, context: &Context) -> Option<Duration> {
         let mut tracking = lock(&self.0.tracking);
         if tracking.is_leaving {
-            return false;
+            return None;
         }
         let location = tracking.locate(context);
         self.0.saved.send_if_modified(|saved| std::mem::replace(saved, tracking.saved.clone()) != *saved);
@@ -301,6 +305,7 @@ impl StoreTracker {
             }
             before != *known
         });
-        tracking.claim.is_some()
+        let reads_own_store = tracking.saved.memory.keys.is_some();
+        reads_own_store.then_some(OWN_STORE_POLL_INTERVAL).or(tracking.claim.as_ref().map(|_| CLAIM_TIME))
     }
 }

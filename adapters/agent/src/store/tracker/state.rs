@@ -4,6 +4,7 @@ use std::fmt;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
+use super::duplicates::Duplicates;
 use crate::store::types::StoreError;
 use crate::util::quote::{EscapedText, Quoted};
 
@@ -26,8 +27,8 @@ pub(crate) enum StoreState {
     Leaderless(Vec<String>),
     /// The store is unavailable, but nobody has removed it.
     Away(Away),
-    /// All these agents host a store.
-    Several(Vec<String>),
+    /// The cluster has more than one store.
+    Several(Duplicates),
     /// The only store is not the one that the cluster has been using.
     Replaced(Replaced),
 }
@@ -75,10 +76,7 @@ impl StoreState {
             StoreState::Away(away) => Some(StoreError::NotTaken(away.to_string())),
             StoreState::Replaced(replaced) => Some(StoreError::NotTaken(replaced.to_string())),
             StoreState::Leaderless(replicas) => Some(StoreError::NotTaken(no_leader(replicas))),
-            StoreState::Several(hosts) => {
-                let names: Vec<String> = hosts.iter().map(|name| Quoted(name).to_string()).collect();
-                Some(StoreError::MultipleStores(names.join(" and ")))
-            }
+            StoreState::Several(stores) => Some(StoreError::MultipleStores(stores.to_string())),
             _ => None,
         }
     }

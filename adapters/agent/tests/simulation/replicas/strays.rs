@@ -68,3 +68,45 @@ fn a_copy_from_before_the_conversion_is_ignored() {
         world.eventually("nothing is wrong", |world| problems(world, client).is_empty());
     }
 }
+
+#[test]
+fn two_replicated_stores_are_described_and_the_advice_works() {
+    let mut world = World::new(1, None);
+    let [kept, dropped] = ["a", "b"].map(|set| {
+        let client = world.launch(&format!("{set}-client"), json!({"retry_join": []}));
+        let config = json!({"store": 3, "retry_join": [world.address(client)]});
+        (client, [1, 2, 3].map(|n| world.launch(&format!("{set}{n}"), config.clone())))
+    });
+    world.run(secs(20));
+    ["x", "y"].iter().for_each(|key| world.set(kept.0, key, "a"));
+    world.set(dropped.0, "x", "b");
+    let [first, second] =
+        [kept.0, dropped.0].map(|host| status(&mut world, host)["id"].as_str().unwrap()[..8].to_owned());
+    world.put(kept.0, &format!("/v1/agent/join/{}", world.address(dropped.0)), "");
+
+    let expected = format!(
+        r#"{DUPLICATE}: "a1", "a2", "a3" (store {first}, 2 keys) and "b1", "b2", "b3" (store {second}, 1 key). "#
+    );
+    for host in world.all() {
+        world.eventually(&expected, |world| world.value(host, "x").starts_with(&expected));
+        assert!(world.count_logged(host, &expected) > 0);
+    }
+    let problem = status(&mut world, kept.0)["problem"].clone();
+    assert!(problem["advice"].as_str().unwrap().contains(&expected[1..]), "{problem}");
+
+    dropped.1.iter().for_each(|host| world.stop(*host, Terminate));
+    world.eventually("they are no longer alive", |world| {
+        let members = world.get(kept.0, "/v1/agent/members").json();
+        members.as_array().unwrap().iter().filter(|it| it["Status"] == 1).count() == 5
+    });
+    for name in ["b1", "b2", "b3"] {
+        assert_eq!(world.put(kept.0, &format!("/v1/agent/force-leave/{name}"), "").status, 200);
+    }
+    [kept.0, dropped.0].into_iter().for_each(|host| reads(&mut world, host, "a"));
+    for host in dropped.1 {
+        delete_files(&world, host, &["store.log", "replica.log", "known-store.json"]);
+        world.come_back(host);
+        reads(&mut world, host, "a");
+    }
+    world.eventually("nothing is wrong", |world| problems(world, dropped.0).is_empty());
+}

@@ -102,7 +102,9 @@ fn of_two_established_stores_none_answers_until_one_is_removed() {
     world.set(user, "y", "1");
     world.put(user, &format!("/v1/agent/join/{}", world.address(HOST)), "");
     let names_both = |reply: Reply| {
-        reply.status == 500 && reply.text().contains("multiple agents host a store: \"host\" and \"second\"")
+        reply.status == 500
+            && reply.text().contains("multiple agents host a store: \"host\" (store ")
+            && reply.text().contains(") and \"second\" (store ")
     };
     for host in world.all() {
         world.eventually("both are named", |world| names_both(world.get(host, "/v1/kv/x")));

@@ -21,6 +21,10 @@ pub(super) struct Memory {
     pub(super) used: Option<UsedStore>,
     /// Oldest first.
     removed: Vec<Removal>,
+    /// The number of KV keys in this agent's own store. It is set only while the agent sees several stores and rejects
+    /// all requests, so writes cause no gossip.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) keys: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +65,7 @@ pub(super) enum Decision<'a> {
         by: &'a Announcement,
         previous_host: String,
     },
-    Several(Vec<String>),
+    Several(Vec<&'a Announcement>),
 }
 
 impl Memory {
@@ -86,7 +90,7 @@ impl Memory {
             [] => {
                 cluster.stores.iter().find(|it| self.used.as_ref().is_none_or(|used| it.continues(&used.id)))
             }
-            _ => return Decision::Several(running.iter().flat_map(|it| it.hosts()).cloned().collect()),
+            _ => return Decision::Several(running),
         };
         let Some(store) = store else {
             let used = self.used.as_ref().or_else(|| most_common(cluster.votes(&removed).map(|it| it.1)));

@@ -17,7 +17,7 @@ fn stopped(id: &str, host: &str) -> Announcement {
 fn using(id: &str, host: &str) -> Memory {
     Memory {
         used: Some(UsedStore { id: id.into(), host: host.into(), term: 1, predecessors: Vec::new() }),
-        removed: Vec::new(),
+        ..Memory::default()
     }
 }
 
@@ -32,7 +32,9 @@ fn decide(memory: &mut Memory, stores: &[Announcement], peers: &[(&str, &Memory)
         Decision::Use(store) => format!("use {}", store.host),
         Decision::Missing(host) => format!("missing {host}"),
         Decision::Replaced { by, previous_host } => format!("{} replaced {previous_host}", by.host),
-        Decision::Several(hosts) => hosts.join(" and "),
+        Decision::Several(stores) => {
+            stores.iter().map(|it| it.hosts().join(" and ")).collect::<Vec<_>>().join(" and ")
+        }
     }
 }
 
