@@ -128,10 +128,6 @@ impl BoundParts {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
         };
-        // A replica announces its store once it has read its files.
-        if parts.replica().is_none() {
-            announce(control, self.store.single.as_ref(), None).await;
-        }
         if let Err(error) = version::publish(control.node()).await {
             log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
         }
@@ -154,6 +150,10 @@ impl BoundParts {
         let known_store = registry.data_dir.as_ref().map(|dir| dir.join(tracker::FILE));
         let (store, single) = (parts.store.as_ref(), self.store.single);
         parts.tasks.spawn(task::boxed(control.track_store(catalog.clone(), store, single, known_store)));
+        // A replica announces its store once it has read its files.
+        if parts.replica().is_none() {
+            announce(control, control.store().hosted().as_ref(), None).await;
+        }
         if let Some(replica) = parts.replica() {
             let publishing = replica.start(
                 &self.members.thread,

@@ -44,6 +44,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
     match lan {
         Ok(Reply::Examined(evidence)) => {
             let mut answer = DoctorReport::from(diagnose(&evidence));
+            answer.findings.iter_mut().for_each(|it| other_stores::advise_on_former_name(control, it));
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
             answer.findings.extend(of_configuration(&operator).chain(border));
             answer.findings.sort_by_key(|finding| finding.past);

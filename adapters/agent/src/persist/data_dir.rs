@@ -184,7 +184,7 @@ impl DataDir {
         let hosted = HostedStore {
             predecessors: store_files::predecessors(&self.path, &id),
             id,
-            is_replicated: false,
+            ..HostedStore::default()
         };
         Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, hosted))
     }

@@ -33,6 +33,8 @@ const ID_LEN: usize = 36;
 const STAYS: (&str, &str) = ("on_stop", "stay");
 /// The metadata key of the time at which a signal stopped the host.
 const STOPPED: &str = "stopped";
+/// The metadata key of [`HostedStore::renames`].
+const RENAMES: &str = "renames";
 /// The metadata key by which an agent with rules announces that it authorizes forwarded requests, and its values.
 const ACCESS: &str = "access";
 const MODES: [(Mode, &str); 2] = [(Mode::Trial, "trial"), (Mode::Enforced, "enforced")];
@@ -51,13 +53,15 @@ pub(crate) struct HostedStore {
     /// The stores that it was converted or recovered from, newest first.
     pub(crate) predecessors: Vec<String>,
     pub(crate) is_replicated: bool,
+    /// How often the host of a single store has started with this data directory under a new node name.
+    pub(crate) renames: u64,
 }
 
 impl HostedStore {
     /// `None` for a spare.
     pub(crate) fn of_replica(advert: &Advert) -> Option<HostedStore> {
         let StoreName { id, predecessors } = advert.store.clone()?;
-        Some(HostedStore { id, predecessors, is_replicated: true })
+        Some(HostedStore { id, predecessors, is_replicated: true, renames: 0 })
     }
 }
 
@@ -76,12 +80,31 @@ pub(crate) struct Announcement {
     pub(crate) predecessors: Vec<String>,
     /// Sorted by name. Empty for a single store.
     pub(crate) replicas: Vec<String>,
+    /// The host's node ID, which identifies its data directory. Empty if it is unknown.
+    pub(crate) node_id: String,
+    /// See [`HostedStore::renames`]. `None` for a replica, and for versions up to 0.4.0.
+    pub(crate) renames: Option<u64>,
 }
 
 impl Announcement {
     /// Whether this is the store with this ID, or has taken over its data.
     pub(super) fn continues(&self, id: &str) -> bool {
         self.id == id || self.predecessors.iter().any(|it| it == id)
+    }
+
+    /// Whether this is a single store whose host is down, and whose data directory has since started as `other`.
+    fn is_former_name_of(&self, other: &Announcement) -> bool {
+        let is_same_directory = !self.node_id.is_empty() && self.node_id == other.node_id;
+        let is_later = match self.id == other.id {
+            true => other.renames.unwrap_or(0) > self.renames.unwrap_or(0),
+            false => other.continues(&self.id),
+        };
+        self.replicas.is_empty() && !self.is_live() && is_same_directory && is_later
+    }
+
+    /// Whether the host is running, as far as this agent knows.
+    pub(super) fn is_live(&self) -> bool {
+        self.status == Status::Alive && self.stopped.is_none()
     }
 
     pub(super) fn hosts(&self) -> &[String] {
@@ -102,11 +125,13 @@ pub(crate) async fn publish(
     let access = MODES.iter().filter(|it| it.0 == mode).map(|(_, word)| (ACCESS, *word));
     let stopped = stopped.map(|time| time.to_rfc3339_opts(SecondsFormat::Secs, true));
     let predecessors = store.map(|store| store.predecessors.join(",")).unwrap_or_default();
+    let renames = store.filter(|store| !store.is_replicated).map(|store| store.renames.to_string());
     let service = store.map(|store| {
         let meta = access
             .chain([if store.is_replicated { REPLICA } else { STAYS }])
             .chain(stopped.as_deref().map(|time| (STOPPED, time)))
             .chain((!predecessors.is_empty()).then_some((PREDECESSORS, &*predecessors)))
+            .chain(renames.as_deref().map(|count| (RENAMES, count)))
             .chain([(ID, &*store.id)]);
         let meta =
             BTreeMap::from_iter(meta).into_iter().map(|(key, value)| (key.into(), value.into())).collect();
@@ -115,12 +140,14 @@ pub(crate) async fn publish(
     node.register(RegistryCommand::Announce { id: SERVICE.into(), service }).await
 }
 
-/// All announced stores, sorted by host.
+/// All announced stores, sorted by host. The former names of a renamed host are left out.
 pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Announcement> {
     let (hosts, view) = (holders(catalog, own.is_some()), catalog.node().view());
     let catalog = catalog.snapshot();
     let read = |host: &Text| {
         let replicas = |is_replicated: bool| Vec::from_iter(is_replicated.then(|| host.to_string()));
+        let info = catalog.node(host).and_then(|node| node.info());
+        let node_id = info.map(|info| info.id.chars().take(ID_LEN).collect()).unwrap_or_default();
         if let Some(own) = own.filter(|_| **host == *view.local_name()) {
             return Some(Announcement {
                 id: own.id.clone(),
@@ -130,6 +157,8 @@ pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Annou
                 stays: !own.is_replicated,
                 predecessors: own.predecessors.clone(),
                 replicas: replicas(own.is_replicated),
+                node_id,
+                renames: (!own.is_replicated).then_some(own.renames),
             });
         }
         let service = catalog.node(host)?.service(SERVICE)?.record().service()?;
@@ -147,10 +176,14 @@ pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Annou
                 .map(str::to_owned)
                 .collect(),
             replicas: replicas(meta(REPLICA.0) == Some(REPLICA.1)),
+            node_id,
+            renames: meta(RENAMES).and_then(|count| count.parse().ok()),
         })
     };
+    let announced: Vec<Announcement> = hosts.iter().filter_map(read).collect();
+    let current = announced.iter().filter(|it| !announced.iter().any(|other| it.is_former_name_of(other)));
     let mut stores: Vec<Announcement> = Vec::new();
-    for store in hosts.iter().filter_map(read) {
+    for store in current.cloned() {
         let is_same = |it: &&mut Announcement| it.id == store.id && !it.replicas.is_empty();
         match stores.iter_mut().find(is_same).filter(|_| !store.replicas.is_empty()) {
             Some(first) => {
@@ -161,6 +194,11 @@ pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Annou
         }
     }
     stores
+}
+
+/// Whether a member announces a single store.
+pub(crate) fn is_single_host(node: &Node) -> bool {
+    node.service(SERVICE).is_some() && !is_replica(node)
 }
 
 pub(crate) fn is_replica(node: &Node) -> bool {

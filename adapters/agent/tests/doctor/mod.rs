@@ -3,6 +3,7 @@
 mod access;
 mod etcd;
 mod join;
+mod renames;
 mod settings;
 mod store;
 

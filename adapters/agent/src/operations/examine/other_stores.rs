@@ -1,11 +1,25 @@
 //! Findings about stores, and copies of the store, that exist next to the one that the cluster uses.
 
+use tidings_core::diagnosis::ProblemKind;
+
 use super::finding::Finding;
 use crate::control::Control;
 use crate::store::tracker::{Stray, StrayKind};
 
 pub(super) fn findings(control: &Control) -> Vec<Finding> {
     control.store().strays().into_iter().map(stray).collect()
+}
+
+/// Corrects the advice for the former name of a store host, because the protocol's diagnosis knows nothing of stores.
+pub(super) fn advise_on_former_name(control: &Control, finding: &mut Finding) {
+    let [name] = &finding.members[..] else { return };
+    if finding.trouble == ProblemKind::FormerName.to_string() && control.store().is_single_host(name) {
+        finding.advice = format!(
+            "{name} has hosted the store. If it is still running, stop it, because two hosts can grant the same lock. \
+             If it was renamed, check that the new name has the same data directory, and run `tidings \
+             force-leave {name}`. Until then, agents of version 0.4.0 or earlier may reject store requests."
+        );
+    }
 }
 
 fn stray(Stray { host, kind }: Stray) -> Finding {

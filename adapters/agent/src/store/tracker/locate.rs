@@ -101,9 +101,16 @@ impl Tracking {
             Decision::Several(stores) => {
                 self.several(context, &cluster, stores.into_iter().map(Duplicate::of).collect())
             }
-            Decision::Replaced { by, previous_host } => {
-                StoreState::Replaced(Replaced { host: by.host.clone(), previous_host })
-            }
+            Decision::Replaced { by, previous_host } => StoreState::Replaced(Replaced {
+                host: by.host.clone(),
+                previous_host,
+                is_outdated_copy: false,
+            }),
+            Decision::Outdated { copy, latest_host } => StoreState::Replaced(Replaced {
+                host: copy.host.clone(),
+                previous_host: latest_host,
+                is_outdated_copy: true,
+            }),
             Decision::Use(store) if store.host == cluster.me => StoreState::Here { write_error: None },
             Decision::Use(store) => match store.stopped {
                 Some(time) => self.away(store.host.clone(), AwayCause::Stopped, Some(time)),

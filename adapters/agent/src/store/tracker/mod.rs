@@ -75,16 +75,23 @@ impl StoreTracker {
         let (events, node) = (catalog.node().subscribe(), catalog.node().clone());
         let is_private = single.is_none() && backend.as_ref().is_some_and(|it| it.advert().is_none());
         let backend = backend.as_ref().map(Arc::downgrade);
-        let context =
-            self.0.context.get_or_init(|| Context { catalog, backend, single, is_private, log: log.clone() });
-        let file = file.filter(|_| !context.is_private);
-        let saved = file.as_deref().map(|file| Saved::load(file, &log)).unwrap_or_default();
+        let file = file.filter(|_| !is_private);
+        let mut saved = file.as_deref().map(|file| Saved::load(file, &log)).unwrap_or_default();
+        let written = saved.clone();
+        let single = single.map(|store| {
+            let node_id = node.config().registry.node.as_ref().map_or("", |info| &info.id);
+            HostedStore {
+                renames: saved.memory.start_hosting(&store.id, &node.config().name, node_id),
+                ..store
+            }
+        });
+        self.0.context.get_or_init(|| Context { catalog, backend, single, is_private, log: log.clone() });
         lock(&self.0.tracking).saved = saved.clone();
-        self.0.saved.send_replace(saved.clone());
+        self.0.saved.send_replace(saved);
         let (tracker, changes) = (self.clone(), self.0.saved.subscribe());
         async move {
             // Separate, so that a slow disk delays no request.
-            tokio::join!(tracker.follow(events), saved::write_changes(saved, changes, file, node, log));
+            tokio::join!(tracker.follow(events), saved::write_changes(written, changes, file, node, log));
         }
     }
 
@@ -168,6 +175,14 @@ impl StoreTracker {
     /// The stores of other agents that this agent ignores.
     pub(crate) fn strays(&self) -> Vec<Stray> {
         lock(&self.0.tracking).strays.clone()
+    }
+
+    /// Whether a member announces a single store, even one that is not in use.
+    pub(crate) fn is_single_host(&self, name: &str) -> bool {
+        self.0
+            .context
+            .get()
+            .is_some_and(|it| it.catalog.snapshot().node(name).is_some_and(announce::is_single_host))
     }
 
     /// The ID of the store that this agent has been using, even if no member announces it anymore.

@@ -59,6 +59,8 @@ pub(crate) struct Replaced {
     pub(crate) host: String,
     /// The host of the store that was in use. It equals `host` if that came back with an empty disk.
     pub(crate) previous_host: String,
+    /// The store has the right ID, but is a copy from before its host was renamed to `previous_host`.
+    pub(crate) is_outdated_copy: bool,
 }
 
 impl StoreState {
@@ -125,7 +127,13 @@ impl fmt::Display for Away {
 impl fmt::Display for Replaced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (host, previous) = (Quoted(&self.host), Quoted(&self.previous_host));
-        if self.host == self.previous_host {
+        if self.is_outdated_copy {
+            write!(
+                f,
+                "{host} has an outdated copy of the store, which {previous} has served since. Bring {previous} back \
+                 online, and restart {host} without -store"
+            )?;
+        } else if self.host == self.previous_host {
             write!(
                 f,
                 "{host} came back with a new store, which may be empty. Restart it with its old data directory"
@@ -139,7 +147,8 @@ impl fmt::Display for Replaced {
         }
         write!(
             f,
-            ". To use the new store instead, run `tidings force-leave {}`",
+            ". To use the {} instead, run `tidings force-leave {}`",
+            if self.is_outdated_copy { "copy" } else { "new store" },
             EscapedText(&self.previous_host)
         )
     }

@@ -2,6 +2,7 @@
 
 mod forwarding;
 mod reboots;
+mod renames;
 mod watches;
 
 use serde_json::{Value, json};

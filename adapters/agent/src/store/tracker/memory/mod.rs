@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tidings_core::Status;
 
 use crate::store::announce::Announcement;
 
@@ -36,6 +35,31 @@ pub(super) struct UsedStore {
     /// They are removed with it. Otherwise, a member that was down during a recovery would bring one of them back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     predecessors: Vec<String>,
+    /// Set if the host got its name in a rename.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    renamed: Option<Renamed>,
+}
+
+/// Tells a data directory from its copies that were made before its last rename.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Renamed {
+    node_id: String,
+    count: u64,
+}
+
+impl Renamed {
+    fn new(node_id: String, count: u64) -> Option<Renamed> {
+        (count > 0).then_some(Renamed { node_id, count })
+    }
+}
+
+impl UsedStore {
+    /// Whether `store` is an earlier copy of the data directory that has served this store since.
+    fn outdates(&self, store: &Announcement) -> bool {
+        let is_earlier =
+            |it: &Renamed| it.node_id == store.node_id && store.renames.is_some_and(|n| n <= it.count);
+        self.id == store.id && self.host != store.host && self.renamed.as_ref().is_some_and(is_earlier)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,10 +89,24 @@ pub(super) enum Decision<'a> {
         by: &'a Announcement,
         previous_host: String,
     },
+    /// The only store is an earlier copy of the one on `latest_host`.
+    Outdated {
+        copy: &'a Announcement,
+        latest_host: String,
+    },
     Several(Vec<&'a Announcement>),
 }
 
 impl Memory {
+    /// Records that this agent starts as the host of a single store. Returns how often it has been renamed.
+    pub(super) fn start_hosting(&mut self, id: &str, name: &str, node_id: &str) -> u64 {
+        let Some(used) = self.used.as_mut().filter(|used| used.id == id) else { return 0 };
+        let before = used.renamed.as_ref().filter(|it| it.node_id == node_id).map_or(0, |it| it.count);
+        let count = before.saturating_add((used.host != name).into());
+        (used.host, used.renamed) = (name.to_owned(), Renamed::new(node_id.to_owned(), count));
+        count
+    }
+
     /// Decides which store to use, and remembers it.
     pub(super) fn decide<'a>(&mut self, cluster: &'a Cluster) -> Decision<'a> {
         let removed = self.removals(cluster);
@@ -96,6 +134,14 @@ impl Memory {
             let used = self.used.as_ref().or_else(|| most_common(cluster.votes(&removed).map(|it| it.1)));
             return used.map_or(Decision::NoStore, |used| Decision::Missing(used.host.clone()));
         };
+        let later =
+            cluster.votes(&removed).map(|it| it.1).chain(&self.used).filter(|used| used.outdates(store));
+        if let Some(latest) = later.max_by_key(|used| used.renamed.as_ref().map(|it| it.count)) {
+            return match store.is_live() {
+                true => Decision::Outdated { copy: store, latest_host: latest.host.clone() },
+                false => Decision::Missing(latest.host.clone()),
+            };
+        }
         // An agent that was restarted without its own store has given that store up.
         let own = self.used.as_ref().filter(|used| used.host != cluster.me || store.host == cluster.me);
         let previous = match own {
@@ -112,8 +158,9 @@ impl Memory {
                 if store.is_live() {
                     let after_removal = removed.get(&store.id).map_or(1, |last| last.saturating_add(1));
                     let term = self.last_term(cluster, &store.id).max(after_removal);
-                    let Announcement { id, host, predecessors, .. } = store.clone();
-                    self.used = Some(UsedStore { id, host, term, predecessors });
+                    let Announcement { id, host, predecessors, node_id, renames, .. } = store.clone();
+                    let renamed = Renamed::new(node_id, renames.unwrap_or(0));
+                    self.used = Some(UsedStore { id, host, term, predecessors, renamed });
                 }
                 Decision::Use(store)
             }
@@ -134,13 +181,15 @@ impl Memory {
         let removed = self.removals(cluster);
         let remembered = cluster.votes(&removed).map(|it| it.1).chain(&self.used);
         let lives_on = |store: &Announcement| store.is_live() || store.replicas.iter().any(|it| it != host);
-        let is_served = |id: &str| cluster.stores.iter().any(|it| it.continues(id) && lives_on(it));
+        let is_served = |used: &UsedStore| {
+            cluster.stores.iter().any(|it| it.continues(&used.id) && lives_on(it) && !used.outdates(it))
+        };
         // A memory may still name a replica that was removed a moment ago.
         let is_on_host = |used: &UsedStore| {
             used.host == host || cluster.stores.iter().any(|it| it.id == used.id && it.replicas == [host])
         };
         let mut ids: Vec<String> =
-            remembered.filter(|it| is_on_host(it) && !is_served(&it.id)).map(|it| it.id.clone()).collect();
+            remembered.filter(|it| is_on_host(it) && !is_served(it)).map(|it| it.id.clone()).collect();
         ids.sort();
         ids.dedup();
         for id in &ids {
@@ -226,13 +275,6 @@ fn most_common<'a>(votes: impl Iterator<Item = &'a UsedStore>) -> Option<&'a Use
         counts.entry((&used.id, &used.host)).or_insert((0_usize, used)).0 += 1;
     }
     counts.into_values().max_by_key(|(count, _)| *count).map(|(_, used)| used)
-}
-
-impl Announcement {
-    /// Whether the host is running, as far as this agent knows.
-    pub(super) fn is_live(&self) -> bool {
-        self.status == Status::Alive && self.stopped.is_none()
-    }
 }
 
 #[cfg(test)]

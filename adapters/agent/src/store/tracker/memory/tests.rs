@@ -1,13 +1,24 @@
 //! The rules that choose a store, without a cluster.
 
 use chrono::DateTime;
+use tidings_core::Status;
 
 use super::*;
 use crate::store::tracker::{Stray, StrayKind};
 
 fn live(id: &str, host: &str) -> Announcement {
     let (id, host, predecessors, replicas) = (id.into(), host.into(), Vec::new(), Vec::new());
-    Announcement { id, host, status: Status::Alive, stopped: None, stays: true, predecessors, replicas }
+    Announcement {
+        id,
+        host,
+        status: Status::Alive,
+        stopped: None,
+        stays: true,
+        predecessors,
+        replicas,
+        node_id: "node".into(),
+        renames: Some(0),
+    }
 }
 
 fn stopped(id: &str, host: &str) -> Announcement {
@@ -16,7 +27,13 @@ fn stopped(id: &str, host: &str) -> Announcement {
 
 fn using(id: &str, host: &str) -> Memory {
     Memory {
-        used: Some(UsedStore { id: id.into(), host: host.into(), term: 1, predecessors: Vec::new() }),
+        used: Some(UsedStore {
+            id: id.into(),
+            host: host.into(),
+            term: 1,
+            predecessors: Vec::new(),
+            renamed: None,
+        }),
         ..Memory::default()
     }
 }
@@ -32,6 +49,7 @@ fn decide(memory: &mut Memory, stores: &[Announcement], peers: &[(&str, &Memory)
         Decision::Use(store) => format!("use {}", store.host),
         Decision::Missing(host) => format!("missing {host}"),
         Decision::Replaced { by, previous_host } => format!("{} replaced {previous_host}", by.host),
+        Decision::Outdated { copy, latest_host } => format!("{} is behind {latest_host}", copy.host),
         Decision::Several(stores) => {
             stores.iter().map(|it| it.hosts().join(" and ")).collect::<Vec<_>>().join(" and ")
         }
@@ -187,4 +205,40 @@ fn removals_are_bounded() {
     let mut memory = Memory::default();
     (0..100).for_each(|id| memory.forget(id.to_string(), 1));
     assert_eq!((memory.removed.len(), &*memory.removed[REMOVALS_MAX - 1].id), (REMOVALS_MAX, "99"));
+}
+
+#[test]
+fn an_earlier_copy_of_a_renamed_host_is_rejected() {
+    let named = |host, renames| Announcement { renames, ..live("1", host) };
+    let mut memory = using("1", "h");
+    assert_eq!(decide(&mut memory, &[named("n", Some(1))], &[]), "use n");
+    for (name, store, expected) in [
+        ("the original", named("h", Some(0)), "h is behind n"),
+        ("another clone of the original", named("m", Some(1)), "m is behind n"),
+        ("renamed back", named("h", Some(2)), "use h"),
+        ("without its known-store.json", named("n", Some(0)), "use n"),
+        ("renamed by version 0.4.0", named("m", None), "use m"),
+        (
+            "moved to another data directory",
+            Announcement { node_id: "other".into(), ..live("1", "m") },
+            "use m",
+        ),
+    ] {
+        let stores = [store];
+        assert_eq!(decide(&mut memory.clone(), &stores, &[]), expected, "{name}");
+        assert_eq!(decide(&mut using("1", "h"), &stores, &[("peer", &memory)]), expected, "{name}");
+    }
+}
+
+#[test]
+fn a_replicated_store_stays_in_use_when_its_replicas_are_renamed() {
+    for hosts in [&["0", "a", "b", "c"][..], &["a", "b", "c", "me", "x"], &["a", "b", "c", "me", "x", "y"]] {
+        let (mut memory, former) = (using("2", "a"), using("2", "a"));
+        let (stores, peers) = ([converted("2", hosts)], [("a", &former), ("b", &former), ("c", &former)]);
+        assert_eq!(memory.take_strays(&mut cluster(&stores, &peers)), []);
+        assert_eq!(decide(&mut memory, &stores, &peers), format!("use {}", hosts[0]));
+        assert!(!memory.remove_stores_on("a", &cluster(&stores, &peers)));
+        memory.remove_used(&cluster(&stores, &peers));
+        assert!(memory.used.is_some());
+    }
 }
