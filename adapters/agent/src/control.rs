@@ -19,7 +19,7 @@ use crate::config::{SeedList, render_tags};
 use crate::log::Log;
 use crate::store::StoreBackend;
 use crate::store::announce::HostedStore;
-use crate::store::tracker::StoreTracker;
+use crate::store::tracker::{DevStore, StoreTracker};
 use crate::util::files;
 use crate::util::mutex::lock;
 use crate::util::task;
@@ -113,10 +113,18 @@ impl Control {
         catalog: LiveCatalog,
         backend: Option<&Arc<StoreBackend>>,
         single: Option<HostedStore>,
+        dev: Option<DevStore>,
         file: Option<PathBuf>,
     ) -> impl Future<Output = ()> + use<> {
         self.0.backend.get_or_init(|| backend.map(Arc::downgrade).unwrap_or_default());
-        self.0.store.start(catalog, backend.map(|it| Arc::clone(it) as _), single, file, self.0.log.clone())
+        self.0.store.start(
+            catalog,
+            backend.map(|it| Arc::clone(it) as _),
+            single,
+            dev,
+            file,
+            self.0.log.clone(),
+        )
     }
 
     /// The underlying node.

@@ -109,6 +109,7 @@ complete -c tidings -n '__tidings_is agent' -o consul-overlay -x -d 'File or dir
 complete -c tidings -n '__tidings_is agent' -o data-dir -x -a '(__fish_complete_directories)' -d 'Directory for persistent data'
 complete -c tidings -n '__tidings_is agent' -o datacenter -x -d 'Name of the datacenter that this agent belongs to [default: dc1]'
 complete -c tidings -n '__tidings_is agent' -o dev -d 'Run in development mode, which listens on loopback, enables HTTP and DNS, and writes nothing to disk'
+complete -c tidings -n '__tidings_is agent' -o dev-share-store -d 'With -dev, share one store with the other members, which opens its keys to any host that can join. By default, the store is shared only on loopback'
 complete -c tidings -n '__tidings_is agent' -o disable-compression -d 'Do not compress gossip'
 complete -c tidings -n '__tidings_is agent' -o discover -x -d 'Use mDNS to find and join agents on the local network that were started with the same -discover name'
 complete -c tidings -n '__tidings_is agent' -o dns-addr -x -d 'Serve DNS on these addresses, separated by spaces; the port defaults to 8600'

@@ -44,6 +44,10 @@ pub(crate) fn announces_rules(registry: &RegistryView, member: &str) -> bool {
     registry.property(member, ACCESS_PROPERTY).is_some()
 }
 
+pub(crate) fn announced_mode(registry: &RegistryView, member: &str) -> Option<Mode> {
+    mode_of(registry.property(member, ACCESS_PROPERTY)?)
+}
+
 /// Groups the live members by the ACLs that they announce, largest group first. Members that announce none are left out.
 pub(crate) fn hosts_by_rules(node: &Handle) -> Vec<RuleGroup> {
     let (view, registry) = (node.view(), node.registry());

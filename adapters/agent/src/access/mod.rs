@@ -25,7 +25,7 @@ mod secret;
 mod tokens;
 
 pub(crate) use self::caller::{Caller, Denied, Need};
-pub(crate) use self::digest::{RuleGroup, announce_rules, announces_rules, hosts_by_rules};
+pub(crate) use self::digest::{RuleGroup, announce_rules, announced_mode, announces_rules, hosts_by_rules};
 pub(crate) use self::gate::{Gate, Mode};
 pub(crate) use self::lint::deny_mistake;
 pub(crate) use self::rights::Rights;

@@ -32,7 +32,7 @@ const DATACENTER_MAX: usize = 63;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StoreConfig {
-    /// In memory, for clients of this agent alone.
+    /// In memory. See [`RegistryConfig::dev_share_store`].
     Memory,
     /// In the data directory, for the whole cluster.
     Disk,
@@ -66,6 +66,9 @@ pub struct RegistryConfig {
     pub store: Option<StoreConfig>,
     /// The size in bytes above which the store rejects growth.
     pub store_quota: Option<u64>,
+    /// Whether an agent with a store in memory shares one store with the other members. `None`: only if gossip is bound to
+    /// loopback, and the HTTP API is open to all local users.
+    pub dev_share_store: Option<bool>,
     /// The name of the datacenter, in lower case.
     pub datacenter: String,
     /// The DNS domain, in lower case and without a trailing dot.
@@ -128,6 +131,7 @@ impl RegistryConfig {
             data_dir: Some(&settings.data_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
             store: store(settings)?,
             store_quota: store_quota(settings)?,
+            dev_share_store: settings.dev_share_store.or(settings.consul.is_on.then_some(true)),
             datacenter,
             domain,
             allowed: allowed(settings)?,
@@ -183,6 +187,7 @@ impl RegistryConfig {
             ("-service-ttl", settings.service_ttl != 0, rest, "-rest-addr"),
             ("store_key", !settings.store_key.is_empty(), is_replica, "-store=3 or -store=5"),
             ("store_heartbeat", !settings.store_heartbeat.is_zero(), is_replica, "-store=3 or -store=5"),
+            ("-dev-share-store", settings.dev_share_store.is_some(), settings.dev, "-dev"),
             ("store_quota", self.store_quota.is_some(), has_own_store, "-store, -store=3 or -store=5"),
         ] {
             if given && !on {
@@ -211,6 +216,16 @@ impl RegistryConfig {
             || self.data_dir.is_some()
             || self.defines
             || self.wan.gateway.is_some()
+    }
+
+    /// Whether the HTTP API may keep some users of this host from the KV keys. Any of them can join the cluster.
+    pub(crate) fn restricts_local_clients(&self) -> bool {
+        let restricts = |http: &HttpConfig| {
+            http.token.is_some()
+                || http.rules.restricts_clients()
+                || http.endpoints().iter().all(|it| it.tcp_addr().is_none())
+        };
+        self.access.is_enforced() || self.http.as_ref().is_none_or(restricts)
     }
 
     pub(crate) fn http_endpoints(&self) -> Vec<Endpoint> {

@@ -170,7 +170,8 @@ impl Server {
         let bounds = setup.directory.node().config().requests.clone();
         let members = MemberRequests { lan: None, wan: None, bounds, thread: NodeThread::default() };
         // There is no agent that would track the store.
-        let tracking = setup.control.track_store(setup.directory.clone(), setup.store.0.as_ref(), None, None);
+        let tracking =
+            setup.control.track_store(setup.directory.clone(), setup.store.0.as_ref(), None, None, None);
         let federation = Federation::new(setup.directory.node(), None, &setup.registry.datacenter, false);
         let lookups = Lookups::new(
             setup.directory.clone(),
@@ -222,7 +223,8 @@ impl Server {
             datacenter: registry.datacenter.clone(),
             snapshots: Snapshots::default(),
         };
-        let is_shared = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk);
+        let is_shared = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk)
+            || control.store().shares_dev_store();
         let store = StoreService::new(context, store.0, is_shared, control.store().clone(), &members.bounds);
         let api = Arc::new(ConsulApi {
             config,

@@ -18,7 +18,9 @@ use super::config_services::ConfigServices;
 use super::error::{Interface, ReloadError, ServicesError, StartError};
 use crate::catalog::LiveCatalog;
 use crate::checks::ProbeQueue;
-use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
+use crate::config::{
+    AgentConfig, Defined, DnsConfig, HttpConfig, RegistryConfig, ReloadableConfig, StoreConfig,
+};
 use crate::consul::{self, MemberRequests};
 use crate::control::Control;
 use crate::federation::{self, Gateway};
@@ -26,7 +28,7 @@ use crate::log::Log;
 use crate::lookup::Lookups;
 use crate::operations::Operator;
 use crate::persist::data_dir::{DataDir, QUERIES};
-use crate::persist::{self, SnapshotMembers};
+use crate::persist::{self, DataError, SnapshotMembers};
 use crate::store::announce::HostedStore;
 use crate::store::etcd::Etcd;
 use crate::store::forward::download::{DOWNLOADS_MAX, SERVED_MAX};
@@ -34,9 +36,10 @@ use crate::store::forward::limits::CHANNELS_MAX;
 use crate::store::local::Local;
 use crate::store::replicated::Replicated;
 use crate::store::replicated::transport::STREAMS_MAX;
+use crate::store::tracker::DevStore;
 use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
 use crate::util::threads::NodeThread;
-use crate::util::{env, task, version};
+use crate::util::{env, task, uuid, version};
 use crate::{blued, dns};
 
 /// Capacity of the queue of requests that other agents forward; further ones are refused.
@@ -74,8 +77,7 @@ impl BoundParts {
         let http = registry.http.as_ref().map(|http| bind_http(http, config.rpc_socket_mode)).transpose()?;
         let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();
         let rest = rest.map_err(StartError::listen(Interface::Rest))?;
-        let dns = registry.dns.as_ref().map(|dns| dns::Bound::build(dns, registry.dns_addrs())).transpose();
-        let dns = dns.map_err(StartError::listen(Interface::Dns))?;
+        let dns = bind_dns(registry)?;
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
         let store = OpenStore::build(config, data.as_ref(), log)?;
@@ -85,7 +87,8 @@ impl BoundParts {
                 .inspect(|(it, _)| thread.keep_for(it.node()))
         });
         let (gateway, wan) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
-        let is_store_host = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk) && data.is_some();
+        let is_store_host = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk) && data.is_some()
+            || matches!(store.dev, Some(DevStore::Shared { .. }));
         let lan = (is_store_host || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
         let (sender, lan) = lan.unzip();
         options.requests = sender;
@@ -148,8 +151,8 @@ impl BoundParts {
             parts.tasks.spawn(task::boxed(async move { catalog.ready().await }));
         }
         let known_store = registry.data_dir.as_ref().map(|dir| dir.join(tracker::FILE));
-        let (store, single) = (parts.store.as_ref(), self.store.single);
-        parts.tasks.spawn(task::boxed(control.track_store(catalog.clone(), store, single, known_store)));
+        let (store, single, dev) = (parts.store.as_ref(), self.store.single, self.store.dev);
+        parts.tasks.spawn(task::boxed(control.track_store(catalog.clone(), store, single, dev, known_store)));
         // A replica announces its store once it has read its files.
         if parts.replica().is_none() {
             announce(control, control.store().hosted().as_ref(), None).await;
@@ -231,6 +234,7 @@ struct OpenStore {
     backend: Option<Arc<StoreBackend>>,
     /// Set if this agent alone hosts the cluster's store.
     single: Option<HostedStore>,
+    dev: Option<DevStore>,
 }
 
 impl OpenStore {
@@ -252,8 +256,27 @@ impl OpenStore {
             (Some(_), _) => StoreBackend::Local(Local::in_memory()),
         };
         backend.set_quota(config.registry.store_quota);
-        Ok(OpenStore { backend: Some(Arc::new(backend)), single })
+        Ok(OpenStore { backend: Some(Arc::new(backend)), single, dev: dev_store(config)? })
     }
+}
+
+/// `None` if the agent has no store in memory, or was told not to share it.
+fn dev_store(config: &AgentConfig) -> Result<Option<DevStore>, DataError> {
+    if config.registry.store != Some(StoreConfig::Memory) {
+        return Ok(None);
+    }
+    Ok(match config.registry.dev_share_store {
+        Some(false) => None,
+        None if !config.bind.ip().to_canonical().is_loopback() => Some(DevStore::Unshared),
+        None if config.registry.restricts_local_clients() => Some(DevStore::Unshared),
+        _ => Some(DevStore::Shared { id: uuid::random()? }),
+    })
+}
+
+fn bind_dns(registry: &RegistryConfig) -> Result<Option<dns::Bound>, StartError> {
+    env::simulated!(_ => Ok(None));
+    let dns = registry.dns.as_ref().map(|dns| dns::Bound::build(dns, registry.dns_addrs())).transpose();
+    dns.map_err(StartError::listen(Interface::Dns))
 }
 
 /// The parts of a running agent.

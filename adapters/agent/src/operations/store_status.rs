@@ -40,7 +40,7 @@ pub(crate) struct StoreStatus {
     pub(crate) kind: StoreKind,
     pub(crate) state: Availability,
     pub(crate) id: Option<String>,
-    /// The host of a single store.
+    /// The host of a single store, or the other agent that has the store in its memory.
     pub(crate) host: Option<String>,
     pub(crate) replication: Option<ReplicaReport>,
     /// What `doctor` reports about the store.
@@ -62,6 +62,7 @@ pub(super) async fn run(operator: Operator, _: Nothing) -> Result<StoreStatus, O
         _ if report.is_some() => StoreKind::Replicated,
         (StoreState::Private, Some(StoreBackend::Etcd(_))) => StoreKind::Etcd,
         (StoreState::Private, _) => StoreKind::Memory,
+        (StoreState::At { .. }, _) if control.store().uses_dev_store() => StoreKind::Memory,
         _ if id.is_some() => StoreKind::Single,
         _ => StoreKind::None,
     };
@@ -75,7 +76,7 @@ pub(super) async fn run(operator: Operator, _: Nothing) -> Result<StoreStatus, O
         _ if finding.as_ref().is_some_and(|it| it.trouble == OUT_OF_SPACE) => Availability::Degraded,
         _ => Availability::Unavailable,
     };
-    let host = host.filter(|_| kind == StoreKind::Single);
+    let host = host.filter(|_| matches!(kind, StoreKind::Single | StoreKind::Memory));
     Ok(StoreStatus { kind, state, id, host, replication: report, problem: finding, warnings, leaving })
 }
 

@@ -16,7 +16,7 @@ use tidings_core::registry::service::{Service, Text};
 use tidings_replica::{Advert, StoreName};
 use tidings_tokio::{Error, Handle};
 
-use crate::access::Mode;
+use crate::access::{Mode, announced_mode};
 use crate::catalog::LiveCatalog;
 
 /// Name and ID of the instance.
@@ -225,9 +225,13 @@ pub(crate) fn any_uses_etcd(node: &Handle) -> bool {
 
 /// How far the agent with the store authorizes forwarded requests.
 pub(super) fn mode_of(catalog: &LiveCatalog, holder: &str) -> Mode {
-    let catalog = catalog.snapshot();
-    let service = catalog.node(holder).and_then(|node| node.service(SERVICE)?.record().service());
-    let word = service.and_then(|service| service.meta.iter().find(|(key, _)| **key == *ACCESS));
+    let snapshot = catalog.snapshot();
+    let Some(service) = snapshot.node(holder).and_then(|node| node.service(SERVICE)?.record().service())
+    else {
+        // A `-dev` agent has no instance.
+        return announced_mode(&catalog.node().registry(), holder).unwrap_or(Mode::Off);
+    };
+    let word = service.meta.iter().find(|(key, _)| **key == *ACCESS);
     let mode = word.and_then(|(_, word)| MODES.iter().find(|it| *it.1 == **word));
     mode.map_or(Mode::Off, |(mode, _)| *mode)
 }

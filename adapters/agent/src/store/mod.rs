@@ -104,6 +104,10 @@ impl OwnBackend for StoreBackend {
         self.peek(|store| (store.len() - store.with_prefix(RESERVED).count()) as u64)
     }
 
+    fn has_data(&self) -> bool {
+        self.peek(|store| !store.is_empty() || store.session_count() > 0) == Some(true)
+    }
+
     fn stop_replica(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Some(replica) = self.replicated() {

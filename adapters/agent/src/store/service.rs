@@ -53,7 +53,7 @@ enum Route<'a> {
 }
 
 impl StoreService {
-    /// `is_shared`: the backend is the cluster's store or a replica. `bounds`: the store's share of the node's requests.
+    /// `is_shared`: other agents may forward to the backend. `bounds`: the store's share of the node's requests.
     pub(crate) fn new(
         agent: Context,
         backend: Option<Arc<StoreBackend>>,
@@ -85,7 +85,7 @@ impl StoreService {
         Ok(response)
     }
 
-    /// Whether this agent hosts the cluster's store, or is one of its replicas or spares.
+    /// Whether this agent hosts the cluster's store, or is one of its replicas or spares, or shares a `-dev` store.
     pub(crate) const fn is_shared(&self) -> bool {
         self.is_shared
     }
@@ -111,7 +111,7 @@ impl StoreService {
     /// # Errors
     /// Only an operator can make the store available.
     fn route(&self) -> Result<Route<'_>, StoreError> {
-        // An in-memory store serves only this agent, and each agent reaches etcd directly.
+        // An unshared store in memory serves only this agent, and each agent reaches etcd directly.
         if let Some(backend) = self.backend.as_ref().filter(|_| !self.is_shared) {
             return Ok(Route::Here(backend));
         }
@@ -188,7 +188,16 @@ impl StoreService {
                 }
                 Route::Here(backend) => {
                     let started = Instant::now();
-                    match here(backend).await {
+                    let may_move = request.wait.is_some() && self.tracker.shares_dev_store();
+                    let result = tokio::select! {
+                        biased;
+                        result = here(backend) => result,
+                        () = async { boxed(self.tracker.dev_store_displaced()).await }, if may_move => {
+                            progress.restart_deadline();
+                            continue;
+                        }
+                    };
+                    match result {
                         Err(ApiError::Store(StoreError::NotLeader)) => {}
                         result => return result.map(Served::Here),
                     }
@@ -292,7 +301,12 @@ impl StoreService {
                 let _ = changes.changed().await;
                 continue;
             };
-            match duty(backend).await {
+            let result = tokio::select! {
+                biased;
+                result = duty(backend) => result,
+                () = self.tracker.dev_store_displaced(), if self.tracker.shares_dev_store() => continue,
+            };
+            match result {
                 Err(ApiError::Store(StoreError::NotLeader)) => _ = timeout(PAUSE, changes.changed()).await,
                 Err(error) => return error,
             }

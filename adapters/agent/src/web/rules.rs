@@ -107,6 +107,11 @@ impl Rules {
         self.client_ca.as_deref()
     }
 
+    /// Whether some requests of local clients may be rejected even without a token or ACLs.
+    pub(crate) fn restricts_clients(&self) -> bool {
+        self.requires_client_cert || !self.blocked.is_empty() || !self.writers.is_empty()
+    }
+
     /// The response status for updates of unknown checks.
     pub(crate) const fn unknown_check_status(&self) -> StatusCode {
         if self.old_status { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NOT_FOUND }

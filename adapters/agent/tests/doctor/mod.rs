@@ -1,6 +1,7 @@
 //! What `doctor`, `/v1/agent/problems` and the readiness endpoint say about agents that are real processes.
 
 mod access;
+mod dev;
 mod etcd;
 mod join;
 mod renames;

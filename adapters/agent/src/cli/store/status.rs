@@ -77,7 +77,10 @@ fn summary(status: &StoreStatus) -> String {
             format!("{store} is available on {host}, and is not replicated")
         }
         (None, StoreKind::Etcd) => "The store is available in etcd".to_owned(),
-        (None, StoreKind::Memory) => "The store is available in the memory of this agent".to_owned(),
+        (None, StoreKind::Memory) => {
+            let host = EscapedText(status.host.as_deref().unwrap_or("this agent"));
+            format!("The store is available in the memory of {host}")
+        }
         (None, _) => {
             "This agent knows of no store; start one agent with -store, or three with -store=3".to_owned()
         }

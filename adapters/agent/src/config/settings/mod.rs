@@ -331,6 +331,10 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "Size above which this agent's store [rejects growth](../docs/replicated-store.md#disk-space). By default, only \
              the disk limits it",
             unit("bytes");
+        "dev_share_store" => Switch(dev_share_store),
+            "With -dev, share one store with the other members, which opens its keys to any host that can join. By \
+             default, the store is shared only on loopback",
+            flag("dev-share-store", "");
         "store.endpoints" => Texts(etcd.endpoints), "Addresses of the etcd servers";
         "store.user" => Text(etcd.user), "Username for etcd";
         "store.password" => Text(etcd.password), "Password for etcd";

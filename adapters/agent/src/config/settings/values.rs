@@ -107,6 +107,8 @@ pub struct Settings {
     pub user_event_size_limit: i64,
     /// Development mode: loopback only, HTTP and DNS on, nothing on disk.
     pub dev: bool,
+    /// Whether a `dev` agent shares one store with the other members; by default only on loopback.
+    pub dev_share_store: Option<bool>,
     /// Addresses of Consul's API, separated by spaces; the port is 8500 if none is given. Empty: off.
     pub http_addr: String,
     /// Addresses of Consul's API over TLS; the port is 8501 if none is given. If set, `http_addr` serves plain HTTP.

@@ -4,10 +4,14 @@ use tidings_core::diagnosis::ProblemKind;
 
 use super::finding::Finding;
 use crate::control::Control;
-use crate::store::tracker::{Stray, StrayKind};
+use crate::store::tracker::{Stray, StrayKind, UNSHARED, UNSHARED_ADVICE};
 
 pub(super) fn findings(control: &Control) -> Vec<Finding> {
-    control.store().strays().into_iter().map(stray).collect()
+    let unshared = control.store().has_unshared_dev_store().then(|| {
+        let members = vec![control.node().config().name.clone()];
+        Finding::new("store-not-shared", members, format!("{UNSHARED}."), format!("{UNSHARED_ADVICE}."))
+    });
+    control.store().strays().into_iter().map(stray).chain(unshared).collect()
 }
 
 /// Corrects the advice for the former name of a store host, because the protocol's diagnosis knows nothing of stores.
@@ -28,6 +32,9 @@ fn stray(Stray { host, kind }: Stray) -> Finding {
             "a second store",
             format!("Restart {host} without -store. If it is gone, run `tidings force-leave {host}`."),
         ),
+        StrayKind::InMemory => {
+            ("a -dev store with data", format!("Restart {host}, which empties the store in its memory."))
+        }
         StrayKind::OldCopy => (
             "an old copy of the store",
             format!(

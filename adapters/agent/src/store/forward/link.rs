@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::frames::{Direction, Inbox, Message, Outbox, Priority};
 use super::message::{STORE_ID, write_request};
 use crate::store::request::Kind;
-use crate::store::tracker::{Location, StoreTracker};
+use crate::store::tracker::{Location, StoreState, StoreTracker};
 use crate::util::mutex::lock;
 use crate::util::task;
 use crate::web::params::Params;
@@ -344,15 +344,18 @@ impl Task {
     }
 }
 
-/// Returns once another replica than `host` leads, after `host` has had time to send its last responses. A leader that
+/// Returns once another agent than `host` serves the store, after `host` has had time to send its last responses. A leader that
 /// is frozen or cut off does not close its streams.
 pub(super) async fn replaced(tracker: &StoreTracker, host: &str) -> RequestError {
-    let is_replaced =
-        |it: &Option<Location>| it.as_ref().and_then(Location::leader).is_some_and(|it| it != host);
+    let is_elsewhere = |it: &Location| match &it.state {
+        StoreState::At { host: current } => current != host,
+        StoreState::Private => true,
+        _ => it.leader().is_some_and(|it| it != host),
+    };
     // Cannot fail: `tracker` holds the sender.
-    let _ = tracker.changes().wait_for(is_replaced).await;
+    let _ = tracker.changes().wait_for(|it| it.as_ref().is_some_and(is_elsewhere)).await;
     sleep(LAST_RESPONSES_TIME).await;
-    lost(host, "another replica has become the leader")
+    lost(host, "another agent now serves the store")
 }
 
 /// Converts a node error into a request error.

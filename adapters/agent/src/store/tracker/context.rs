@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use tidings_core::Status;
 use tidings_replica::{Advert, BoxFuture};
 
+use super::dev::DevStore;
 use super::memory::{Cluster, Memory};
 use super::saved::PROPERTY;
 use crate::catalog::LiveCatalog;
@@ -23,6 +24,8 @@ pub(crate) trait OwnBackend: Send + Sync {
     fn advert(&self) -> Option<Advert>;
     /// The number of clients' KV keys in this agent's copy of the store, if it has one.
     fn key_count(&self) -> Option<u64>;
+    /// Whether that copy has any key, session or prepared query.
+    fn has_data(&self) -> bool;
     /// Stops a replica, and does nothing to any other backend.
     fn stop_replica(&self) -> BoxFuture<'_, ()>;
 }
@@ -33,6 +36,8 @@ pub(super) struct Context {
     pub(super) backend: Option<Weak<dyn OwnBackend>>,
     /// The single store that this agent hosts for the cluster.
     pub(super) single: Option<HostedStore>,
+    pub(super) dev: Option<DevStore>,
+    /// This agent uses its own backend, whatever the cluster has.
     pub(super) is_private: bool,
     pub(super) log: Log,
 }
@@ -48,6 +53,19 @@ impl Context {
 
     pub(super) fn hosted(&self) -> Option<HostedStore> {
         self.single.clone().or_else(|| HostedStore::of_replica(&self.advert()?))
+    }
+
+    /// The ID of the store in memory that this agent offers to the cluster.
+    pub(super) fn offered_id(&self) -> Option<&str> {
+        if let Some(DevStore::Shared { id }) = &self.dev { Some(id) } else { None }
+    }
+
+    /// Whether another live member could use a store. Serf's agents cannot.
+    pub(super) fn has_other_agents(&self) -> bool {
+        let view = self.catalog.node().view();
+        view.iter().any(|it| {
+            it.name() != view.local_name() && it.status() == Status::Alive && it.identity().keeps_registry()
+        })
     }
 
     /// Runs in time proportional to the number of members.

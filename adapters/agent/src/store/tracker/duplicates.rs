@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::dev::Place;
 use crate::store::announce::Announcement;
 use crate::util::quote::{EscapedText, Quoted};
 
@@ -14,6 +15,7 @@ const SHORT_ID: usize = 8;
 const STEPS: &str = "Choose the store to keep, and stop the agents that host any other. Once `tidings members` no \
     longer shows them as alive, run `tidings force-leave NAME` for each. Before you start them again, move store.log, \
     replica.log and known-store.json out of their data directories, and remove -store unless they should be spares";
+const STEPS_IN_MEMORY: &str = "Restart each -dev agent whose data you do not need, which empties its store";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Duplicates(pub(super) Vec<Duplicate>);
@@ -24,11 +26,16 @@ pub(super) struct Duplicate {
     pub(super) hosts: Vec<String>,
     /// `None` if no host has published the number. Versions up to 0.4.0 never do.
     pub(super) keys: Option<u64>,
+    is_in_memory: bool,
 }
 
 impl Duplicate {
     pub(super) fn of(store: &Announcement) -> Duplicate {
-        Duplicate { id: store.id.clone(), hosts: store.hosts().to_vec(), keys: None }
+        Duplicate { id: store.id.clone(), hosts: store.hosts().to_vec(), keys: None, is_in_memory: false }
+    }
+
+    pub(super) fn in_memory(Place { id, host }: Place) -> Duplicate {
+        Duplicate { id, hosts: vec![host], keys: None, is_in_memory: true }
     }
 }
 
@@ -42,7 +49,7 @@ impl Duplicates {
 impl fmt::Display for Duplicates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_list(f, self.0.iter(), " and ")?;
-        write!(f, ". {STEPS}")
+        write!(f, ". {}", if self.0.iter().any(|it| it.is_in_memory) { STEPS_IN_MEMORY } else { STEPS })
     }
 }
 
@@ -50,6 +57,9 @@ impl fmt::Display for Duplicate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_list(f, self.hosts.iter().map(|name| Quoted(name)), ", ")?;
         write!(f, " (store {}", EscapedText(&self.id.chars().take(SHORT_ID).collect::<String>()))?;
+        if self.is_in_memory {
+            write!(f, " in memory")?;
+        }
         match self.keys {
             None => write!(f, ")"),
             Some(1) => write!(f, ", 1 key)"),

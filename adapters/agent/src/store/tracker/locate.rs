@@ -8,12 +8,13 @@ use tidings_core::Status;
 use tidings_replica::Peer;
 
 use super::context::Context;
+use super::dev::{DevDecision, DevMemory, DevTracking, Place};
 use super::duplicates::{Duplicate, Duplicates};
 use super::memory::{Cluster, Decision};
 use super::replicas::{self, CLAIM_TIME, Claim, Replication};
 use super::saved::Saved;
 use super::state::{Away, AwayCause, Replaced, StoreState};
-use super::strays::Stray;
+use super::strays::{Stray, StrayKind};
 use crate::store::announce;
 use crate::util::env;
 
@@ -52,6 +53,7 @@ pub(super) struct Tracking {
     pub(super) claim: Option<Claim>,
     /// The stores that this agent ignores.
     pub(super) strays: Vec<Stray>,
+    pub(super) dev: DevTracking,
 }
 
 impl Tracking {
@@ -61,8 +63,24 @@ impl Tracking {
     }
 
     pub(super) fn locate(&mut self, context: &Context) -> Location {
-        let (mut cluster, view) = (context.cluster(), context.catalog.node().view());
-        let strays = self.saved.memory.take_strays(&mut cluster);
+        let mut cluster = context.cluster();
+        let mut strays = self.saved.memory.take_strays(&mut cluster);
+        self.saved.memory.keys = None;
+        if let Some(offer) = &mut self.saved.memory.dev.offer {
+            let has_data = context.backend().is_some_and(|it| it.has_data());
+            self.dev.refresh(offer, has_data, context.has_other_agents());
+        }
+        let view = context.catalog.node().view();
+        let is_alive = |name: &str| view.get(name).is_some_and(|it| it.status() == Status::Alive);
+        let peers = cluster.peers.iter().map(|(name, memory)| (&**name, &memory.dev));
+        let dev_peers: Vec<_> = peers.filter(|(name, dev)| !dev.is_empty() && is_alive(name)).collect();
+        let location = match self.locate_persistent(context, &cluster) {
+            Some(location) => {
+                strays.extend(strays_in_memory(&dev_peers).filter(|_| location.id.is_some()));
+                self.yield_to_persistent(context, &cluster, location)
+            }
+            None => self.locate_in_memory(context, &cluster, &dev_peers),
+        };
         for Stray { host, .. } in strays.iter().filter(|it| !self.strays.contains(it)) {
             context.log.warn(
                 "store",
@@ -70,10 +88,21 @@ impl Tracking {
             );
         }
         self.strays = strays;
+        if matches!(
+            location.state,
+            StoreState::None | StoreState::Private | StoreState::Here { .. } | StoreState::At { .. }
+        ) {
+            self.saved.away_since = None;
+        }
+        location
+    }
+
+    /// `None`: the cluster has no store on disk, remembers none, and has no spares that will create one.
+    fn locate_persistent(&mut self, context: &Context, cluster: &Cluster) -> Option<Location> {
+        let view = context.catalog.node().view();
         let status = |host: &str| view.get(host).map(|member| member.status());
         let before = self.host().map(str::to_owned);
-        self.saved.memory.keys = None;
-        let decision = self.saved.memory.decide(&cluster);
+        let decision = self.saved.memory.decide(cluster);
         if self.host() != before.as_deref() {
             (self.is_leave_forced, self.is_leave_explicit) = (false, false);
         }
@@ -87,6 +116,7 @@ impl Tracking {
         let id = if let Decision::Use(store) = decision { Some(store.id.clone()) } else { None };
         let replication = self.replication(context, &decision);
         let state = match decision {
+            Decision::NoStore if replication.is_none() => return None,
             Decision::NoStore | Decision::Missing(_) if !context.catalog.is_complete() => {
                 StoreState::Starting
             }
@@ -97,9 +127,9 @@ impl Tracking {
                     StoreState::Leaderless(replication.iter().flat_map(|it| it.replicas.clone()).collect())
                 }
             },
-            Decision::NoStore => StoreState::None,
+            Decision::NoStore => return None,
             Decision::Several(stores) => {
-                self.several(context, &cluster, stores.into_iter().map(Duplicate::of).collect())
+                self.several(context, cluster, stores.into_iter().map(Duplicate::of).collect())
             }
             Decision::Replaced { by, previous_host } => StoreState::Replaced(Replaced {
                 host: by.host.clone(),
@@ -128,10 +158,51 @@ impl Tracking {
                 self.away(host, cause, None)
             }
         };
-        if matches!(state, StoreState::None | StoreState::Here { .. } | StoreState::At { .. }) {
-            self.saved.away_since = None;
-        }
-        Location { state, id, replication: replication.map(Arc::new) }
+        Some(Location { state, id, replication: replication.map(Arc::new) })
+    }
+
+    /// A `-dev` agent that has data rejects its own clients, like the host of any stray store.
+    fn yield_to_persistent(&mut self, context: &Context, cluster: &Cluster, location: Location) -> Location {
+        let dev = &mut self.saved.memory.dev;
+        (dev.used, self.dev.lost_at) = (None, None);
+        let own = dev.offer.as_ref().filter(|offer| offer.has_data).map(|offer| offer.on(&cluster.me));
+        let used = cluster.stores.iter().find(|it| Some(&it.id) == location.id.as_ref());
+        let Some((own, used)) = own.zip(used) else { return location };
+        Location::of(self.several(context, cluster, vec![Duplicate::of(used), Duplicate::in_memory(own)]))
+    }
+
+    fn locate_in_memory(
+        &mut self,
+        context: &Context,
+        cluster: &Cluster,
+        peers: &[(&str, &DevMemory)],
+    ) -> Location {
+        let own = &mut self.saved.memory.dev;
+        let before = own.used.clone();
+        // An agent that lacks the cluster's etcd setting must report that, instead of using another store.
+        let is_idle = own.is_empty() && peers.is_empty();
+        let decision = if is_idle || announce::any_uses_etcd(context.catalog.node()) {
+            (own.used, self.dev.lost_at) = (None, None);
+            DevDecision::NoStore
+        } else {
+            self.dev.decide(&cluster.me, own, peers)
+        };
+        Location::of(match decision {
+            DevDecision::Use(Place { id, host }) if host != cluster.me => {
+                if before.is_none_or(|before| before.id != id) {
+                    context.log.info("store", format_args!("Using the store in the memory of {host:?}"));
+                }
+                return Location { state: StoreState::At { host }, id: Some(id), replication: None };
+            }
+            DevDecision::Use(_) => StoreState::Private,
+            DevDecision::NoStore if own.offer.is_some() => StoreState::Private,
+            DevDecision::NoStore if context.catalog.is_complete() => StoreState::None,
+            DevDecision::NoStore => StoreState::Starting,
+            DevDecision::Lost(host) => self.away(host, AwayCause::LostFromMemory, None),
+            DevDecision::Several(stores) => {
+                self.several(context, cluster, stores.into_iter().map(Duplicate::in_memory).collect())
+            }
+        })
     }
 
     fn replication(&mut self, context: &Context, decision: &Decision<'_>) -> Option<Replication> {
@@ -169,4 +240,9 @@ impl Tracking {
         self.saved.away_since = Some(since.timestamp());
         StoreState::Away(Away { host, since, cause })
     }
+}
+
+fn strays_in_memory(peers: &[(&str, &DevMemory)]) -> impl Iterator<Item = Stray> {
+    let with_data = peers.iter().filter(|(_, dev)| dev.offer.as_ref().is_some_and(|offer| offer.has_data));
+    with_data.map(|(host, _)| Stray { host: (*host).to_owned(), kind: StrayKind::InMemory })
 }

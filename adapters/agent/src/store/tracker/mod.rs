@@ -4,6 +4,7 @@
 //! cannot reach it fail with a retryable error, and no other store is accepted in its place.
 
 mod context;
+mod dev;
 mod duplicates;
 mod locate;
 mod memory;
@@ -24,13 +25,15 @@ use tokio::time::Instant;
 
 use self::context::Context;
 pub(crate) use self::context::OwnBackend;
+pub(crate) use self::dev::DevStore;
+use self::dev::Offer;
 pub(crate) use self::locate::Location;
 use self::locate::Tracking;
 use self::replicas::CLAIM_TIME;
 pub(crate) use self::replicas::{Claim, Replication};
 pub(crate) use self::saved::FILE;
 use self::saved::{PROPERTY, Saved};
-pub(crate) use self::state::{Away, StoreState};
+pub(crate) use self::state::StoreState;
 pub(crate) use self::strays::{Stray, StrayKind};
 use super::announce::{self, HostedStore, SERVICE};
 use crate::catalog::{LiveCatalog, Watch};
@@ -44,8 +47,15 @@ const PAUSE_FACTOR: u32 = 20;
 
 /// Interval at which an agent that has not found the store checks whether its catalog is complete.
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Interval at which an agent checks what it has published about the contents of its own store.
-const OWN_STORE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which an agent checks what it has published about the contents of its own store, and whether it
+/// has waited long enough for the lock holders of a lost one.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The problem of a [`DevStore::Unshared`] in a cluster, and what to do about it.
+pub(crate) const UNSHARED: &str = "This -dev agent has its own store, so the other members do not see its keys and \
+    locks, and two clients can hold the same lock";
+pub(crate) const UNSHARED_ADVICE: &str = "To share one store, start every -dev agent with -dev-share-store, which opens \
+    the keys to any host that can join. To keep the stores apart, use -dev-share-store=false";
 
 /// Clones share the state.
 #[derive(Clone, Default)]
@@ -69,11 +79,13 @@ impl StoreTracker {
         catalog: LiveCatalog,
         backend: Option<Arc<dyn OwnBackend>>,
         single: Option<HostedStore>,
+        dev: Option<DevStore>,
         file: Option<PathBuf>,
         log: Log,
     ) -> impl Future<Output = ()> + use<> {
         let (events, node) = (catalog.node().subscribe(), catalog.node().clone());
-        let is_private = single.is_none() && backend.as_ref().is_some_and(|it| it.advert().is_none());
+        let is_shared = single.is_some() || matches!(dev, Some(DevStore::Shared { .. }));
+        let is_private = !is_shared && backend.as_ref().is_some_and(|it| it.advert().is_none());
         let backend = backend.as_ref().map(Arc::downgrade);
         let file = file.filter(|_| !is_private);
         let mut saved = file.as_deref().map(|file| Saved::load(file, &log)).unwrap_or_default();
@@ -85,7 +97,15 @@ impl StoreTracker {
                 ..store
             }
         });
-        self.0.context.get_or_init(|| Context { catalog, backend, single, is_private, log: log.clone() });
+        let context = self.0.context.get_or_init(|| Context {
+            catalog,
+            backend,
+            single,
+            dev,
+            is_private,
+            log: log.clone(),
+        });
+        saved.memory.dev.offer = context.offered_id().map(|id| Offer::new(id.to_owned()));
         lock(&self.0.tracking).saved = saved.clone();
         self.0.saved.send_replace(saved);
         let (tracker, changes) = (self.clone(), self.0.saved.subscribe());
@@ -140,6 +160,28 @@ impl StoreTracker {
     /// Whether this agent holds a store that is neither the one with this ID nor its successor.
     pub(crate) fn hosts_other_store(&self, id: &str) -> bool {
         self.hosted().is_some_and(|own| own.id != id && !own.predecessors.iter().any(|it| it == id))
+            || self.0.context.get().and_then(Context::offered_id).is_some_and(|own| own != id)
+    }
+
+    /// Whether this is a `-dev` agent that offers its store to the cluster.
+    pub(crate) fn shares_dev_store(&self) -> bool {
+        self.0.context.get().and_then(Context::offered_id).is_some()
+    }
+
+    /// Whether this is a `-dev` agent in a cluster that keeps its store to itself for lack of a setting.
+    pub(crate) fn has_unshared_dev_store(&self) -> bool {
+        self.0.context.get().is_some_and(|it| it.dev == Some(DevStore::Unshared) && it.has_other_agents())
+    }
+
+    /// Whether the store in use is in the memory of a `-dev` agent that shares it.
+    pub(crate) fn uses_dev_store(&self) -> bool {
+        lock(&self.0.tracking).saved.memory.dev.used.is_some()
+    }
+
+    /// Waits until this `-dev` agent no longer uses its own store.
+    pub(super) async fn dev_store_displaced(&self) {
+        let is_displaced = |it: &Location| it.state != StoreState::Private;
+        let _ = self.changes().wait_for(|it| it.as_ref().is_some_and(is_displaced)).await;
     }
 
     /// Takes a leader's response, unless one with a later term is known.
@@ -239,6 +281,11 @@ impl StoreTracker {
         let Some(context) = self.0.context.get() else { return };
         if context.is_private {
             self.0.location.send_replace(Some(Location::of(StoreState::Private)));
+            while context.dev == Some(DevStore::Unshared) && events.next().await.is_some() {
+                if context.has_other_agents() {
+                    return context.log.warn("store", format_args!("{UNSHARED}. {UNSHARED_ADVICE}"));
+                }
+            }
             return;
         }
         let mut announcements = context.catalog.watch(Watch::Service(SERVICE.into()));
@@ -313,14 +360,16 @@ impl StoreTracker {
                 (Some(now), before) if Some(&now) != before.as_ref() => {
                     context.log.warn("store", format_args!("The store is unavailable: {now}"));
                 }
-                (None, Some(_)) if location.id.is_some() => {
+                (None, Some(_)) if location.id.is_some() || location.state == StoreState::Private => {
                     context.log.info("store", format_args!("The store is available again"));
                 }
                 _ => {}
             }
             before != *known
         });
-        let reads_own_store = tracking.saved.memory.keys.is_some();
-        reads_own_store.then_some(OWN_STORE_POLL_INTERVAL).or(tracking.claim.as_ref().map(|_| CLAIM_TIME))
+        let memory = &tracking.saved.memory;
+        let is_polling =
+            memory.keys.is_some() || memory.dev.offer.is_some() || tracking.dev.lost_at.is_some();
+        is_polling.then_some(POLL_INTERVAL).or(tracking.claim.as_ref().map(|_| CLAIM_TIME))
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
+use super::dev::LOCK_HOLDER_TIME;
 use super::duplicates::Duplicates;
 use crate::store::types::StoreError;
 use crate::util::quote::{EscapedText, Quoted};
@@ -14,7 +15,7 @@ pub(crate) enum StoreState {
     Starting,
     /// No agent hosts a store, and none remembers one.
     None,
-    /// This agent has a store in memory or in etcd, and does not use the cluster's.
+    /// This agent uses etcd, or the store in its own memory. Other agents may forward requests to the latter.
     Private,
     /// This agent hosts the store, or leads it.
     Here {
@@ -51,6 +52,8 @@ pub(crate) enum AwayCause {
     Left,
     /// The host's agent runs without `-store`.
     WithoutStore,
+    /// The host was a `-dev` agent, and has stopped or failed. This state ends by itself.
+    LostFromMemory,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,6 +116,15 @@ impl fmt::Display for Away {
             AwayCause::Unreachable => ("has been unreachable since", "Bring the host back online"),
             AwayCause::Left => ("left the cluster at", "Start its agent again"),
             AwayCause::WithoutStore => ("has been running without the store since", "Restart it with -store"),
+            AwayCause::LostFromMemory => {
+                return write!(
+                    f,
+                    "the -dev agent {} has stopped or is unreachable. If it has stopped, its keys, sessions and locks \
+                     are lost. No other store takes over for {} s, so that lock holders can stop first",
+                    Quoted(&self.host),
+                    LOCK_HOLDER_TIME.as_secs()
+                );
+            }
         };
         let since = self.since.to_rfc3339_opts(SecondsFormat::Secs, true);
         write!(

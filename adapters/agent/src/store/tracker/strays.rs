@@ -4,7 +4,7 @@
 use super::memory::{Cluster, Memory};
 use crate::store::announce::Announcement;
 
-/// A store that only its own host has used, next to a running store that others use.
+/// A store that only its own host has used, or that is in memory, next to a store that others use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stray {
     pub(crate) host: String,
@@ -17,6 +17,8 @@ pub(crate) enum StrayKind {
     Unrelated,
     /// A copy of the cluster's store from before it was replicated. The copy may have converted itself again.
     OldCopy,
+    /// The store of a `-dev` agent, which had data before it met the persistent store.
+    InMemory,
 }
 
 impl Memory {

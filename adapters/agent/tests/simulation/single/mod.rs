@@ -1,5 +1,6 @@
 //! One agent hosts the store, and the others forward requests to it.
 
+mod dev;
 mod forwarding;
 mod reboots;
 mod renames;

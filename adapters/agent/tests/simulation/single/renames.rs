@@ -43,8 +43,7 @@ fn a_renamed_host_is_used_again_within_seconds() {
         world.come_back(host);
         [OTHER, host].into_iter().for_each(|it| reads_the_key(&mut world, it));
         let time = world.shared.now() - begun;
-        println!("RENAME {name} {time:?}");
-        assert!(time < secs(20), "{name}: {time:?}");
+        assert!(time < secs(10), "{name}: {time:?}");
     }
     let new = world.launch("new", json!({}));
     assert_eq!(world.value(new, "x"), "1");

@@ -53,12 +53,17 @@ async fn a_client_that_hangs_up_ends_its_query_at_the_store() {
 }
 
 #[tokio::test]
-async fn a_dev_agent_keeps_its_own_store() {
+async fn a_dev_agent_uses_the_persistent_store_unless_it_is_told_to_keep_its_own() {
     let dir = tempfile::tempdir().unwrap();
     let holder = Agent::start(dir.path(), "holder", &["-store"], &[]);
     assert_eq!(put(holder.http, "/v1/kv/x", "1").await.json(), json!(true));
     let join = format!("-join={}", holder.gossip);
-    let dev = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", &join]);
-    assert_eq!(get(dev.shown("HTTP addr"), "/v1/kv/x").await.status, 404);
+    for (flag, status) in [("-node=sharing", 200), ("-dev-share-store=false", 404)] {
+        let dev = start_alpha(
+            dir.path(),
+            &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0", &join, flag],
+        );
+        assert_eq!(get(dev.shown("HTTP addr"), "/v1/kv/x").await.status, status, "{flag}");
+    }
     assert_eq!(get(holder.http, "/v1/kv/x").await.status, 200);
 }

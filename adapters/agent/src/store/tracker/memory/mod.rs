@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::dev::DevMemory;
 use crate::store::announce::Announcement;
 
 /// Removals that an agent remembers. An agent that was down for more of them needs a `force-leave`.
@@ -24,6 +25,8 @@ pub(super) struct Memory {
     /// all requests, so writes cause no gossip.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) keys: Option<u64>,
+    #[serde(skip_serializing_if = "DevMemory::is_empty")]
+    pub(super) dev: DevMemory,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
