@@ -112,11 +112,12 @@ const REPLICA: Rules = Rules {
     layers: &[
         "fuzz recover",
         // The life cycle of a replica, whose parts share its state.
-        "replica member leader membership server compaction repair",
+        "replica member leader membership server compaction repair audit",
         "files network spare",
         "doubt log_store machine",
         "journal message",
         "snapshot",
+        "evidence",
         "codec",
         "types",
         "runtime",

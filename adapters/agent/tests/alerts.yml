@@ -128,6 +128,23 @@ tests:
               description: >-
                 A revoked token can work again after an election. Run `tidings store status` to see which replicas differ.
 
+  - name: a replica that differs is reported at once, and until its files are removed
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_replicas_diverged{job="prod", instance="a"}', values: "0x4 1x9 0x5" }
+    alert_rule_test:
+      - { alertname: TidingsStoreDiverged, eval_time: 4m, exp_alerts: [] }
+      - alertname: TidingsStoreDiverged
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { job: prod, severity: critical }
+            exp_annotations:
+              summary: A replica in cluster prod has had other data than the rest
+              description: >-
+                A data directory was rolled back or damaged, and the store may have lost writes. Run `tidings store status`
+                to see which replica it is, and whether it has been repaired.
+      - { alertname: TidingsStoreDiverged, eval_time: 16m, exp_alerts: [] }
+
   - name: only a cluster with a store needs recent backups
     interval: 1m
     input_series:

@@ -8,14 +8,15 @@
 //! | entry | \[log ID, kind\], followed in the same array by the fields of that kind |
 //!
 //! The kinds of entries are 0 (blank), 1 (a membership), 2 (takeover) and 3 (a piece: epoch, sequence number, whether it is
-//! the last of its batch, and bytes).
+//! the last of its batch, and bytes). A marker is written as a piece of an epoch that never occurs, with its nonce as the
+//! sequence number. Versions up to 0.4.0 therefore skip it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
-use tidings_core::Malformed;
 use tidings_core::wire::msgpack::{Dialect, Reader, Writer};
+use tidings_core::{Malformed, log};
 
 use crate::types::{Entry, LogId, Membership, PIECE_BYTES_MAX, Piece, Proposal, Vote, log_id, term_of};
 
@@ -23,6 +24,9 @@ use crate::types::{Entry, LogId, Membership, PIECE_BYTES_MAX, Piece, Proposal, V
 pub(crate) const MEMBERS_MAX: usize = 16;
 /// Maximum bytes of a node name or a store ID.
 const NAME_BYTES_MAX: usize = 1024;
+/// Terms, positions and nonces are below this limit, which keeps later increments from overflowing.
+pub(crate) const COUNTER_LIMIT: u64 = 1 << 62;
+const MARKER_EPOCH: u64 = COUNTER_LIMIT - 1;
 
 pub(crate) type Out<'a> = Writer<'a, Vec<u8>>;
 
@@ -30,6 +34,11 @@ pub(crate) fn encode(write: impl FnOnce(&mut Out<'_>)) -> Vec<u8> {
     let mut bytes = Vec::new();
     write(&mut Writer::new(&mut bytes, Dialect::Rpc));
     bytes
+}
+
+/// Appends a record to a file.
+pub(crate) fn put(out: &mut Vec<u8>, key: &[u8], write: impl FnOnce(&mut Out<'_>)) {
+    log::append(out, log::Entry::Put { key, value: &encode(write) }).expect("the value has a bounded size");
 }
 
 /// Reads a value that must fill `bytes`.
@@ -61,10 +70,21 @@ pub(crate) fn read_list<'a, T, C: FromIterator<T>>(
     (0..len).map(|_| read(r)).collect()
 }
 
-/// Reads a term, a position or a sequence number. The bound keeps later increments from overflowing.
+/// Reads a term, a position or a sequence number.
 pub(crate) fn read_counter(r: &mut Reader<'_>) -> Result<u64, Malformed> {
     let number = r.u64()?;
-    require(number < 1 << 62).map(|()| number)
+    require(number < COUNTER_LIMIT).map(|()| number)
+}
+
+pub(crate) fn write_optional(w: &mut Out<'_>, number: Option<u64>) {
+    match number {
+        Some(number) => w.uint(number),
+        None => w.nil(),
+    };
+}
+
+pub(crate) fn read_optional(r: &mut Reader<'_>) -> Result<Option<u64>, Malformed> {
+    if r.take_nil() { Ok(None) } else { r.u64().map(Some) }
 }
 
 pub(crate) fn read_name(r: &mut Reader<'_>) -> Result<String, Malformed> {
@@ -134,6 +154,10 @@ pub(crate) fn write_entry(w: &mut Out<'_>, entry: &Entry) {
             write_membership(w, membership);
         }
         EntryPayload::Normal(Proposal::Takeover) => start(2, 0),
+        EntryPayload::Normal(Proposal::Marker { nonce }) => {
+            start(3, 4);
+            w.uint(MARKER_EPOCH).uint(*nonce).bool(false).bytes(&[]);
+        }
         EntryPayload::Normal(Proposal::Piece(piece)) => {
             start(3, 4);
             w.uint(piece.epoch).uint(piece.sequence).bool(piece.is_last).bytes(&piece.bytes);
@@ -158,7 +182,10 @@ pub(crate) fn read_entry(r: &mut Reader<'_>) -> Result<Entry, Malformed> {
             require(bytes.len() <= PIECE_BYTES_MAX)?;
             // Copied, so that an entry does not keep a whole file in memory.
             let bytes = Bytes::copy_from_slice(bytes);
-            EntryPayload::Normal(Proposal::Piece(Piece { epoch, sequence, is_last, bytes }))
+            EntryPayload::Normal(match epoch {
+                MARKER_EPOCH => Proposal::Marker { nonce: sequence },
+                _ => Proposal::Piece(Piece { epoch, sequence, is_last, bytes }),
+            })
         }
         _ => return Err(Malformed::Type),
     };

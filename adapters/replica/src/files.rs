@@ -1,4 +1,4 @@
-//! Opens and creates the two files of a replica.
+//! Opens and creates the files of a replica.
 //!
 //! A new replica writes `replica.log` first and `store.log` last, so an interrupted start leaves the directory as it was:
 //! empty, or a single store.
@@ -6,26 +6,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use openraft::EntryPayload;
 use thiserror::Error;
 use tidings_core::Time;
 use tidings_core::log::{self, Defect};
 use tidings_core::store::{self, Store};
 
+use crate::evidence::notes::{self, Notes};
+use crate::evidence::report::Voters;
 use crate::host::{File, Host, offload};
 use crate::journal::{self, Damage, Journal};
 use crate::machine::contents::Contents;
 use crate::snapshot::{self, Identity, Progress, Snapshot};
-use crate::types::{LogId, Membership, SnapshotMeta, StoredMembership, Vote, log_id};
+use crate::types::{Entry, LogId, Membership, SnapshotMeta, StoredMembership, Vote, log_id};
 
 /// Why an agent must not use a data directory, and must leave it unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Unusable {
     #[error("{} was written by a newer version of Tidings; upgrade this agent", .0.name())]
     NewerFormat(File),
-    #[error(
-        "it holds the replica of node {0:?}; start the agent with that name, or use an empty data directory"
-    )]
-    OtherNode(String),
     #[error("store.log holds a single store that is damaged; start the agent with -store to repair it")]
     DamagedSingleStore,
 }
@@ -45,24 +44,31 @@ pub(crate) struct Loaded {
     pub(crate) snapshot: Snapshot,
     pub(crate) snapshot_len: usize,
     pub(crate) journal: Journal,
+    pub(crate) notes: Notes,
+    /// The latest that are known to be committed.
+    pub(crate) voters: Voters,
     pub(crate) is_torn: bool,
     /// Set if this many bytes of `replica.log` hold exactly `journal`.
     pub(crate) reusable_len: Option<u64>,
 }
 
-/// Checks that a node may use a directory. The first 8 KiB of each file are enough.
-///
-/// # Errors
-/// The directory belongs to another node, or to a newer version.
-pub fn check_files(node: &str, store: &[u8], log: &[u8]) -> Result<(), Unusable> {
-    check_formats(store, log)?;
-    match snapshot::read_identity(store) {
-        Ok(identity) if identity.node != node => Err(Unusable::OtherNode(identity.node)),
-        _ => Ok(()),
+fn committed_voters(progress: &Progress, journal: &Journal) -> Voters {
+    let mut voters = progress.voters();
+    let is_newly_committed =
+        |it: &&Entry| Some(it.log_id) > progress.meta.last_log_id && it.log_id.index <= journal.committed;
+    for entry in journal.entries.iter().filter(is_newly_committed) {
+        if let EntryPayload::Membership(membership) = &entry.payload {
+            voters.advance(entry.log_id, membership);
+        }
     }
+    voters
 }
 
-pub(crate) fn check_formats(store: &[u8], log: &[u8]) -> Result<(), Unusable> {
+/// Checks that this version can use a directory. The first 8 KiB of each file are enough.
+///
+/// # Errors
+/// The directory belongs to a newer version.
+pub fn check_formats(store: &[u8], log: &[u8]) -> Result<(), Unusable> {
     for (file, bytes, format, known) in [
         (File::Store, store, snapshot::format_of(store), snapshot::FORMAT),
         (File::Log, log, journal::format_of(log), journal::FORMAT),
@@ -80,8 +86,15 @@ fn first_log_id() -> LogId {
     log_id(1, 1)
 }
 
-pub(crate) fn examine(node: &str, store: Option<&[u8]>, log: Option<&[u8]>) -> Result<Found, Unusable> {
-    check_files(node, store.unwrap_or_default(), log.unwrap_or_default())?;
+pub(crate) fn examine(
+    store: Option<&[u8]>,
+    log: Option<&[u8]>,
+    peers: Option<&[u8]>,
+) -> Result<Found, Unusable> {
+    check_formats(store.unwrap_or_default(), log.unwrap_or_default())?;
+    if peers.and_then(notes::format_of) > Some(notes::FORMAT) {
+        return Err(Unusable::NewerFormat(File::Peers));
+    }
     if let Some(store) = store.filter(|store| snapshot::format_of(store) == Some(store::log::FORMAT)) {
         let read = store::log::read(store, Time::ZERO);
         return match read.fault {
@@ -104,15 +117,23 @@ pub(crate) fn examine(node: &str, store: Option<&[u8]>, log: Option<&[u8]>) -> R
     if snapshot.identity.replica != log.replica {
         return damaged("store.log and replica.log belong to different replicas");
     }
+    let notes = match peers.map(Notes::read) {
+        Some(Ok((replica, notes))) if replica == log.replica => notes,
+        // Without it, the replica could accept an old name that it has promised to reject.
+        Some(Err(_)) => return damaged("peers.log is damaged"),
+        _ => Notes::default(),
+    };
     let purged = log.journal.purged;
     let Some(journal) = continue_from(snapshot.progress.meta.last_log_id, log.journal) else {
         return damaged("store.log is older than replica.log");
     };
     let is_reusable = journal.purged == purged && log.damage != Some(Damage::LastBatch);
     Ok(Found::Replica(Box::new(Loaded {
+        voters: committed_voters(&snapshot.progress, &journal),
         snapshot,
         snapshot_len: store.len(),
         journal,
+        notes,
         is_torn: log.damage == Some(Damage::Torn),
         reusable_len: is_reusable.then_some(log.intact_len as u64),
     })))
@@ -127,6 +148,7 @@ pub(crate) fn continue_from(snapshot: Option<LogId>, mut journal: Journal) -> Op
     if journal.purged != snapshot && !journal.entries.iter().any(|entry| Some(entry.log_id) == snapshot) {
         journal.entries.clear();
         journal.purged = snapshot;
+        journal.committed = 0;
     }
     Some(journal)
 }
@@ -158,6 +180,7 @@ async fn create(
     store: Store,
 ) -> io::Result<()> {
     let body = offload(host, move || snapshot::encode_body(&progress, store.to_commit(Time::ZERO))).await?;
+    host.replace(File::Peers, vec![Notes::default().encode(identity.replica).into()]).await?;
     host.replace(File::Log, vec![journal.encode(identity.replica).into()]).await?;
     host.replace(File::Store, vec![snapshot::encode_head(identity).into(), body.into()]).await
 }

@@ -2,6 +2,7 @@
 
 use tidings_core::{Time, log};
 
+use crate::evidence::notes::Notes;
 use crate::message::{Request, Response};
 use crate::recover::Survivor;
 use crate::{files, journal, snapshot};
@@ -20,7 +21,7 @@ pub fn fuzz_message(bytes: &[u8]) {
     }
 }
 
-/// The input is `store.log` followed by `replica.log`. Its checksums are corrected, or few inputs would get past them.
+/// The input is `store.log` followed by `replica.log` or `peers.log`. Its checksums are corrected, or few inputs would get past them.
 ///
 /// # Panics
 /// If a file changes when it is written again.
@@ -28,7 +29,10 @@ pub fn fuzz_files(bytes: &[u8]) {
     let second = bytes.windows(log::HEADER.len()).rposition(|window| window == log::HEADER).unwrap_or(0);
     let (store, log) = bytes.split_at(second);
     for (store, log) in [(store.to_vec(), log.to_vec()), (with_checksums(store), with_checksums(log))] {
-        drop(files::examine("one", Some(&store), Some(&log)));
+        drop(files::examine(Some(&store), Some(&log), None));
+        if let Ok((replica, notes)) = Notes::read(&log) {
+            assert_eq!(Notes::read(&notes.encode(replica)), Ok((replica, notes)));
+        }
         if let Ok(read) = journal::read(&log) {
             let again = journal::read(&read.journal.encode(read.replica)).expect("it was just written");
             assert_eq!((again.journal, again.damage), (read.journal, None));

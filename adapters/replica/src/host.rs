@@ -19,7 +19,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub struct Settings {
     /// The name of this agent.
     pub node: String,
-    /// The number of voters that the store should have: 3 or 5.
+    /// The number of voters that the store should have: 3 or 5, or 1 after it has shrunk.
     pub voters: u8,
     /// Whether this agent may take part in creating a new store.
     pub bootstrap: bool,
@@ -75,6 +75,8 @@ pub enum File {
     Store,
     /// The votes and the log entries.
     Log,
+    /// What the replica remembers about the others. It is optional, and stays when the other two are removed.
+    Peers,
 }
 
 impl File {
@@ -84,8 +86,19 @@ impl File {
         match self {
             File::Store => "store.log",
             File::Log => "replica.log",
+            File::Peers => "peers.log",
         }
     }
+}
+
+/// What becomes of the files of a former replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keep {
+    Nothing,
+    /// They are saved until several later ones have been.
+    Recent,
+    /// They differ from the store, so they are saved until an operator removes them.
+    Diverged,
 }
 
 /// A message never waits behind the messages of another lane.
@@ -125,13 +138,17 @@ pub trait Host: Send + Sync + 'static {
     fn reuse_log(&self, len: u64) -> BoxFuture<'_, io::Result<()>>;
     /// The free bytes on the disk plus those of both files, if the disk can be measured.
     fn capacity(&self) -> BoxFuture<'_, Option<u64>>;
-    /// Removes both files, [`File::Store`] first. With `keep`, it first saves them in a subdirectory.
-    fn clear(&self, keep: bool) -> BoxFuture<'_, io::Result<()>>;
+    /// Removes [`File::Store`] and then [`File::Log`]. It may first save them in a subdirectory.
+    fn clear(&self, keep: Keep) -> BoxFuture<'_, io::Result<()>>;
     /// Whether the data directory has files that [`clear`](Self::clear) has saved.
     fn has_set_aside(&self) -> bool;
+    /// How many of the saved copies are [`Keep::Diverged`].
+    fn diverged_copies(&self) -> BoxFuture<'_, usize>;
 
     /// What gossip says about the other agents.
     fn cluster(&self) -> Cluster;
+    /// Whether gossip knows another live member.
+    fn has_joined(&self) -> bool;
     /// Publishes a changed advert.
     fn advertise(&self, advert: &Advert);
 
@@ -172,6 +189,8 @@ pub enum Bug {
     NoSequenceCheck,
     AcknowledgesBeforeSync,
     ReusesReplicaId,
+    SkipsWrite,
+    NoHistoryCheck,
 }
 
 /// Injects the failures of proposals that the library causes only in rare races.

@@ -15,7 +15,7 @@
 //! | 3 | the log ID up to which entries are in the snapshot |
 //!
 //! The three highest positions of kind 2 remove nothing. They record what the replica has [`Lost`], in a way that version
-//! 0.3.0 can still read.
+//! 0.3.0 can still read. In the same way, a position of 2^61 + P records that the entries up to P are committed.
 
 use std::collections::VecDeque;
 
@@ -24,10 +24,9 @@ use tidings_core::log::{self, Defect};
 use tidings_core::wire::msgpack::Reader;
 
 use crate::codec::{
-    decode, encode, read_counter, read_entry, read_log_id, read_vote, require, write_entry, write_log_id,
-    write_vote,
+    decode, encode, put, read_counter, read_entry, read_log_id, read_vote, require, write_entry,
+    write_log_id, write_vote,
 };
-use crate::snapshot::put;
 use crate::types::{BATCH_BYTES_MAX, Entry, LogId, Vote, entry_size, next_position};
 
 pub(crate) const FORMAT: u64 = 1;
@@ -37,8 +36,10 @@ const BATCH: &[u8] = b"batch";
 const KEY_OFFSET: usize = 15;
 /// Maximum bytes of a record that holds only a vote.
 const VOTE_RECORD_BYTES_MAX: usize = KEY_OFFSET + BATCH.len() + 16 + 21;
+/// Added to the position of an [`Item::Committed`].
+const COMMITTED: u64 = 1 << 61;
 
-/// What a replica may have acknowledged and then lost, because the last batch of its log was damaged.
+/// What a replica may have acknowledged and then lost, because the last batch of its log was damaged or it may be a clone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lost {
     #[default]
@@ -62,6 +63,7 @@ pub(crate) enum Item {
     Truncate(u64),
     Purge(LogId),
     Lost(Lost),
+    Committed(u64),
 }
 
 impl Item {
@@ -77,6 +79,8 @@ pub(crate) struct Journal {
     pub(crate) purged: Option<LogId>,
     pub(crate) entries: VecDeque<Entry>,
     pub(crate) lost: Lost,
+    /// The entries up to this position are known to be committed. The file lags a little behind.
+    pub(crate) committed: u64,
 }
 
 /// What [`read`] has found.
@@ -114,7 +118,11 @@ impl Journal {
             Item::Lost(lost) => self.lost = lost,
             Item::Vote(vote) => self.vote = Some(vote),
             Item::Entry(entry) => self.entries.push_back(entry),
-            Item::Truncate(position) => self.entries.truncate(self.count_before(position)),
+            Item::Committed(position) => self.committed = position.min(self.last().map_or(0, |id| id.index)),
+            Item::Truncate(position) => {
+                self.entries.truncate(self.count_before(position));
+                self.committed = self.committed.min(position.saturating_sub(1));
+            }
             Item::Purge(id) => {
                 self.entries.drain(..self.count_before(id.index + 1));
                 self.purged = Some(id);
@@ -134,6 +142,7 @@ impl Journal {
             .chain(self.purged.map(Item::Purge))
             .chain((self.lost != Lost::Nothing).then_some(Item::Lost(self.lost)))
             .chain(entries)
+            .chain((self.committed > 0).then_some(Item::Committed(self.committed)))
             .peekable();
         while items.peek().is_some() {
             let mut room = BATCH_BYTES_MAX;
@@ -160,6 +169,7 @@ pub(crate) fn encode_batch(replica: u64, offset: u64, items: &[Item]) -> Vec<u8>
                 Item::Entry(entry) => write_entry(w.uint(1), entry),
                 Item::Truncate(position) => _ = w.uint(2).uint(*position),
                 Item::Lost(lost) => _ = w.uint(2).uint(lost.position()),
+                Item::Committed(position) => _ = w.uint(2).uint(COMMITTED + position.min(&(COMMITTED / 2))),
                 Item::Purge(id) => write_log_id(w.uint(3), Some(id)),
             }
         }
@@ -235,7 +245,11 @@ fn apply_batch(journal: &mut Journal, batch: &[u8]) -> Result<(), Malformed> {
                 let lost = [Lost::Nothing, Lost::Entries, Lost::Vote]
                     .into_iter()
                     .find(|it| it.position() == position);
-                lost.map_or(Item::Truncate(position), Item::Lost)
+                match (lost, position.checked_sub(COMMITTED)) {
+                    (Some(lost), _) => Item::Lost(lost),
+                    (None, Some(committed)) => Item::Committed(committed.min(COMMITTED / 2)),
+                    (None, None) => Item::Truncate(position),
+                }
             }
             3 => {
                 require(journal.last().is_none())?;

@@ -17,9 +17,8 @@
 //! its leader's epoch and a sequence number. Every replica skips a piece from another epoch, or one that follows a gap
 //! in the sequence. The leader then restarts all TTLs, which is why renewals need not be logged.
 //!
-//! Reads, failed conditions and renewals have no commit. The leader responds to them only after a quorum has confirmed
-//! its leadership, so they are linearizable regardless of clocks. A request fails either with `NotLeader`, which is
-//! safe to retry, or with `Unknown`, which means that the write may still take effect.
+//! A request fails either with `NotLeader`, which is safe to retry, or with `Unknown`, which means that the write may
+//! still take effect.
 //!
 //! A large write runs against a clone of the store, and so does the application of a large batch, so neither delays
 //! heartbeats, reads or renewals.
@@ -37,6 +36,7 @@
 //! - **Bootstrap.** For 5 s, N spares have had the same settings, and none has known of an existing store. The spare
 //!   with the lowest name creates the store once it has run for 10 s. The store serves only after it has N voters.
 //! - **Growth.** Every voter is configured for more voters than the store has, and enough learners have caught up.
+//! - **Shrinking.** Every voter that is not lost is configured for fewer voters than the store has.
 //! - **Replacement.** A voter asks to leave, or has been silent or has rejected all data for 60 s. If its node has
 //!   returned with a new replica ID, 20 heartbeats are enough. Without a spare, nothing changes.
 //! - **Recovery** happens only at an operator's request.
@@ -55,8 +55,9 @@
 //! | `leader` | serving requests, and what they cost |
 //! | `membership`, `links` | growth, replacement and `leave`, and the measurements behind them |
 //! | `compaction`, `space` | keeping the files within the disk |
-//! | `doubt`, `repair` | voting after the last record of the log was damaged |
-//! | `machine` | applying the log, and snapshots |
+//! | `audit`, `evidence` | comparing the replicas, repairing one that differs, and renamed hosts |
+//! | `doubt`, `repair` | voting after the last record of the log was damaged, or after a rename |
+//! | `machine` | applying the log, snapshots and checksums |
 //! | `log_store` | the log in memory, and its writer |
 //! | `files`, `recover` | opening, creating and recovering a data directory |
 //! | `snapshot`, `journal` | the formats of `store.log` and `replica.log` |
@@ -64,9 +65,11 @@
 //! | `types`, `runtime` | the types and the runtime that the library is built with |
 #![forbid(unsafe_code)]
 
+mod audit;
 mod codec;
 mod compaction;
 mod doubt;
+mod evidence;
 mod files;
 mod fuzz;
 mod host;
@@ -94,9 +97,9 @@ mod types;
 
 #[doc(hidden)]
 pub use self::{
-    files::{Unusable, check_files},
+    files::{Unusable, check_formats},
     fuzz::{fuzz_files, fuzz_message},
-    host::{BoxFuture, File, Host, Lane, Level, Settings},
+    host::{BoxFuture, File, Host, Keep, Lane, Level, Settings},
     leader::work::{holds_many_locks, written_bytes},
     machine::contents::Contents,
     membership::departure::{Departed, LeaveError},
@@ -105,7 +108,7 @@ pub use self::{
     server::Rejected,
     snapshot::is_replica_file,
     space::{Room, Size, Space},
-    status::{Advert, Cluster, Contact, MemberState, Peer, Quorum, Role, Status, StoreName},
+    status::{Advert, Cluster, Compared, Contact, MemberState, Peer, Quorum, Role, Status, StoreName},
 };
 #[cfg(feature = "testing")]
 #[doc(hidden)]

@@ -11,13 +11,20 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
+use crate::evidence::history::{History, Timeline};
 use crate::host::{File, Host, bug, lock, offload};
 use crate::journal::{Item, Journal, Lost, encode_batch};
 use crate::links::Samples;
-use crate::types::{BATCH_BYTES_MAX, Entry, LogId, Types, Vote, entry_size, next_position};
+use crate::types::{
+    BATCH_BYTES_MAX, Entry, LogId, Types, Vote, entry_size, next_position, nonce_of, term_of,
+};
 
 /// A disk that takes longer for one batch counts as failed.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+/// The commit position is saved with the next entries, or else after the log has been idle for this long.
+const COMMIT_SAVE_DELAY: Duration = Duration::from_secs(1);
+/// A leader's first marker is among this many entries at the start of its term.
+const MARKER_DISTANCE_MAX: usize = 4;
 
 /// Clones share the log.
 #[derive(Clone)]
@@ -29,10 +36,14 @@ pub(crate) struct LogStore {
     syncs: Arc<Mutex<Samples>>,
     /// Until then, the election in which this replica has last voted may still be running.
     election_end: Arc<Mutex<Instant>>,
+    /// The commit position that was last written, and when entries were last appended.
+    saved_commit: Arc<Mutex<(u64, Instant)>>,
 }
 
 enum Job {
     Write(Item),
+    /// Writes a batch with only this item, which therefore never lengthens the batch of a vote.
+    WriteAlone(Item),
     /// Replaces the file with the first journal. The second has the purged entries, for another thread to free.
     Rewrite(Box<[Journal; 2]>),
     /// Called when all earlier jobs are durable.
@@ -74,8 +85,9 @@ impl LogStore {
         let file_len = Arc::new(AtomicU64::new(reused_len.unwrap_or(0)));
         let writer =
             Writer { host, replica, jobs, file_len: Arc::clone(&file_len), syncs: Arc::clone(&syncs) };
+        let saved_commit = Arc::new(Mutex::new((journal.committed, Instant::now())));
         let (journal, election_end) = (Arc::new(Mutex::new(journal)), Arc::new(Mutex::new(Instant::now())));
-        let store = LogStore { journal, jobs: sender, file_len, syncs, election_end };
+        let store = LogStore { journal, jobs: sender, file_len, syncs, election_end, saved_commit };
         if reused_len.is_none() {
             store.queue(Job::Rewrite(Box::new([lock(&store.journal).clone(), Journal::default()])));
         }
@@ -116,10 +128,45 @@ impl LogStore {
         lock(&self.syncs).median()
     }
 
-    /// Records that the log again has all that this replica may have acknowledged.
-    pub(crate) async fn mark_repaired(&self) -> io::Result<()> {
-        self.write(Item::Lost(Lost::Nothing));
+    /// Records what this replica may have acknowledged, but may not have in its log.
+    pub(crate) async fn mark_lost(&self, lost: Lost) -> io::Result<()> {
+        lock(&self.journal).apply(Item::Lost(lost));
+        self.queue(Job::WriteAlone(Item::Lost(lost)));
         self.sync().await
+    }
+
+    /// The commit position, if it has advanced since it was last taken.
+    fn take_unsaved_commit(&self) -> Option<Item> {
+        let committed = lock(&self.journal).committed;
+        let saved = std::mem::replace(&mut *lock(&self.saved_commit), (committed, Instant::now())).0;
+        (saved < committed).then_some(Item::Committed(committed))
+    }
+
+    /// Without the commit position, a restarted replica could not tell lost writes from those that were never committed.
+    pub(crate) fn save_commit_if_idle(&self) {
+        if lock(&self.saved_commit).1.elapsed() >= COMMIT_SAVE_DELAY {
+            self.take_unsaved_commit().into_iter().for_each(|item| self.queue(Job::WriteAlone(item)));
+        }
+    }
+
+    /// Extends the timeline of the entries up to `applied` to the whole log. Runs in logarithmic time for each term.
+    pub(crate) fn history(&self, mut timeline: Timeline, applied: Option<LogId>) -> History {
+        let (journal, mut applied) = (lock(&self.journal), applied.map_or(0, |id| id.index));
+        // The log is purged before a snapshot has been installed.
+        if let Some(purged) = journal.purged.filter(|id| id.index > applied) {
+            (timeline, applied) = (Timeline::default(), purged.index);
+            timeline.record(&purged, None);
+        }
+        let mut at = journal.count_before(applied + 1);
+        while let Some(first) = journal.entries.get(at) {
+            let end =
+                journal.entries.partition_point(|entry| term_of(&entry.log_id) <= term_of(&first.log_id));
+            let nonce = journal.entries.range(at..end).take(MARKER_DISTANCE_MAX).find_map(nonce_of);
+            timeline.record(&first.log_id, nonce);
+            at = end;
+        }
+        let last = journal.last().map_or(0, |id| id.index).max(applied);
+        History { timeline, committed: journal.committed.max(applied), last }
     }
 
     /// An upper bound of the file's length after a purge up to this position.
@@ -194,6 +241,10 @@ impl Writer {
                 Some(Job::Write(item)) if bytes + item.size() <= BATCH_BYTES_MAX => {
                     bytes += item.size();
                     items.push(item);
+                }
+                Some(Job::WriteAlone(item)) if items.is_empty() => {
+                    items.push(item);
+                    break None;
                 }
                 Some(Job::Done(waiting)) => done.push(waiting),
                 rest => break rest,
@@ -280,7 +331,15 @@ impl RaftLogStorage<Types> for LogStore {
         I: IntoIterator<Item = Entry> + Send,
     {
         entries.into_iter().for_each(|entry| self.write(Item::Entry(entry)));
+        self.take_unsaved_commit().into_iter().for_each(|item| self.queue(Job::Write(item)));
         self.queue(Job::Done(Done::Library(callback)));
+        Ok(())
+    }
+
+    // The library never reads it back, so a restarted replica applies nothing until a leader confirms it.
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        let journal = &mut *lock(&self.journal);
+        journal.apply(Item::Committed(committed.map_or(0, |id| id.index).max(journal.committed)));
         Ok(())
     }
 

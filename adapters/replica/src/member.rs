@@ -4,13 +4,15 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::future::join;
 use openraft::{Config, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy, StepDownPolicy};
 use openraft_rt::Instant as _;
 use openraft_rt::watch::WatchReceiver as _;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::audit::{self, Audit};
+use crate::codec::COUNTER_LIMIT;
 use crate::compaction::Compaction;
+use crate::evidence::report::Comparison;
 use crate::files::Loaded;
 use crate::host::{Lane, Level, Settings, lock};
 use crate::leader::Leader;
@@ -18,12 +20,13 @@ use crate::log_store::LogStore;
 use crate::machine::Machine;
 use crate::membership::{self, Roster};
 use crate::message::{ENTRIES_MAX, Request};
-use crate::network::Network;
+use crate::network::{Network, Standing};
 use crate::repair;
 use crate::replica::Shared;
 use crate::runtime;
+use crate::snapshot::Identity;
 use crate::status::{Role, Status};
-use crate::types::{LogId, Types, term_of};
+use crate::types::{LogId, Proposal, StoredMembership, Types, term_and_position, term_of};
 
 /// In heartbeats: after this time without one, a replica asks the leader whether it is still a member.
 const FORGOTTEN_AFTER: u32 = 30;
@@ -41,6 +44,9 @@ pub(crate) struct Member {
     pub(crate) compaction: Compaction,
     /// Empty unless this replica leads.
     pub(crate) roster: Mutex<Roster>,
+    pub(crate) audit: Audit,
+    /// The nonce of a term is derived from it. No term is led twice by one run of a replica.
+    nonce_seed: u64,
     state: Mutex<State>,
 }
 
@@ -59,7 +65,13 @@ struct State {
 
 /// Why a member has stopped.
 pub(crate) enum Ended {
-    Removed { keeps_files: bool },
+    Removed {
+        keeps_files: bool,
+    },
+    /// A majority has outvoted it, because of this difference.
+    Diverged(Comparison),
+    /// This node runs the same replica.
+    Cloned(String),
     Failed(io::Error),
     Stopped,
 }
@@ -83,6 +95,8 @@ fn library_config(settings: &Settings) -> Config {
         quorum_loss_probe_interval: Some(20 * heartbeat),
         // A leader that has removed itself for a `leave` stops sooner, and finishes its writes first.
         removed_leader_step_down: StepDownPolicy::After(20 * heartbeat),
+        // The audit enables elections.
+        enable_elect: false,
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
         // A follower that has dropped a damaged record needs those entries again.
@@ -97,8 +111,10 @@ fn library_config(settings: &Settings) -> Config {
 
 /// Runs a replica from its files.
 pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
-    let Loaded { snapshot, snapshot_len, journal, reusable_len, .. } = loaded;
-    let (host, identity) = (&shared.host, snapshot.identity.clone());
+    let audit = Audit::new(loaded.voters.clone());
+    let Loaded { snapshot, snapshot_len, journal, notes, reusable_len, .. } = loaded;
+    let (host, identity) =
+        (&shared.host, Identity { node: shared.settings.node.clone(), ..snapshot.identity.clone() });
     let machine = Machine::new(Arc::clone(host), snapshot, snapshot_len);
     let free = shared.capacity().saturating_sub(snapshot_len as u64 + reusable_len.unwrap_or(0));
     if free < shared.settings.free_min() {
@@ -114,7 +130,8 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     let mut writer = runtime::spawn(Box::pin(writer.run()));
     let stop_writer = writer.abort_handle();
     let _stop_writer = OnDrop(|| stop_writer.abort());
-    let network = Network::new(Arc::clone(host), identity);
+    let network = Network::new(Arc::clone(host), identity, Some((machine.clone(), log.clone())));
+    *lock(&network.notes) = notes;
     lock(&network.doubt).lost = lost;
     if log.sync().await.is_err() {
         return Ended::Failed(writer.await.unwrap_or_else(io::Error::other));
@@ -126,6 +143,12 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         Ok(raft) => raft,
         Err(fatal) => return Ended::Failed(io::Error::other(fatal)),
     };
+    // Until then, the metrics are empty.
+    if let Err(fatal) =
+        raft.metrics().wait_until(|it| it.last_log_index == log.last().map(|id| id.index)).await
+    {
+        return Ended::Failed(io::Error::other(fatal));
+    }
     let state =
         State { leader: None, invited: None, contact: Instant::now(), catching_up: None, current_at: None };
     let ((snapshots, compaction, roster), state) = (Default::default(), Mutex::new(state));
@@ -138,8 +161,11 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         snapshots,
         compaction,
         roster,
+        audit,
+        nonce_seed: host.random(),
         state,
     });
+    audit::standing::review(&member, &host.cluster());
     shared.set_member(Some(Arc::clone(&member)));
     let unset = OnDrop(|| shared.set_member(None));
     let ended = tokio::select! {
@@ -147,7 +173,8 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         error = &mut writer => Ended::Failed(error.unwrap_or_else(io::Error::other)),
         error = member.lead_when_elected() => Ended::Failed(error),
         keeps_files = member.wait_until_removed() => Ended::Removed { keeps_files },
-        ((), never) = join(repair::run(&member), member.compact()) => match never {},
+        ended = audit::run(&member) => ended,
+        never = member.compact() => match never {},
         () = member.hand_over_on_stop() => Ended::Stopped,
     };
     drop(unset);
@@ -161,6 +188,27 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
 impl Member {
     pub(crate) fn metrics(&self) -> RaftMetrics<Types> {
         self.raft.metrics().borrow_watched().clone()
+    }
+
+    /// The latest membership in the log, which may not be committed.
+    pub(crate) fn membership(&self) -> Arc<StoredMembership> {
+        Arc::clone(&self.raft.metrics().borrow_watched().membership_config)
+    }
+
+    pub(crate) const fn marker(&self, term: u64) -> Proposal {
+        Proposal::Marker { nonce: self.nonce_seed.wrapping_add(term) % COUNTER_LIMIT }
+    }
+
+    /// Has all replicas compute a checksum, if this one leads.
+    pub(crate) async fn propose_marker(&self) {
+        if let Some(leader) = self.leader() {
+            // If it fails, the next takeover has a marker.
+            let _ = timeout(
+                self.shared.settings.current_within(),
+                self.raft.client_write(self.marker(leader.term)),
+            )
+            .await;
+        }
     }
 
     pub(crate) fn leader(&self) -> Option<Arc<Leader>> {
@@ -203,10 +251,12 @@ impl Member {
         state.catching_up = state.catching_up.or(committed.map(|id| (id, now)));
     }
 
-    /// How old the applied copy may be. `None` if it has not caught up with a leader since this replica started.
+    /// How old the applied copy may be. `None` if it has not caught up with a leader since this replica started, or if the
+    /// replica must not serve.
     pub(crate) fn staleness(&self) -> Option<Duration> {
         self.update_current_at();
-        lock(&self.state).current_at.filter(|_| !self.machine.is_new()).map(|at| at.elapsed())
+        let may_serve = !self.machine.is_new() && self.network.standing() == Standing::Trusted;
+        lock(&self.state).current_at.filter(|_| may_serve).map(|at| at.elapsed())
     }
 
     /// Records the latest time at which the applied copy is known to have been up to date.
@@ -236,20 +286,22 @@ impl Member {
             ServerState::Leader => Role::Leader,
             ServerState::Shutdown => Role::Starting,
         };
-        status.last_entry = self.log.last().map(|id| (term_of(&id), id.index));
+        status.last_entry = self.log.last().as_ref().map(term_and_position);
+        status.nonce = self.network.history().timeline.last_nonce();
         let membership = &metrics.membership_config;
-        status.voters = membership.voter_ids().filter_map(|id| membership.get_node(&id).cloned()).collect();
+        status.voters = membership
+            .voter_ids()
+            .filter_map(|id| Some(self.network.node_of(id, membership.get_node(&id)?)))
+            .collect();
         status.voters.sort();
         status.has_caught_up = self.staleness().is_some();
         status.is_new =
             self.machine.is_new() && metrics.last_applied >= self.log.last() && status.last_entry.is_some();
         status.disk_bytes = self.log.file_len() + self.machine.file_len() as u64;
         let settings = &self.shared.settings;
-        let problem = if lock(&self.network.doubt).is_resolved() {
-            (self.space().free() < settings.free_min()).then_some("has a full disk")
-        } else {
-            Some(repair::WAITING)
-        };
+        let doubt = *lock(&self.network.doubt);
+        let problem = repair::waiting(&doubt)
+            .or_else(|| (self.space().free() < settings.free_min()).then_some("has a full disk"));
         status.is_lagging =
             problem.is_some() || self.staleness().is_none_or(|age| age > settings.current_within());
         status.waiting =
@@ -257,6 +309,7 @@ impl Member {
         status.sync_ms = self.log.sync_time().as_millis() as u64;
         status.contacts = lock(&self.roster).contacts();
         status.membership_position = membership.log_id().map_or(0, |id| id.index);
+        self.audit.describe(status);
     }
 
     /// Returns when the library has stopped after a fatal error.
@@ -271,6 +324,9 @@ impl Member {
                     if deposed.is_err() {
                         break;
                     }
+                }
+                () = self.audit.wait_until(|_| self.network.standing() != Standing::Trusted) => {
+                    sleep(self.shared.settings.heartbeat).await;
                 }
                 () = self.lead() => sleep(self.shared.settings.heartbeat).await,
             }
@@ -383,7 +439,8 @@ impl Member {
             was_member |= membership_config.get_node(&id).is_some();
             was_voter |= membership_config.voter_ids().any(|it| it == id);
             let contact = lock(&self.state).contact;
-            if contact.elapsed() < interval || self.raft.is_leader() {
+            // In a dispute, the leader's word is not enough.
+            if contact.elapsed() < interval || self.raft.is_leader() || self.audit.is_disputed() {
                 continue;
             }
             let Some(leader) = self.shared.advertised_leader() else { continue };

@@ -3,6 +3,8 @@
 //! A request is a sequence of MessagePack values: the format version, the store's ID, the IDs of the sending and the
 //! receiving replica, a kind, and the fields of that kind. A response has only a kind and fields. The kinds are numbered in
 //! the order of [`Request`] and [`Response`], and `codec` describes the fields.
+//!
+//! Version 2 has a [`Stamp`] before the kind. Replicas send version 1 to those that run 0.4.0 or earlier.
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -10,13 +12,15 @@ use tidings_core::Malformed;
 use tidings_core::wire::msgpack::Reader;
 
 use crate::codec::{
-    Out, decode, encode, read_entry, read_list, read_log_id, read_name, read_vote, require, write_entry,
-    write_log_id, write_vote,
+    Out, decode, encode, read_counter, read_entry, read_list, read_log_id, read_name, read_vote, require,
+    write_entry, write_log_id, write_vote,
 };
+use crate::evidence::history::History;
+use crate::evidence::notes::Name;
+use crate::evidence::report::Report;
 use crate::snapshot::PREDECESSORS_MAX;
 use crate::types::{LogId, Types, Vote, next_position, term_of};
 
-const VERSION: u64 = 1;
 /// Maximum bytes of a request.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of entries in a request.
@@ -28,6 +32,17 @@ pub(crate) struct Envelope {
     pub(crate) store: String,
     pub(crate) from: u64,
     pub(crate) to: u64,
+    pub(crate) stamp: Option<Stamp>,
+}
+
+/// What the receiver checks before it passes a request to the library.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    /// That of the sender's node name.
+    pub(crate) generation: u64,
+    /// That of the name under which the sender knows the receiver.
+    pub(crate) receiver_generation: u64,
+    pub(crate) history: History,
 }
 
 #[derive(Debug)]
@@ -51,6 +66,21 @@ pub(crate) enum Request {
     IsMember,
     /// Asks the leader to let the sender leave. The sender repeats it until there is a decision.
     Leave,
+    /// Asks for a [`Report`].
+    Report,
+    /// Asks a voter to accept the sender's new name. The response has the voter's vote and last entry.
+    Claim(Name),
+}
+
+impl Request {
+    /// Whether this request takes part in replication or in an election.
+    pub(crate) const fn is_consensus(&self) -> bool {
+        use Request::{Append, FetchSnapshot, OfferSnapshot, PreVote, TransferLeader, Vote};
+        matches!(
+            self,
+            Append(_) | Vote(_) | PreVote(_) | TransferLeader(_) | OfferSnapshot { .. } | FetchSnapshot
+        )
+    }
 }
 
 #[derive(Debug)]
@@ -62,6 +92,7 @@ pub(crate) enum Response {
     /// The response to a transfer, an invitation or [`Request::IsMember`].
     Decision(bool),
     Leave(LeaveStep),
+    Report(Box<Report>),
 }
 
 /// The leader's response to [`Request::Leave`].
@@ -94,7 +125,11 @@ impl Request {
             w.bool(request.leadership_transfer_from.is_some());
         };
         let bytes = encode(|w| {
-            w.uint(VERSION).str(&envelope.store).uint(envelope.from).uint(envelope.to);
+            let version = if envelope.stamp.is_some() { 2 } else { 1 };
+            w.uint(version).str(&envelope.store).uint(envelope.from).uint(envelope.to);
+            envelope.stamp.iter().for_each(|stamp| {
+                stamp.history.write(w.uint(stamp.generation).uint(stamp.receiver_generation))
+            });
             match self {
                 Request::Append(request) => {
                     write_vote(w.uint(0), &request.vote);
@@ -121,6 +156,8 @@ impl Request {
                 }
                 Request::IsMember => _ = w.uint(7),
                 Request::Leave => _ = w.uint(8),
+                Request::Report => _ = w.uint(9),
+                Request::Claim(name) => name.write(w.uint(10)),
             }
         });
         bytes.into()
@@ -132,8 +169,17 @@ impl Request {
             return Err(Malformed::TooLarge);
         }
         decode(bytes, |r| {
-            require(r.u64()? == VERSION)?;
-            let envelope = Envelope { store: read_name(r)?, from: r.u64()?, to: r.u64()? };
+            let (version, store, from, to) = (r.u64()?, read_name(r)?, r.u64()?, r.u64()?);
+            let stamp = match version {
+                1 => None,
+                2 => Some(Stamp {
+                    generation: read_counter(r)?,
+                    receiver_generation: read_counter(r)?,
+                    history: History::read(r)?,
+                }),
+                _ => return Err(Malformed::Range),
+            };
+            let envelope = Envelope { store, from, to, stamp };
             let sender_vote = |r: &mut Reader<'_>, is_leader: bool| {
                 let vote = read_vote(r)?;
                 require(vote.leader_id.voted_for == envelope.from && vote.committed == is_leader)
@@ -169,6 +215,8 @@ impl Request {
                 6 => Request::Invite { predecessors: read_list(r, PREDECESSORS_MAX, read_name)? },
                 7 => Request::IsMember,
                 8 => Request::Leave,
+                9 => Request::Report,
+                10 => Request::Claim(Name::read(r)?),
                 _ => return Err(Malformed::Type),
             };
             Ok((envelope, request))
@@ -205,6 +253,7 @@ impl Response {
             Response::Leave(LeaveStep::Unreplaced) => _ = w.uint(4).uint(2),
             Response::Leave(LeaveStep::NoQuorum) => _ = w.uint(4).uint(3),
             Response::Leave(LeaveStep::Failed(why)) => _ = w.uint(4).uint(4).str(why),
+            Response::Report(report) => report.write(w.uint(5)),
         });
         bytes.into()
     }
@@ -233,6 +282,7 @@ impl Response {
                     4 => LeaveStep::Failed(r.str()?.to_owned()),
                     _ => return Err(Malformed::Type),
                 }),
+                5 => Response::Report(Box::new(Report::read(r)?)),
                 _ => return Err(Malformed::Type),
             })
         })

@@ -1,6 +1,6 @@
 //! Sends the library's requests to other replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -16,14 +16,31 @@ use openraft::type_config::alias::SnapshotOf;
 use tokio::time::Instant;
 
 use crate::doubt::{Bound, Doubt};
+use crate::evidence::history::History;
+use crate::evidence::notes::{Name, Notes};
+use crate::evidence::report::Report;
 use crate::host::{Host, Lane, Level, lock};
 use crate::links::Link;
-use crate::machine::SnapshotData;
-use crate::message::{Appended, Envelope, Request, Response};
+use crate::log_store::LogStore;
+use crate::machine::{Machine, SnapshotData};
+use crate::message::{Appended, Envelope, Request, Response, Stamp};
 use crate::snapshot::Identity;
+use crate::status::Peer;
 use crate::types::{Types, Vote};
 
-pub(crate) const IN_DOUBT: &str = "the last record of its log was damaged";
+pub(crate) const IN_DOUBT: &str = "its log may lack records that it has acknowledged";
+pub(crate) const EXCLUDED: &str = "it differs from other replicas, or its node name has changed";
+
+/// What the audit allows a replica to do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Standing {
+    Trusted,
+    /// It may follow a leader and vote, but must not lead.
+    Following,
+    /// It must not vote, lead or serve.
+    #[default]
+    Excluded,
+}
 
 /// The sending side of one replica.
 #[derive(Clone)]
@@ -33,35 +50,112 @@ pub(crate) struct Network {
     pub(crate) doubt: Arc<Mutex<Doubt>>,
     /// By replica ID.
     pub(crate) links: Arc<Mutex<BTreeMap<u64, Link>>>,
+    /// What `peers.log` holds.
+    pub(crate) notes: Arc<Mutex<Notes>>,
+    standing: Arc<Mutex<Standing>>,
+    /// The replicas that read only version 1 of the messages, each with its node.
+    old_replicas: Arc<Mutex<BTreeSet<(u64, String)>>>,
+    /// `None` if the replica is not running.
+    storage: Option<(Machine, LogStore)>,
 }
 
 /// Sends requests to one other replica.
 pub(crate) struct Client {
     network: Network,
-    envelope: Envelope,
+    to: u64,
     node: String,
+    /// The request goes to `node` even if the replica is known under another name.
+    is_node_fixed: bool,
     lane: Lane,
 }
 
 impl Network {
-    pub(crate) fn new(host: Arc<dyn Host>, identity: Identity) -> Network {
-        Network { host, identity, doubt: Arc::default(), links: Arc::default() }
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        identity: Identity,
+        storage: Option<(Machine, LogStore)>,
+    ) -> Network {
+        let (doubt, links, notes, standing, old_replicas) = Default::default();
+        Network { host, identity, doubt, links, notes, standing, old_replicas, storage }
     }
 
+    /// A client for the replica that is on this node, unless it has been renamed.
     pub(crate) fn client(&self, replica: u64, node: &str, lane: Lane) -> Client {
-        let envelope =
-            Envelope { store: self.identity.store.id.clone(), from: self.identity.replica, to: replica };
-        Client { network: self.clone(), envelope, node: node.to_owned(), lane }
+        Client { network: self.clone(), to: replica, node: node.to_owned(), is_node_fixed: false, lane }
+    }
+
+    /// A client for the replica on exactly this node, which may be a clone.
+    pub(crate) fn client_at(&self, replica: u64, node: &str, lane: Lane) -> Client {
+        Client { is_node_fixed: true, ..self.client(replica, node, lane) }
+    }
+
+    /// `None` unless the replica has been renamed.
+    pub(crate) fn name_of(&self, replica: u64) -> Option<Name> {
+        lock(&self.notes).names.get(&replica).cloned()
+    }
+
+    pub(crate) fn generation_of(&self, replica: u64) -> u64 {
+        lock(&self.notes).names.get(&replica).map_or(0, |name| name.generation)
+    }
+
+    /// The current node of a replica that the membership lists on `listed`.
+    pub(crate) fn node_of(&self, replica: u64, listed: &str) -> String {
+        self.name_of(replica).map_or_else(|| listed.to_owned(), |name| name.node)
+    }
+
+    pub(crate) fn standing(&self) -> Standing {
+        *lock(&self.standing)
+    }
+
+    /// Returns the previous standing.
+    pub(crate) fn set_standing(&self, standing: Standing) -> Standing {
+        std::mem::replace(&mut lock(&self.standing), standing)
+    }
+
+    /// A replica that gossip does not know yet counts as a current one, so that its messages are never unchecked by mistake.
+    pub(crate) fn note_versions(&self, peers: &[Peer]) {
+        let old = peers.iter().filter(|peer| !peer.advert.can_compare());
+        *lock(&self.old_replicas) = old.map(|peer| (peer.advert.replica, peer.node.clone())).collect();
+    }
+
+    pub(crate) fn history(&self) -> History {
+        let Some((machine, log)) = &self.storage else { return History::default() };
+        let progress = &machine.contents().progress;
+        log.history(progress.timeline.clone(), progress.meta.last_log_id)
     }
 }
 
 impl Client {
     pub(crate) async fn exchange(&self, lane: Lane, request: &Request) -> io::Result<Bytes> {
-        self.network.host.call(&self.node, lane, request.encode(&self.envelope)).await
+        let (network, from) = (&self.network, self.network.identity.replica);
+        if request.is_consensus() && network.standing() == Standing::Excluded {
+            return Err(io::Error::other(EXCLUDED));
+        }
+        let node = if self.is_node_fixed { self.node.clone() } else { network.node_of(self.to, &self.node) };
+        let is_old = lock(&network.old_replicas).iter().any(|it| it.0 == self.to && it.1 == node);
+        let stamp = (!is_old && network.storage.is_some()).then(|| Stamp {
+            generation: network.generation_of(from),
+            receiver_generation: network.generation_of(self.to),
+            history: network.history(),
+        });
+        let envelope = Envelope { store: network.identity.store.id.clone(), from, to: self.to, stamp };
+        network.host.call(&node, lane, request.encode(&envelope)).await
     }
 
     pub(crate) async fn call(&self, lane: Lane, request: Request) -> io::Result<Response> {
         Response::decode(&self.exchange(lane, &request).await?).map_err(io::Error::other)
+    }
+
+    pub(crate) async fn report(&self) -> Option<Report> {
+        match self.call(Lane::Control, Request::Report).await {
+            Ok(Response::Report(report)) => Some(*report),
+            _ => None,
+        }
+    }
+
+    /// Asks a voter to accept this replica's new name. Returns the voter's term and last entry.
+    pub(crate) async fn claim(&self, name: Name) -> Option<Bound> {
+        self.call_for_bound(Request::Claim(name)).await
     }
 
     /// Sends a request whose response is yes or no.
@@ -77,7 +171,7 @@ impl Client {
         let sent = Instant::now();
         let result = self.call(self.lane, request).await;
         let mut links = lock(&self.network.links);
-        let link = links.entry(self.envelope.to).or_default();
+        let link = links.entry(self.to).or_default();
         match (self.lane, &result) {
             (Lane::Control, Ok(_)) => link.round_trips.record(sent.elapsed()),
             (Lane::Log, Err(error)) => link.on_failure(error.to_string()),
@@ -88,7 +182,11 @@ impl Client {
 
     /// The other replica's term and last entry. A pre-vote changes nothing, and its response has both.
     pub(crate) async fn probe(&self) -> Option<Bound> {
-        let request = Request::PreVote(VoteRequest::new(Vote::new(0, self.envelope.from), None));
+        let vote = Vote::new(0, self.network.identity.replica);
+        self.call_for_bound(Request::PreVote(VoteRequest::new(vote, None))).await
+    }
+
+    async fn call_for_bound(&self, request: Request) -> Option<Bound> {
         let response = self.call_for_vote(request).await.ok()?;
         Some(Bound { term: response.vote.leader_id.term, last: response.last_log_id })
     }

@@ -71,7 +71,7 @@ impl Survivor {
         for entry in entries.filter(|entry| entry.log_id.index >= next_position(position.as_ref())) {
             let applied = contents.accept(entry, Unchecked::default()).and_then(|effect| match effect {
                 Effect::Batch(pieces) => contents.apply_batch(&pieces, Time::ZERO, |_| {}),
-                Effect::None | Effect::Skipped => Ok(()),
+                Effect::None | Effect::Skipped | Effect::Marker => Ok(()),
             });
             if applied.is_err() {
                 is_log_incomplete = true;

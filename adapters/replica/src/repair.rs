@@ -1,4 +1,4 @@
-//! Lets a replica vote again after it has dropped a damaged last record.
+//! Lets a replica vote again after it has dropped a damaged last record, or was renamed.
 //!
 //! That record may have been acknowledged. If so, the leader has it, or some other voter does. The replica asks them how
 //! far their logs go, and supports only a candidate whose log goes as far.
@@ -10,19 +10,28 @@ use tokio::time::{sleep, timeout};
 
 use crate::doubt::{Bound, Doubt};
 use crate::host::{Lane, Level, lock};
+use crate::journal::Lost;
 use crate::member::Member;
 use crate::message::Request;
 
-pub(crate) const WAITING: &str = "has dropped a damaged last record from replica.log, and does not vote until a leader \
+const DAMAGED: &str = "has dropped a damaged last record from replica.log, and does not vote until a leader \
     has repaired it or all voters are running. If a voter is lost for good, run `tidings store recover`";
+
+/// What a replica with this doubt is waiting for.
+pub(crate) fn waiting(doubt: &Doubt) -> Option<&'static str> {
+    let renamed = "was renamed, and does not vote until it has caught up";
+    (!doubt.is_resolved()).then_some(if doubt.is_from_rename { renamed } else { DAMAGED })
+}
 
 /// Returns when the replica has nothing in doubt.
 pub(crate) async fn run(member: &Member) {
     let (shared, doubt) = (&member.shared, &member.network.doubt);
-    if lock(doubt).is_resolved() {
-        return;
-    }
-    shared.log(Level::Warn, format_args!("This replica {WAITING}"));
+    let at_start = *lock(doubt);
+    let Some(waiting) = waiting(&at_start) else { return };
+    shared.log(
+        if at_start.is_from_rename { Level::Info } else { Level::Warn },
+        format_args!("This replica {waiting}"),
+    );
     let patience = 2 * shared.settings.current_within();
     while !member.log.vote().is_some_and(|vote| lock(doubt).allows(&vote, member.log.last())) {
         let found = tokio::select! {
@@ -36,7 +45,7 @@ pub(crate) async fn run(member: &Member) {
         lock(doubt).bound = known.into_iter().chain(found).min_by_key(|bound| bound.last);
         sleep(2 * shared.settings.heartbeat).await;
     }
-    if member.log.mark_repaired().await.is_ok() {
+    if member.log.mark_lost(Lost::Nothing).await.is_ok() {
         *lock(doubt) = Doubt::default();
         shared.log(Level::Info, format_args!("This replica's log is complete again"));
     }
@@ -71,7 +80,5 @@ async fn ask_voters(member: &Member) -> Option<Bound> {
         if back.store.is_none() { Some(Bound::default()) } else { probe(back.replica).await }
     };
     let responses = join_all(voters.into_iter().filter(|id| *id != me).map(ask)).await;
-    responses.into_iter().try_fold(Bound::default(), |all, one| {
-        Some(Bound { term: all.term.max(one?.term), last: all.last.max(one?.last) })
-    })
+    responses.into_iter().try_fold(Bound::default(), |all, one| Some(all.join(one?)))
 }

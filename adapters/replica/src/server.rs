@@ -7,12 +7,15 @@ use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteRespons
 use thiserror::Error;
 use tidings_core::Malformed;
 
-use crate::host::{BoxFuture, Lane, lock};
+use crate::audit::rename;
+use crate::evidence::history::History;
+use crate::evidence::notes::Origin;
+use crate::host::{BoxFuture, Lane, bug, lock};
 use crate::machine::SnapshotData;
 use crate::member::Member;
 use crate::membership::departure;
 use crate::message::{Appended, Envelope, Request, Response};
-use crate::network::IN_DOUBT;
+use crate::network::{EXCLUDED, IN_DOUBT, Standing};
 use crate::types::{LogId, Types, Vote, term_of};
 
 /// Why a message was not handled.
@@ -34,6 +37,7 @@ impl Member {
     #[inline(never)]
     pub(crate) fn handle<'a>(
         &'a self,
+        sender: &'a str,
         envelope: &'a Envelope,
         request: Request,
     ) -> BoxFuture<'a, Result<Bytes, Rejected>> {
@@ -45,17 +49,12 @@ impl Member {
             if envelope.to != identity.replica {
                 return Err(Rejected::OtherReplica);
             }
-            let doubt = *lock(&self.network.doubt);
-            let is_allowed = match &request {
-                Request::Append(AppendEntriesRequest { vote, .. }) | Request::OfferSnapshot { vote, .. } => {
-                    doubt.allows_vote(vote)
-                }
-                Request::Vote(request) => doubt.allows(&request.vote, request.last_log_id),
-                _ => true,
-            };
-            if !is_allowed {
-                return Err(io::Error::other(IN_DOUBT).into());
+            if matches!(&request, Request::Append(it) if !it.entries.is_empty()) && self.space().is_crowded(0)
+            {
+                self.make_room().await;
             }
+            // Nothing may be awaited between this check and passing the request to the library.
+            self.admit(sender, envelope, &request).map_err(io::Error::other)?;
             let response = match request {
                 Request::Append(request) => Response::Append(self.append(request).await?),
                 Request::Vote(request) => Response::Vote(self.vote(request).await?),
@@ -77,6 +76,8 @@ impl Member {
                 // The leader did not receive the response to its first invitation.
                 Request::Invite { .. } => Response::Decision(true),
                 Request::Leave => Response::Leave(departure::decide(self, envelope.from)?),
+                Request::Report => Response::Report(Box::new(self.report(Some(envelope.from)))),
+                Request::Claim(name) => Response::Vote(rename::accept(self, envelope.from, name).await?),
                 Request::IsMember => {
                     self.confirm_leadership()
                         .await
@@ -88,10 +89,64 @@ impl Member {
         })
     }
 
-    async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<Appended> {
-        if !request.entries.is_empty() && self.space().is_crowded(0) {
-            self.make_room().await;
+    /// # Errors
+    /// Why the request must not be handled.
+    fn admit(&self, sender: &str, envelope: &Envelope, request: &Request) -> Result<(), &'static str> {
+        let host = &self.shared.host;
+        match (request, &envelope.stamp) {
+            (Request::Report, _) => return Ok(()),
+            (_, Some(stamp)) if !bug!(host, NoHistoryCheck) => self.check_history(&stamp.history, request)?,
+            _ => {}
         }
+        let is_excluded = self.network.standing() == Standing::Excluded;
+        if is_excluded && (request.is_consensus() || matches!(request, Request::IsMember)) {
+            return Err(EXCLUDED);
+        }
+        if request.is_consensus() && self.is_fenced(sender, envelope) {
+            return Err(
+                "one of the two replicas was renamed, and the voters have not all accepted that name",
+            );
+        }
+        let doubt = *lock(&self.network.doubt);
+        let is_allowed = match request {
+            Request::Append(AppendEntriesRequest { vote, .. }) | Request::OfferSnapshot { vote, .. } => {
+                doubt.allows_vote(vote)
+            }
+            Request::Vote(request) => doubt.allows(&request.vote, request.last_log_id),
+            _ => true,
+        };
+        if is_allowed { Ok(()) } else { Err(IN_DOUBT) }
+    }
+
+    /// Whether the sender or this replica has been replaced by a later claim to its ID, which may be its own unfinished one.
+    fn is_fenced(&self, sender: &str, Envelope { from, to, stamp, .. }: &Envelope) -> bool {
+        let known = self.network.name_of(*from);
+        let Some(stamp) = stamp else { return known.is_some_and(|name| name.node != sender) };
+        self.network.generation_of(*to) < stamp.receiver_generation
+            || known.is_some_and(|name| name.generation + u64::from(name.node != sender) > stamp.generation)
+    }
+
+    /// Checks what the library takes for granted: that no leader or winning candidate lacks a committed entry.
+    fn check_history(&self, sender: &History, request: &Request) -> Result<(), &'static str> {
+        let own = self.network.history();
+        if own.contradicts(sender) {
+            return Err("its history contradicts the sender's");
+        }
+        let would_prevail = match request {
+            // A delayed message of the current leader describes a shorter log.
+            Request::Append(AppendEntriesRequest { vote, .. }) | Request::OfferSnapshot { vote, .. } => {
+                vote.leader_id.term > own.committed_term()
+            }
+            Request::Vote(request) | Request::PreVote(request) => request.last_log_id >= self.log.last(),
+            _ => false,
+        };
+        if would_prevail && own.would_lose_commits_to(sender) {
+            return Err("it has committed entries that the sender lacks");
+        }
+        Ok(())
+    }
+
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<Appended> {
         // A leader knows what is committed only after it has committed an entry in the current term.
         let committed = request.leader_commit.filter(|id| term_of(id) == request.vote.leader_id.term);
         let response = match self.raft.append_entries(request).await.map_err(io::Error::other)? {
@@ -135,6 +190,8 @@ impl Member {
         {
             return Err(io::Error::other("the leader's snapshot is not the one that it has offered"));
         }
+        let origin = Origin { source: Some(vote.leader_id.voted_for), confirmed_by: Vec::new() };
+        self.update_notes(|notes| notes.origin = origin).await?;
         let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Decoded(snapshot, body) };
         Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(|it| self.machine.explain(it))?.vote)
     }

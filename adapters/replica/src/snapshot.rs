@@ -5,8 +5,12 @@
 //! | `store` | 2, the format version |
 //! | `replica` | \[store ID, predecessors, replica ID, node name\] |
 //! | `position` | \[log ID, log ID of the membership, membership, epoch, sequence number, skipped ranges of indexes\] |
+//! | `indexes` | \[0, 0, 0, timeline, log ID of the last change of the voters\]. Optional |
 //! | those of format 1 | the contents of the store, as commits |
 //! | `end` | nil, which distinguishes it from the end of a session |
+//!
+//! Versions up to 0.4.0 reject a record that they do not know, but ignore further elements in a record of format 1. They
+//! read the first `indexes` as a change without an effect.
 
 use std::ops::RangeInclusive;
 
@@ -15,11 +19,13 @@ use tidings_core::store::{self, Commit, Store};
 use tidings_core::{Malformed, Time};
 
 use crate::codec::{
-    Out, decode, encode, read_array, read_counter, read_list, read_log_id, read_membership, read_name,
-    require, write_log_id, write_membership,
+    decode, put, read_array, read_counter, read_list, read_log_id, read_membership, read_name, require,
+    write_log_id, write_membership,
 };
+use crate::evidence::history::Timeline;
+use crate::evidence::report::Voters;
 use crate::status::StoreName;
-use crate::types::{SnapshotMeta, StoredMembership};
+use crate::types::{LogId, SnapshotMeta, StoredMembership};
 
 pub(crate) const FORMAT: u64 = 2;
 /// A store names at most this many predecessors.
@@ -32,6 +38,9 @@ const HEAD_BYTES_MAX: usize = 8 << 10;
 const STORE: &[u8] = b"store";
 const REPLICA: &[u8] = b"replica";
 const POSITION: &[u8] = b"position";
+const INDEXES: &[u8] = b"indexes";
+/// How the `indexes` record with the timeline starts: an array of five, and three zeros.
+const TIMELINE_START: [u8; 4] = [0x95, 0, 0, 0];
 const END: Entry<'static> = Entry::Put { key: b"end", value: &[0xc0] };
 
 /// Whose files these are.
@@ -52,16 +61,21 @@ pub(crate) struct Progress {
     pub(crate) sequence: u64,
     /// Indexes that no commit of this store has had.
     pub(crate) skipped: Vec<RangeInclusive<u64>>,
+    pub(crate) timeline: Timeline,
+    /// See [`Voters::since`].
+    pub(crate) voters_since: Option<LogId>,
+}
+
+impl Progress {
+    pub(crate) fn voters(&self) -> Voters {
+        Voters { membership: self.meta.last_membership.membership().clone(), since: self.voters_since }
+    }
 }
 
 pub(crate) struct Snapshot {
     pub(crate) identity: Identity,
     pub(crate) progress: Progress,
     pub(crate) store: Store,
-}
-
-pub(crate) fn put(out: &mut Vec<u8>, key: &[u8], write: impl FnOnce(&mut Out<'_>)) {
-    log::append(out, Entry::Put { key, value: &encode(write) }).expect("the value has a bounded size");
 }
 
 /// The part of the file that differs between replicas.
@@ -78,7 +92,8 @@ pub(crate) fn encode_head(Identity { store, replica, node }: &Identity) -> Vec<u
 
 /// The rest of the file. `dump` comes from [`Store::to_commit`].
 pub(crate) fn encode_body(progress: &Progress, dump: Commit) -> Vec<u8> {
-    let (mut out, Progress { meta, epoch, sequence, skipped }) = (Vec::new(), progress);
+    let (mut out, Progress { meta, epoch, sequence, skipped, timeline, voters_since }) =
+        (Vec::new(), progress);
     put(&mut out, POSITION, |w| {
         write_log_id(w.array(6), meta.last_log_id.as_ref());
         write_log_id(w, meta.last_membership.log_id().as_ref());
@@ -86,6 +101,12 @@ pub(crate) fn encode_body(progress: &Progress, dump: Commit) -> Vec<u8> {
         w.uint(*epoch).uint(*sequence).array(skipped.len());
         skipped.iter().for_each(|range| _ = w.array(2).uint(*range.start()).uint(*range.end()));
     });
+    if !timeline.is_empty() {
+        put(&mut out, INDEXES, |w| {
+            timeline.write(w.array(5).uint(0).uint(0).uint(0));
+            write_log_id(w, voters_since.as_ref());
+        });
+    }
     store::log::append_dump(&mut out, dump);
     log::append(&mut out, END).expect("it is short");
     out
@@ -129,14 +150,21 @@ pub(crate) fn read(file: &[u8], now: Time) -> Result<Snapshot, Malformed> {
     // A replica that receives the file replaces its head.
     require(replay.fault().is_none() && file.starts_with(&encode_head(&identity)))?;
     let mut entries = replay.entries().skip(2).peekable();
-    let progress = decode(value_of(entries.next(), POSITION)?, |r| {
+    let mut progress = decode(value_of(entries.next(), POSITION)?, |r| {
         read_array(r, 6)?;
         let last_log_id = read_log_id(r)?;
         let last_membership = StoredMembership::new(read_log_id(r)?, read_membership(r)?);
         let (epoch, sequence) = (read_counter(r)?, read_counter(r)?);
         let skipped = read_list(r, SKIPPED_MAX, |r| read_array(r, 2).and_then(|()| Ok(r.u64()?..=r.u64()?)))?;
-        Ok(Progress { meta: SnapshotMeta { last_log_id, last_membership }, epoch, sequence, skipped })
+        let (voters_since, meta) = (*last_membership.log_id(), SnapshotMeta { last_log_id, last_membership });
+        Ok(Progress { meta, epoch, sequence, skipped, timeline: Timeline::default(), voters_since })
     })?;
+    let extension = value_of(entries.peek().copied(), INDEXES).ok();
+    if let Some(extension) = extension.and_then(|value| value.strip_prefix(&TIMELINE_START)) {
+        (progress.timeline, progress.voters_since) =
+            decode(extension, |r| Ok((Timeline::read(r)?, read_log_id(r)?)))?;
+    }
+    progress.meta.last_log_id.inspect(|id| progress.timeline.record(id, None));
     let commits = store::log::decode_commits(std::iter::from_fn(|| entries.next_if(|entry| *entry != END)))?;
     require(entries.eq([END]))?;
     let mut store = Store::new();

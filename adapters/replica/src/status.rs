@@ -30,6 +30,36 @@ pub struct Advert {
     pub quorum: Option<Quorum>,
     /// Roughly the bytes that its disk has for the store. `None` in version 0.3.0, which also cannot hand over a voter's place.
     pub capacity: Option<u64>,
+    /// The latest version of the messages that it reads. It is 0 up to version 0.4.0, which also lacks the fields below.
+    pub protocol: u8,
+    /// The term and the position of the last committed change of the voters.
+    pub voters_since: Option<(u64, u64)>,
+    /// The replicas whose data or history differs from its own.
+    pub differs_from: Vec<u64>,
+    /// It differs from other replicas, and no majority is on its side.
+    pub is_disputed: bool,
+    /// How many copies it has set aside because they differed from the store.
+    pub diverged_copies: u8,
+}
+
+impl Advert {
+    /// The value of [`protocol`](Self::protocol) in this version.
+    pub const PROTOCOL: u8 = 2;
+
+    /// Whether it runs a version that compares its data with that of other replicas.
+    #[must_use]
+    pub const fn can_compare(&self) -> bool {
+        self.protocol >= Advert::PROTOCOL
+    }
+
+    /// Whether this replica leads as the only voter, although `other` knows later voters. Its files were then rolled back, and
+    /// its term says nothing. It stops leading as soon as it learns that itself.
+    #[must_use]
+    pub fn is_superseded_by(&self, other: &Advert) -> bool {
+        let is_only_voter =
+            self.quorum.as_ref().is_some_and(|it| it.members.iter().filter(|it| it.is_voter).count() == 1);
+        is_only_voter && self.voters_since.is_some() && self.voters_since < other.voters_since
+    }
 }
 
 /// The members of a store, as its leader sees them.
@@ -118,6 +148,28 @@ pub struct Status {
     pub shortage: Option<String>,
     /// What a `leave` on this agent is waiting for.
     pub leaving: Option<String>,
+    /// The replicas whose latest checksum was equal to its own.
+    pub compared: Vec<Compared>,
+    /// The nonce of the last term in its log, if it knows that.
+    pub nonce: Option<u64>,
+}
+
+impl Status {
+    /// Whether both logs end with entries of the same leader. After a rollback, two leaders can each count this replica as
+    /// a follower for a moment.
+    #[must_use]
+    pub fn follows(&self, leader: &Status) -> bool {
+        let term = |status: &Status| status.last_entry.map(|(term, _)| term);
+        term(self) == term(leader) && self.nonce.zip(leader.nonce).is_none_or(|(own, leaders)| own == leaders)
+    }
+}
+
+/// A replica that had the same data at this log position.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Compared {
+    pub node: String,
+    pub position: u64,
 }
 
 /// What a leader has measured about one member.

@@ -33,6 +33,10 @@ pub(crate) enum Proposal {
     /// Its position becomes the epoch, which invalidates all pieces that were proposed before.
     Takeover,
     Piece(Piece),
+    /// Has every replica compute a checksum at this position. All markers of one term have the same random nonce.
+    Marker {
+        nonce: u64,
+    },
 }
 
 /// A part of a batch of encoded commits. The batch takes effect with its last piece.
@@ -49,6 +53,7 @@ impl fmt::Display for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Proposal::Takeover => f.write_str("takeover"),
+            Proposal::Marker { .. } => f.write_str("marker"),
             Proposal::Piece(piece) => write!(f, "piece {} of epoch {}", piece.sequence, piece.epoch),
         }
     }
@@ -62,9 +67,21 @@ pub(crate) fn term_of(id: &LogId) -> u64 {
     id.leader_id.term
 }
 
+pub(crate) fn term_and_position(id: &LogId) -> (u64, u64) {
+    (term_of(id), id.index)
+}
+
 /// The position that follows `id`.
 pub(crate) fn next_position(id: Option<&LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
+}
+
+/// The nonce of a marker.
+pub(crate) const fn nonce_of(entry: &Entry) -> Option<u64> {
+    match entry.payload {
+        openraft::EntryPayload::Normal(Proposal::Marker { nonce }) => Some(nonce),
+        _ => None,
+    }
 }
 
 /// An upper bound of an entry's encoded size.

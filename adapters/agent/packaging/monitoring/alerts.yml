@@ -67,6 +67,17 @@ groups:
             The store still serves requests, but no spare has replaced the voter. Run `tidings store status`, and then
             restart the voter or start another agent with the same -store flag.
 
+      - alert: TidingsStoreDiverged
+        # It has no delay, because the metric stays above 0 after a repair, until the files that differed are removed.
+        expr: max by (job) (tidings_store_replicas_diverged) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A replica in cluster {{ $labels.job }} has had other data than the rest"
+          description: >-
+            A data directory was rolled back or damaged, and the store may have lost writes. Run `tidings store status`
+            to see which replica it is, and whether it has been repaired.
+
       - alert: TidingsStoreFillingUp
         expr: tidings_store_size_bytes > 0.7 * tidings_store_size_limit_bytes
         for: 5m

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
 use crate::handlers::watch::WatchConfig;
 use crate::store::announce::RESERVED;
+use crate::store::replicated::files::is_replica_dir;
 use crate::store::{EtcdConfig, ReplicaConfig};
 use crate::util::{duration, go};
 use crate::web::{Endpoint, Limits};
@@ -293,6 +294,8 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
                 -data-dir"
                 .to_owned(),
         ),
+        // In any other directory, it means the same as plain -store.
+        (_, "1") if is_replica_dir(Path::new(&settings.data_dir)) => replica(settings, 1).map(Some),
         (Some(true), _) => Ok(Some(StoreConfig::Disk)),
         (None, "3") => replica(settings, 3).map(Some),
         (None, "5") => replica(settings, 5).map(Some),

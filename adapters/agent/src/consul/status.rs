@@ -44,6 +44,7 @@ pub(super) async fn replica(api: &ConsulApi, request: &Request) -> Response {
             ReplicaHealth::Current => Ok("current"),
             ReplicaHealth::Spare => Ok("spare"),
             ReplicaHealth::Behind => Err("behind"),
+            ReplicaHealth::Diverged => Err("diverged"),
             ReplicaHealth::NotAReplica => Err("not-a-replica"),
         }
     };
@@ -55,7 +56,7 @@ pub(super) async fn redundancy(api: &ConsulApi, request: &Request) -> Response {
     let check = async {
         match api.store.replica_report().await {
             Ok(None) => Err("not-replicated"),
-            Ok(Some(report)) if report.failure_tolerance > 0 => Ok("redundant"),
+            Ok(Some(report)) if report.is_redundant() => Ok("redundant"),
             Ok(Some(report)) if report.leader.is_some() => Err("degraded"),
             _ => Err("unavailable"),
         }

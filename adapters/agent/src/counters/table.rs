@@ -124,6 +124,9 @@ const SECTIONS: &[(&str, &[Row])] = &[
              replicated"),
         ("store.spares", Gauge, "agents",
             "Live agents that can replace a voter. Reported only if the store is replicated"),
+        ("store.replicas.diverged", Gauge, "agents",
+            "Live agents whose replica differs from the others, or that still keep \
+             the files of one that did. Reported only if the store is replicated"),
         ("store.replica.current", Gauge, "none",
             "1 if a replica is up to date, and otherwise 0. The label `node` names it, and `role` is `leader`, `follower` or \
              `learner`. Reported only if the store is replicated and has a leader"),

@@ -17,6 +17,7 @@ use super::{Agent, telemetry};
 use crate::catalog::pairs;
 use crate::config::{
     AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings,
+    StoreConfig,
 };
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
@@ -226,6 +227,11 @@ impl MainLoop<'_> {
                 ListenerChange::prepare(&self.served, &registry, socket_mode, &mut needs_restart)?;
             agent.parts.reload(&self.live, &live, &self.log).await?;
             agent.reload_access(&registry.access, &settings.rpc_auth).await;
+            if let (Some(replica), Some(StoreConfig::Replicated(config))) =
+                (agent.parts.replica(), &registry.store)
+            {
+                replica.reload(config);
+            }
             listeners.commit(&agent.parts, &mut self.served, &registry, &self.log).await;
             match agent.parts.api() {
                 Some(api) => api.watches.replace(&registry.watches),

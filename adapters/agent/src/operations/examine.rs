@@ -1,6 +1,7 @@
 //! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
 mod access;
+pub(crate) mod divergence;
 pub(crate) mod finding;
 pub(crate) mod join;
 pub(crate) mod local;

@@ -27,7 +27,7 @@ pub(crate) enum StoreKind {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Availability {
     Available,
-    /// It serves requests, but not all N voters are up to date, their ACLs differ, or it is out of space.
+    /// It serves requests, but not all N voters are up to date, their data or ACLs differ, or it is out of space.
     Degraded,
     #[default]
     Unavailable,

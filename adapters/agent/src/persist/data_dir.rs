@@ -175,7 +175,7 @@ impl DataDir {
     /// Its log is unusable. The log is not overwritten.
     pub(crate) fn store(&self, log: &Log) -> Result<(Local, HostedStore), DataError> {
         let path = self.path.join(disk::LOG);
-        let has_content = store_files::check(&self.path, None)? != Holds::Nothing;
+        let has_content = store_files::check(&self.path, false)? != Holds::Nothing;
         if !has_content && self.path.join(STORE_ID).exists() {
             let path = path.display();
             log.warn("store", format_args!("{path} is missing or empty: starting with an empty store"));
@@ -192,7 +192,7 @@ impl DataDir {
     /// Prepares the replica of `node`, which converts a single store when it starts.
     ///
     /// # Errors
-    /// The files belong to another node or to a newer version, or are not those of a store.
+    /// The files belong to a newer version, or are not those of a store.
     pub(crate) fn replica(
         &self,
         node: &str,
@@ -200,7 +200,7 @@ impl DataDir {
         log: &Log,
     ) -> Result<Replicated, DataError> {
         let mut predecessors = Vec::new();
-        if store_files::check(&self.path, Some(node))? == Holds::SingleStore {
+        if store_files::check(&self.path, true)? == Holds::SingleStore {
             // With a replica's log beside it, the file may be a damaged snapshot, which must not be truncated.
             if !self.path.join(tidings_replica::File::Log.name()).exists() {
                 disk::repair(&self.path, Arc::clone(&self.lock), log)?;

@@ -35,12 +35,12 @@ pub enum DataError {
     Store(#[from] LogError),
     /// The directory holds a replica, but was to be used for a single store. It is not changed.
     #[error(
-        "data directory {} holds a replica of a replicated store: start the agent with -store=3 or -store=5. To turn the \
-         replica into a single store, see `tidings store recover`",
+        "data directory {} holds a replica of a replicated store: start the agent with -store=3 or -store=5, or with \
+         -store=1 to shrink the store to one voter. If the other replicas are lost, see `tidings store recover`",
         .0.display()
     )]
     Replica(PathBuf),
-    /// The directory holds another node's replica, or one from a newer version. It is not changed.
+    /// The directory holds a replica from a newer version. It is not changed.
     #[error("cannot use data directory {}: {reason}", path.display())]
     UnusableReplica {
         /// The directory.

@@ -49,7 +49,7 @@ pub(crate) fn restore(dir: &Path, backup: Backup, source: Option<&str>) -> Resul
         given.map_err(|error| FileError::new("chown", &lock, error))?;
     }
 
-    store_files::check(dir, None)?;
+    store_files::check(dir, false)?;
     let old = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read.map_err(|error| FileError::new("open", &path, error))?,

@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
-use tidings_replica::{File, RecoverError, Survivor};
+use tidings_replica::{File, Keep, RecoverError, Survivor};
 use tidings_tokio::files::sync_directory;
 
 use super::DataError;
@@ -69,7 +69,7 @@ impl Recovery {
             return Err(no_replica(dir));
         }
         let lock = DataDir::open(dir)?;
-        match store_files::check(dir, None) {
+        match store_files::check(dir, false) {
             Ok(Holds::SingleStore) => return Err(RecoveryError::SingleStore(dir.to_owned())),
             Ok(_) | Err(DataError::Replica(_)) => {}
             Err(error) => return Err(error.into()),
@@ -100,7 +100,7 @@ impl Recovery {
         let tidings_replica::Recovered { file, index, ended_sessions } = self.survivor.recover(first_index());
         before_step()?;
         let has_files = [File::Store, File::Log].iter().any(|file| dir.join(file.name()).exists());
-        let saved = has_files.then(|| files::set_aside(dir)).transpose()?;
+        let saved = has_files.then(|| files::set_aside(dir, Keep::Recent)).transpose()?;
         for path in saved.iter().flat_map(|saved| saved.ancestors().take(2)).chain([&*dir.join(LOCK)]) {
             // The command usually runs as root, and the agent does not. Any other user already owns what it creates.
             let _ = chown(path, Some(owner.uid()), Some(owner.gid()));
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn files_that_were_set_aside_are_recovered_only_on_request() {
         let dir = replica();
-        let saved = files::set_aside(dir.path()).unwrap();
+        let saved = files::set_aside(dir.path(), Keep::Recent).unwrap();
         FILES.iter().for_each(|name| fs::remove_file(dir.path().join(name)).unwrap());
         fs::write(dir.path().join(LOCK), "").unwrap();
         let error = Recovery::prepare(dir.path(), None).err().unwrap().to_string();

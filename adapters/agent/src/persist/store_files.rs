@@ -4,14 +4,14 @@ use std::fs;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use tidings_replica::{File, check_files, is_replica_file};
+use tidings_replica::{File, check_formats, is_replica_file};
 
 use super::error::DataError;
 use crate::util::errors::FileError;
 
 /// The file with the ID of a recovered store, followed by the IDs of its predecessors, one on each line.
 pub(super) const PREDECESSORS: &str = "store-predecessors";
-/// The start of a file that tells its format and its owner.
+/// The start of a file that tells its format.
 const HEAD_BYTES: u64 = 8 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,21 +21,21 @@ pub(crate) enum Holds {
     Replica,
 }
 
-/// Checks that a directory can be used by the replica of the node `replica`, or else for a single store.
+/// Checks that a directory can be used by a replica, or else for a single store.
 ///
 /// # Errors
 /// It cannot, or its files are unreadable.
-pub(crate) fn check(dir: &Path, replica: Option<&str>) -> Result<Holds, DataError> {
+pub(crate) fn check(dir: &Path, is_replica: bool) -> Result<Holds, DataError> {
     let (store, log) = (head(dir, File::Store)?, head(dir, File::Log)?);
     let holds = match store.is_empty() {
         true => Holds::Nothing,
         false if is_replica_file(&store) => Holds::Replica,
         false => Holds::SingleStore,
     };
-    match replica {
-        None if holds == Holds::Replica => Err(DataError::Replica(dir.to_owned())),
-        None => Ok(holds),
-        Some(node) => match check_files(node, &store, &log) {
+    match is_replica {
+        false if holds == Holds::Replica => Err(DataError::Replica(dir.to_owned())),
+        false => Ok(holds),
+        true => match check_formats(&store, &log) {
             Ok(()) => Ok(holds),
             Err(reason) => {
                 Err(DataError::UnusableReplica { path: dir.to_owned(), reason: reason.to_string() })

@@ -18,6 +18,8 @@ pub(crate) enum ReplicaHealth {
     /// It is not a voter, and the store does not count on this node for one.
     Spare,
     Behind,
+    /// It differs from other replicas, and no majority is on its side.
+    Diverged,
     NotAReplica,
 }
 
@@ -55,6 +57,7 @@ impl StoreService {
         let is_extra =
             quorum.is_some_and(|it| !it.members.iter().any(|it| it.is_voter && it.node == self.agent.name()));
         match status.role {
+            _ if status.advert.is_disputed => ReplicaHealth::Diverged,
             Role::Leader | Role::Follower if !status.is_lagging => ReplicaHealth::Current,
             Role::Spare | Role::Learner if id.is_none() || is_extra => ReplicaHealth::Spare,
             _ => ReplicaHealth::Behind,

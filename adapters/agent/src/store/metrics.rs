@@ -73,6 +73,7 @@ fn replication_metrics(replication: &Replication, caller: &Caller) -> Vec<Family
         ("store.voters.wanted", voters.max(replication.voters.into()) as u64),
         ("store.voters.current", current as u64),
         ("store.failure_tolerance", quorum.failure_tolerance.into()),
+        ("store.replicas.diverged", replication.diverged as u64),
         ("store.spares", replication.spares.len() as u64),
     ];
     gauges

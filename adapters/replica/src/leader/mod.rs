@@ -11,6 +11,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use futures_util::future::try_join;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tidings_core::Time;
@@ -89,8 +90,11 @@ enum Wait {
 impl Leader {
     /// Commits a takeover. Returns `None` if this replica does not lead a quorum.
     pub(crate) async fn take_over(member: &Member) -> Option<Leader> {
-        member.confirm_leadership().await?;
-        let takeover = member.raft.client_write(Proposal::Takeover).await.ok()?.log_id;
+        let term = member.confirm_leadership().await?;
+        // The marker gives the term its nonce before any write. Proposing both at once saves a round trip.
+        let [takeover, marker] =
+            [Proposal::Takeover, member.marker(term)].map(|it| member.raft.client_write(it));
+        let takeover = try_join(takeover, marker).await.ok()?.0.log_id;
         let (host, machine) = (Arc::clone(&member.shared.host), member.machine.clone());
         let (contents, now) = (machine.contents(), machine.now());
         let keeps_ttls = bug!(host, KeepsTtls);

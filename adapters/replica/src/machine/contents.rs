@@ -8,7 +8,7 @@ use tidings_core::store::{self, Change, Commit, Store};
 use tidings_core::{Malformed, Time, log};
 
 use crate::snapshot::{Progress, SKIPPED_MAX};
-use crate::types::{Entry, Proposal, StoredMembership};
+use crate::types::{Entry, Proposal, StoredMembership, nonce_of};
 
 /// Changes that are reported to the host at a time, so that it never holds its locks for long.
 const CHANGES_PER_REPORT: usize = 1024;
@@ -29,6 +29,8 @@ pub(crate) enum Effect {
     Skipped,
     /// These pieces form a complete batch.
     Batch(Vec<Bytes>),
+    /// A checksum is due.
+    Marker,
 }
 
 /// The checks of a piece that a deliberate bug disables.
@@ -64,11 +66,16 @@ impl Contents {
             return Err(io::Error::other(format!("log entry {} is out of order", id.index)));
         }
         progress.meta.last_log_id = Some(id);
+        progress.timeline.record(&id, nonce_of(&entry));
         match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Membership(it) => {
-                progress.meta.last_membership = StoredMembership::new(Some(id), it)
+                let mut voters = progress.voters();
+                voters.advance(id, &it);
+                progress.voters_since = voters.since;
+                progress.meta.last_membership = StoredMembership::new(Some(id), it);
             }
+            EntryPayload::Normal(Proposal::Marker { .. }) => return Ok(Effect::Marker),
             EntryPayload::Normal(Proposal::Takeover) => {
                 (progress.epoch, progress.sequence) = (id.index, 0);
                 self.incomplete.clear();

@@ -1,5 +1,6 @@
 //! Applies the log to the copy of the store that serves reads, and takes and installs snapshots.
 
+pub(crate) mod checksums;
 pub(crate) mod contents;
 
 use std::io;
@@ -17,6 +18,7 @@ use openraft::type_config::alias::SnapshotOf;
 use tidings_core::{Time, log};
 use tokio::time::Instant;
 
+use self::checksums::Checksums;
 use self::contents::{Contents, Effect, Unchecked};
 use crate::host::{File, Host, bug, lock, offload};
 use crate::snapshot::{self, Identity, Snapshot};
@@ -38,7 +40,11 @@ pub(crate) struct Machine(Arc<Inner>);
 
 struct Inner {
     host: Arc<dyn Host>,
+    /// As it was at the start.
     identity: Identity,
+    /// The node name in the next `store.log`.
+    node: Mutex<String>,
+    checksums: Checksums,
     /// Zero on the store's clock.
     origin: Instant,
     /// Locked only briefly. A large batch is applied to a clone, which then replaces it.
@@ -71,7 +77,9 @@ impl Machine {
         let Snapshot { identity, progress, store } = snapshot;
         Machine(Arc::new(Inner {
             host,
+            node: Mutex::new(identity.node.clone()),
             identity,
+            checksums: Checksums::default(),
             origin: Instant::now(),
             saved: Mutex::new((progress.meta.clone(), file_len)),
             saving: tokio::sync::Mutex::default(),
@@ -94,6 +102,22 @@ impl Machine {
 
     pub(crate) fn contents(&self) -> Arc<Contents> {
         Arc::clone(&lock(&self.0.contents))
+    }
+
+    /// Has `store.log` written again if it has another node name, which version 0.4.0 would reject.
+    pub(crate) fn set_node(&self, node: &str) {
+        if std::mem::replace(&mut *lock(&self.0.node), node.to_owned()) != node {
+            self.0.is_damaged.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn checksums(&self) -> &Checksums {
+        &self.0.checksums
+    }
+
+    /// Asks for a checksum of the applied copy as it is now.
+    pub(crate) fn request_checksum(&self) {
+        self.0.checksums.request(&*self.0.host, self.contents());
     }
 
     /// Returns the previous contents, which may take long to drop.
@@ -149,7 +173,7 @@ impl Machine {
         drop(self.0.applying.lock().await);
     }
 
-    fn check_open(&self) -> io::Result<()> {
+    pub(crate) fn check_open(&self) -> io::Result<()> {
         if self.0.is_closed.load(Ordering::Relaxed) {
             Err(io::Error::other("the replica has stopped"))
         } else {
@@ -211,11 +235,12 @@ impl Machine {
         self.check_open()?;
         let saved = self.saved_position();
         if saved < meta.last_log_id || saved == meta.last_log_id && self.is_damaged() {
-            let head = snapshot::encode_head(&self.0.identity);
+            let node = lock(&self.0.node).clone();
+            let head = snapshot::encode_head(&Identity { node: node.clone(), ..self.0.identity.clone() });
             let len = head.len() + body.len();
             self.0.host.replace(File::Store, vec![head.into(), body]).await?;
             *lock(&self.0.saved) = (meta.clone(), len);
-            self.0.is_damaged.store(false, Ordering::Relaxed);
+            self.0.is_damaged.store(*lock(&self.0.node) != node, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -231,10 +256,15 @@ impl Machine {
             if piece.is_last && (piece.bytes.len() > INLINE_BYTES_MAX || !self.contents().incomplete.is_empty()));
         let (machine, is_recent) = (self.clone(), lock(&self.0.recent).contains(&Instant::now()));
         let apply = move || {
-            let (mut reports, mut old) = (Vec::new(), None);
+            let (mut reports, mut old, mut is_marker) = (Vec::new(), None, false);
             let step = |contents: &mut Contents| match contents.accept(entry, unchecked)? {
                 Effect::None => Ok(true),
                 Effect::Skipped => Ok(false),
+                Effect::Marker => {
+                    is_marker = true;
+                    Ok(true)
+                }
+                Effect::Batch(_) if bug!(machine.0.host, SkipsWrite) => Ok(true),
                 Effect::Batch(pieces) => {
                     contents.apply_batch(&pieces, now, |it| reports.push(it.to_vec())).map(|()| true)
                 }
@@ -245,6 +275,9 @@ impl Machine {
             } else {
                 step(Arc::make_mut(&mut lock(&machine.0.contents)))
             }?;
+            if is_marker {
+                machine.request_checksum();
+            }
             let store = &machine.contents().store;
             machine.0.size.store(store.size(), Ordering::Relaxed);
             machine.0.is_new.store(store.index() == 0, Ordering::Relaxed);
@@ -300,6 +333,7 @@ impl RaftStateMachine<Types> for Machine {
         self.0.is_new.store(snapshot.store.index() == 0, Ordering::Relaxed);
         offload(&*self.0.host, move || {
             let _old = machine.publish(Contents::new(snapshot.store, snapshot.progress));
+            machine.0.checksums.clear(&*machine.0.host);
             machine.0.host.on_loaded(&machine.contents().store);
             drop(applying);
         })

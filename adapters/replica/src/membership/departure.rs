@@ -154,7 +154,7 @@ async fn ask_leader(
         return Err(LeaveError::OldLeader(leader.node));
     }
     let identity = Identity { store, replica, node: shared.settings.node.clone() };
-    let client = Network::new(Arc::clone(&shared.host), identity).client(
+    let client = Network::new(Arc::clone(&shared.host), identity, None).client(
         leader.advert.replica,
         &leader.node,
         Lane::Control,

@@ -1,4 +1,4 @@
-//! The leader's side of growth and replacement. One change runs at a time.
+//! The leader's side of growth, shrinking and replacement. One change runs at a time.
 
 pub(crate) mod departure;
 mod plan;
@@ -55,7 +55,7 @@ struct History {
 
 /// `None` for this replica, and for version 0.3.0.
 fn capacity_of(voter: &MemberState, peers: &[Peer]) -> Option<u64> {
-    peers.iter().find(|it| it.advert.replica == voter.replica)?.advert.capacity
+    peers.iter().find(|it| it.advert.replica == voter.replica && it.node == voter.node)?.advert.capacity
 }
 
 fn quorum_capacity(members: &[Observed], peers: &[Peer]) -> Option<u64> {
@@ -154,7 +154,12 @@ async fn observe(member: &Member) -> Infallible {
             }
             let is_voter = membership.voter_ids().any(|voter| voter == *id);
             Observed {
-                state: MemberState { node: node.clone(), replica: *id, is_voter, is_current },
+                state: MemberState {
+                    node: member.network.node_of(*id, node),
+                    replica: *id,
+                    is_voter,
+                    is_current,
+                },
                 silence: now - history.heard,
                 round_trip: link.round_trips.median(),
                 stable_since: history.stable_since,
@@ -185,12 +190,23 @@ fn next_step(
     roster.departure.take_if(|it| it.has_expired(settings));
     setbacks.retain(|node, _| peers.iter().any(|it| it.node == *node));
     let is_observed = |id| members.iter().any(|it| it.state.replica == id && it.state.is_voter);
+    let renamed = membership.nodes().find_map(|(id, listed)| {
+        Some(member.network.node_of(*id, listed))
+            .filter(|node| node != listed)
+            .map(|node| Step::Rename(*id, node))
+    });
     let step = if let [_, new] = &membership.get_joint_config()[..] {
         Some(Step::SetVoters(new.clone()))
+    } else if renamed.is_some() {
+        renamed
     } else if members.len() == membership.nodes().count() && membership.voter_ids().all(is_observed) {
-        let (store_id, store_size) = (&member.machine.identity().store.id, member.machine.size());
+        let (store, store_size) = (&member.machine.identity().store, member.machine.size());
         let leaving = roster.departure.as_ref().map(|it| it.replica);
-        Some(Situation { settings, store_id, store_size, members, peers, setbacks, leaving }.plan())
+        let has_difference = member.audit.has_difference();
+        Some(
+            Situation { settings, store, store_size, members, peers, setbacks, leaving, has_difference }
+                .plan(),
+        )
     } else {
         None
     };
@@ -249,6 +265,10 @@ async fn change(member: &Member) -> Infallible {
                     ChangeMembers::ReplaceAllVoters(ids),
                     format!("The store's voters are now {}", names.join(", ")),
                 )
+            }
+            Step::Rename(id, node) => {
+                let description = format!("The replica on {} is now on {node}", name(&id));
+                (ChangeMembers::SetNodes([(id, node)].into()), description)
             }
             Step::RemoveLearner(id, reason) => {
                 reason.into_iter().for_each(|reason| set_back(name(&id), reason, LEARNER_PAUSE));

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::host::Settings;
 use crate::links::Failure;
 use crate::space::Size;
-use crate::status::{MemberState, Peer};
+use crate::status::{MemberState, Peer, StoreName};
 
 /// A voter that has been silent or failing for this long is replaced. Until then, it may be restarting.
 const RESTART_GRACE: Duration = Duration::from_secs(60);
@@ -62,13 +62,15 @@ pub(super) enum Step {
         node: String,
     },
     SetVoters(BTreeSet<u64>),
+    /// Records the new node name of a replica.
+    Rename(u64, String),
     /// With the reason, unless the learner is merely no longer needed.
     RemoveLearner(u64, Option<String>),
 }
 
 pub(super) struct Situation<'a> {
     pub(super) settings: &'a Settings,
-    pub(super) store_id: &'a str,
+    pub(super) store: &'a StoreName,
     pub(super) store_size: u64,
     pub(super) members: &'a [Observed],
     pub(super) peers: &'a [Peer],
@@ -76,6 +78,8 @@ pub(super) struct Situation<'a> {
     pub(super) setbacks: &'a BTreeMap<String, Setback>,
     /// The voter that has asked to leave.
     pub(super) leaving: Option<u64>,
+    /// The data of some replica differs from the leader's.
+    pub(super) has_difference: bool,
 }
 
 impl Situation<'_> {
@@ -97,6 +101,9 @@ impl Situation<'_> {
                 stuck.state.replica,
                 (!self.has_new_id(stuck)).then(|| reason.to_owned()),
             );
+        }
+        if let Some(remaining) = self.shrink(&voters) {
+            return Step::SetVoters(remaining);
         }
         learners.sort_by_key(|it| !it.state.is_current);
         // A new leader does not know yet who is away or leaving.
@@ -139,6 +146,19 @@ impl Situation<'_> {
         }
     }
 
+    /// The voters that remain, if all of them ask for fewer. A lost voter has no say, because it cannot be restarted.
+    fn shrink(&self, voters: &[&Observed]) -> Option<BTreeSet<u64>> {
+        let asked = voters.iter().filter(|it| !self.is_lost(it)).map(|it| self.wanted_voters(it));
+        let wanted = asked.map(|n| if n == 0 { usize::MAX } else { usize::from(n) }).max()?;
+        let mut working: Vec<_> =
+            voters.iter().filter(|it| it.is_working(self.settings)).map(|it| &it.state).collect();
+        // Keeping the leader avoids an election.
+        working.sort_by_key(|it| (Some(it.replica) == self.leaving, it.node != self.settings.node));
+        // During a dispute, the voters that would go may be the ones with the right data.
+        let remaining = working.get(..wanted).filter(|_| wanted < voters.len() && !self.has_difference)?;
+        Some(remaining.iter().map(|it| it.replica).collect())
+    }
+
     fn has_new_id(&self, member: &Observed) -> bool {
         self.peers.iter().any(|it| it.node == member.state.node && it.advert.replica != member.state.replica)
     }
@@ -159,7 +179,11 @@ impl Situation<'_> {
 
     /// The N of a voter's `-store=N`.
     fn wanted_voters(&self, voter: &Observed) -> u8 {
-        match self.peers.iter().find(|peer| peer.advert.replica == voter.state.replica) {
+        match self
+            .peers
+            .iter()
+            .find(|it| it.advert.replica == voter.state.replica && it.node == voter.state.node)
+        {
             Some(peer) => peer.advert.voters,
             None if voter.state.node == self.settings.node => self.settings.voters,
             None => 0,
@@ -174,7 +198,7 @@ impl Situation<'_> {
         // A member that was removed takes a few seconds to become a spare.
         let is_free = |peer: &&Peer| {
             peer.is_alive
-                && peer.advert.store.as_ref().is_none_or(|store| store.id == self.store_id)
+                && peer.advert.store.as_ref().is_none_or(|store| store.id == self.store.id)
                 && on_node(peer).iter().all(|it| is_replaced_by(it, peer))
         };
         // A node that is back with an empty disk comes first, and one that has failed before comes last.
@@ -191,9 +215,22 @@ impl Situation<'_> {
         })
     }
 
+    /// A host that was rolled back to before the conversion converts itself again, and must not take the real store's spares.
+    fn is_rival(&self, peer: &Peer) -> bool {
+        let is_sibling = |other: &StoreName| {
+            other.id != self.store.id
+                && other.predecessors.iter().any(|id| self.store.predecessors.contains(id))
+        };
+        let is_only_voter = self.members.iter().filter(|it| it.state.is_voter).count() == 1;
+        is_only_voter && peer.is_alive && peer.advert.store.as_ref().is_some_and(is_sibling)
+    }
+
     fn obstacle(&self, spare: &Peer) -> Option<String> {
         if spare.advert.key_fingerprint != self.settings.key_fingerprint {
             return Some("it has a different store_key".to_owned());
+        }
+        if let Some(peer) = self.peers.iter().find(|it| self.is_rival(it)) {
+            return Some(format!("{} has another store that was converted from the same data", peer.node));
         }
         let needed = 2 * self.store_size + self.settings.free_min();
         if let Some(capacity) = spare.advert.capacity.filter(|it| *it < needed) {

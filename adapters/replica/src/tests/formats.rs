@@ -9,12 +9,13 @@ use quickcheck::quickcheck;
 use tidings_core::store::{Condition, Operation, Store};
 use tidings_core::{Time, log};
 
-use crate::files::{Found, Unusable, examine};
+use crate::codec::put;
+use crate::files::{Found, Unusable};
 use crate::host::File;
 use crate::journal::{self, Damage, Item, Journal, Lost, encode_batch};
 use crate::machine::contents::Contents;
 use crate::message::{Envelope, Request};
-use crate::snapshot::{self, Identity, Progress, put};
+use crate::snapshot::{self, Identity, Progress};
 use crate::status::StoreName;
 use crate::types::{Entry, LogId, Membership, Piece, Proposal, SnapshotMeta, StoredMembership, Vote, log_id};
 use crate::{RecoverError, Survivor, fuzz_files, fuzz_message};
@@ -25,6 +26,10 @@ pub(super) fn identity() -> Identity {
         replica: 1,
         node: "one".into(),
     }
+}
+
+fn examine(store: Option<&[u8]>, log: Option<&[u8]>) -> Result<Found, Unusable> {
+    crate::files::examine(store, log, None)
 }
 
 fn commit(store: &mut Store, key: &'static str) -> Bytes {
@@ -40,7 +45,7 @@ fn piece(position: u64, sequence: u64, is_last: bool, bytes: Bytes) -> Entry {
 }
 
 /// A snapshot with the key `a`, and a log whose two last batches write `b` and the first half of `c`.
-fn files() -> (Vec<u8>, Vec<u8>) {
+pub(super) fn files() -> (Vec<u8>, Vec<u8>) {
     let (mut store, position) = (Store::new(), Some(log_id(1, 1)));
     commit(&mut store, "a");
     let membership =
@@ -67,7 +72,7 @@ fn files() -> (Vec<u8>, Vec<u8>) {
 fn append(prev_log_id: Option<LogId>, entries: Vec<Entry>) -> Bytes {
     let request =
         AppendEntriesRequest { vote: Vote::new_committed(2, 1), prev_log_id, entries, leader_commit: None };
-    Request::Append(request).encode(&Envelope { store: "new".into(), from: 1, to: 2 })
+    Request::Append(request).encode(&Envelope { store: "new".into(), from: 1, to: 2, stamp: None })
 }
 
 /// The recorded bytes are also the seeds of the fuzz targets.
@@ -114,13 +119,13 @@ fn only_damage_to_the_last_batch_passes_for_an_interrupted_write() {
 #[test]
 fn a_snapshot_with_any_damage_is_not_used() {
     let (store, log) = files();
-    assert!(matches!(examine("one", Some(&store), Some(&log)), Ok(Found::Replica(_))));
+    assert!(matches!(examine(Some(&store), Some(&log)), Ok(Found::Replica(_))));
     for at in 0..store.len() {
         let mut flipped = store.clone();
         flipped[at] ^= 0x10;
         for damaged in [&flipped[..], &store[..at]] {
             assert!(
-                matches!(examine("one", Some(damaged), Some(&log)), Ok(Found::Damaged(_)) | Err(_)),
+                matches!(examine(Some(damaged), Some(&log)), Ok(Found::Damaged(_)) | Err(_)),
                 "byte {at}"
             );
         }
@@ -128,28 +133,18 @@ fn a_snapshot_with_any_damage_is_not_used() {
 }
 
 #[test]
-fn files_of_another_node_replica_or_version_are_not_used() {
+fn files_of_another_replica_or_version_are_not_used() {
     let (store, log) = files();
-    assert_eq!(examine("two", Some(&store), Some(&log)).err(), Some(Unusable::OtherNode("one".into())));
-    assert!(matches!(
-        examine("one", Some(&store), Some(&Journal::default().encode(2))),
-        Ok(Found::Damaged(_))
-    ));
+    assert!(matches!(examine(Some(&store), Some(&Journal::default().encode(2))), Ok(Found::Damaged(_))));
     let ahead = Journal { purged: Some(log_id(2, 9)), ..Journal::default() }.encode(1);
-    assert!(matches!(examine("one", Some(&store), Some(&ahead)), Ok(Found::Damaged(_))));
+    assert!(matches!(examine(Some(&store), Some(&ahead)), Ok(Found::Damaged(_))));
     let newer = |key: &[u8]| {
         let mut file = log::HEADER.to_vec();
         put(&mut file, key, |w| _ = w.uint(3));
         file
     };
-    assert_eq!(
-        examine("one", Some(&newer(b"store")), Some(&log)).err(),
-        Some(Unusable::NewerFormat(File::Store))
-    );
-    assert_eq!(
-        examine("one", Some(&store), Some(&newer(b"replica"))).err(),
-        Some(Unusable::NewerFormat(File::Log))
-    );
+    assert_eq!(examine(Some(&newer(b"store")), Some(&log)).err(), Some(Unusable::NewerFormat(File::Store)));
+    assert_eq!(examine(Some(&store), Some(&newer(b"replica"))).err(), Some(Unusable::NewerFormat(File::Log)));
     let fault = tidings_core::store::log::read(&store, Time::ZERO).fault.unwrap();
     assert_eq!(fault.defect, log::Defect::Version(2), "a single store leaves the file alone");
 }
@@ -199,7 +194,7 @@ fn a_request_that_the_library_would_trust_wrongly_is_rejected() {
         ),
         ("more than 1 MiB", append(before, (3..7).map(large).collect())),
         ("trailing bytes", [&append(before, Vec::new())[..], &[0]].concat().into()),
-        ("another version", [&[2], &append(before, Vec::new())[1..]].concat().into()),
+        ("another version", [&[3], &append(before, Vec::new())[1..]].concat().into()),
     ] {
         assert!(Request::decode(&message).is_err(), "{what}");
     }

@@ -1,4 +1,5 @@
 //! The formats and the storage. The agent's simulation tests whole stores.
 
+mod evidence;
 mod formats;
 mod storage;

@@ -11,7 +11,7 @@ use openraft_rt::AsyncRuntime as _;
 use tidings_core::store::{Change, Store};
 
 use super::formats::identity;
-use crate::host::{BoxFuture, File, Host, Lane, Level, lock};
+use crate::host::{BoxFuture, File, Host, Keep, Lane, Level, lock};
 use crate::journal::Journal;
 use crate::log_store::LogStore;
 use crate::machine::Machine;
@@ -51,12 +51,20 @@ impl Host for Files {
         Box::pin(async { None })
     }
 
-    fn clear(&self, _: bool) -> BoxFuture<'_, io::Result<()>> {
+    fn clear(&self, _: Keep) -> BoxFuture<'_, io::Result<()>> {
         lock(&self.0).clear();
         Box::pin(async { Ok(()) })
     }
 
     fn has_set_aside(&self) -> bool {
+        false
+    }
+
+    fn diverged_copies(&self) -> BoxFuture<'_, usize> {
+        Box::pin(async { 0 })
+    }
+
+    fn has_joined(&self) -> bool {
         false
     }
 

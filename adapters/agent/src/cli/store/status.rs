@@ -7,8 +7,10 @@ use crate::cli::connection::rpc::{self, RpcFlags};
 use crate::cli::format::Format;
 use crate::cli::table;
 use crate::cli::terminal::{Failure, Terminal, no_words};
+use crate::operations::examine::divergence::DIVERGED_REPLICA;
 use crate::operations::examine::store::OUT_OF_SPACE;
 use crate::operations::store_status::{Availability, DIFFERING_ACLS, StoreKind, StoreStatus};
+use crate::store::replicated::agreement::DataState;
 use crate::store::replicated::status::{ReplicaReport, ReplicaRow};
 use crate::util::quote::EscapedText;
 
@@ -50,7 +52,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 
 fn text(status: &StoreStatus) -> String {
     // The summary already shows the other problems.
-    let problem = status.problem.iter().filter(|it| [OUT_OF_SPACE, DIFFERING_ACLS].contains(&&*it.trouble));
+    let problem = status
+        .problem
+        .iter()
+        .filter(|it| [OUT_OF_SPACE, DIFFERING_ACLS, DIVERGED_REPLICA].contains(&&*it.trouble));
     let notes = problem
         .chain(&status.warnings)
         .map(|it| format!("\nNote: {} {}", EscapedText(&it.seen), EscapedText(&it.advice)));
@@ -90,6 +95,7 @@ fn summary(status: &StoreStatus) -> String {
 fn replicated(store: &str, status: &StoreStatus, report: &ReplicaReport) -> String {
     let (tolerance, voters) = (report.failure_tolerance, report.voters);
     let headline = match status.state {
+        Availability::Available if voters == 1 => format!("{store} is available, and has 1 voter"),
         Availability::Available => {
             format!("{store} is available and can lose {tolerance} of its {voters} voters")
         }
@@ -105,9 +111,30 @@ fn replicated(store: &str, status: &StoreStatus, report: &ReplicaReport) -> Stri
     let rows: Vec<Vec<String>> = report.replicas.iter().map(|it| row(it, report.leader.is_some())).collect();
     let table = table::render(&rows);
     let waiting = report.waiting.iter().map(|reason| format!("Note: {}", EscapedText(reason)));
-    let lines =
-        [headline].into_iter().chain(table.lines().map(|line| line.trim_end().to_owned())).chain(waiting);
-    lines.collect::<Vec<_>>().join("\n")
+    let table = table.lines().map(|line| line.trim_end().to_owned());
+    [headline]
+        .into_iter()
+        .chain(table)
+        .chain(comparison(report))
+        .chain(waiting)
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// `None` if there is nothing to compare, or if a difference is reported instead.
+fn comparison(report: &ReplicaReport) -> Option<String> {
+    if report.voters < 2 || report.leader.is_none() || report.differing().any(|it| it.is_voter) {
+        return None;
+    }
+    let voters = || report.replicas.iter().filter(|it| it.is_voter);
+    let pending: Vec<String> = voters()
+        .filter(|it| it.data == DataState::NotCompared)
+        .map(|it| EscapedText(&it.node).to_string())
+        .collect();
+    Some(match voters().filter_map(|it| it.compared_position).min() {
+        Some(position) if pending.is_empty() => format!("Data: equal on all voters at position {position}"),
+        _ => format!("Data: not compared on {}", pending.join(", ")),
+    })
 }
 
 fn row(replica: &ReplicaRow, has_leader: bool) -> Vec<String> {
@@ -126,6 +153,11 @@ fn row(replica: &ReplicaRow, has_leader: bool) -> Vec<String> {
         role.to_owned(),
         replica.term.map(|term| format!("term {term}")).unwrap_or_default(),
         replica.position.map(|position| format!("position {position}")).unwrap_or_default(),
-        if is_behind { "not up to date" } else { "" }.to_owned(),
+        match replica.data {
+            DataState::Differs => "data differs",
+            _ if is_behind => "not up to date",
+            _ => "",
+        }
+        .to_owned(),
     ]
 }

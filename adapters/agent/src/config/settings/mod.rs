@@ -323,7 +323,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "store_bootstrap" => Switch(store_bootstrap),
             "Allow this agent to take part in creating a new, empty replicated store. Set it to false once the store \
              exists",
-            default("true");
+            default("true"), reloadable();
         "store_heartbeat" => Duration(store_heartbeat),
             "Interval of the leader's heartbeats, from 50ms to 1s, which also sets the [election \
              timeout](../docs/replicated-store.md#timing). The default is 100ms, or 375ms with the `wan` profile";

@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::finding::Finding;
-use super::{other_stores, settings};
+use super::{divergence, other_stores, settings};
 use crate::control::Control;
 use crate::store::StoreBackend;
 use crate::store::etcd::EtcdHealth;
@@ -79,7 +79,7 @@ pub(crate) async fn examine(control: &Control) -> Examined {
     if let Some(replication) = &location.replication {
         let report = ReplicaReport::gather(control.node(), location.id.as_deref(), replication).await;
         return Examined {
-            finding: of_replicas(&report, location.id.is_some()),
+            finding: divergence::problem(&report).or_else(|| of_replicas(&report, location.id.is_some())),
             report: Some(report),
             location,
         };
@@ -148,7 +148,8 @@ fn out_of_space(host: &str, error: &str) -> Finding {
 /// Problems that leave the store working.
 pub(crate) fn warnings(control: &Control, report: Option<&ReplicaReport>) -> Vec<Finding> {
     let mut found = other_stores::findings(control);
-    let Some(ReplicaReport { replicas, leader, leader_status, .. }) = report else { return found };
+    let Some(report @ ReplicaReport { replicas, leader, leader_status, .. }) = report else { return found };
+    found.extend(divergence::warnings(report));
     for ReplicaRow { node, sync_ms, contact, .. } in replicas {
         if *sync_ms >= SLOW_SYNC_MS {
             let seen = format!(

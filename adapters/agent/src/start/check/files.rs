@@ -100,10 +100,10 @@ fn check_data(config: &AgentConfig, found: &mut Findings) {
     if has_store {
         files.extend([("store-id", read), (disk::LOG, read | write), (File::Log.name(), read | write)]);
     }
-    let replica =
-        matches!(config.registry.store, Some(StoreConfig::Replicated(_))).then_some(&*config.core.name);
+    let is_replica = matches!(config.registry.store, Some(StoreConfig::Replicated(_)));
+    files.extend(is_replica.then_some((File::Peers.name(), read)));
     let is_single_store = has_store
-        && match store_files::check(dir, replica) {
+        && match store_files::check(dir, is_replica) {
             Ok(holds) => holds == Holds::SingleStore,
             // Reported below.
             Err(DataError::File(_)) => false,

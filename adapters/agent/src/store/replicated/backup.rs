@@ -9,6 +9,9 @@ use crate::store::types::offload;
 
 impl Replicated {
     pub(in crate::store) async fn read_files(&self) -> Option<Snapshot> {
+        if self.replica.is_distrusted() {
+            return None;
+        }
         // In this order, a compaction in between leaves no gap.
         let log = self.host.files.read(File::Log).await.ok()??;
         let store = self.host.files.read(File::Store).await.ok()??;

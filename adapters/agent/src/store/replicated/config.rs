@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::seal::Seal;
 
-/// The settings of an agent with `-store=3` or `-store=5`.
+/// The settings of an agent with `-store=3` or `-store=5`, or with `-store=1` in the data directory of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaConfig {
     pub(crate) voters: u8,

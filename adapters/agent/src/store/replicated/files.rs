@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use nix::fcntl::Flock;
-use tidings_replica::File;
+use tidings_replica::{File, Keep};
 use tidings_tokio::files::{sync_directory, temporary};
 use tokio::sync::Mutex;
 
@@ -20,7 +20,9 @@ use crate::util::{env, unix_time};
 /// The subdirectory with the files of earlier replicas, each in a directory that is named after the Unix time in
 /// milliseconds.
 pub(crate) const SET_ASIDE: &str = "set-aside";
-/// Older directories in [`SET_ASIDE`] are deleted.
+/// Follows the time in the name of a directory whose files have differed from the store. No version deletes such a directory.
+pub(crate) const DIVERGED: &str = "-diverged";
+/// Older directories in [`SET_ASIDE`] are deleted, unless they have diverged.
 const SET_ASIDE_MAX: usize = 3;
 /// A large file is synced in steps of this size. One long sync would also stall the syncs of the log.
 const SYNC_BYTES: usize = 8 << 20;
@@ -32,6 +34,7 @@ pub(crate) struct ReplicaFiles {
     store: Arc<Mutex<Option<AppendFile>>>,
     /// Holds the log while it is open for appending.
     log: Arc<Mutex<Option<AppendFile>>>,
+    peers: Arc<Mutex<Option<AppendFile>>>,
 }
 
 struct Directory {
@@ -45,7 +48,7 @@ impl ReplicaFiles {
     pub(crate) fn new(path: &Path, lock: Arc<Flock<fs::File>>) -> ReplicaFiles {
         let has_set_aside = AtomicBool::new(!set_aside_dirs(path).is_empty());
         let dir = Arc::new(Directory { path: path.to_owned(), has_set_aside, _lock: lock });
-        ReplicaFiles { dir, store: Arc::default(), log: Arc::default() }
+        ReplicaFiles { dir, store: Arc::default(), log: Arc::default(), peers: Arc::default() }
     }
 
     async fn with<T: Send + 'static>(
@@ -53,7 +56,12 @@ impl ReplicaFiles {
         file: File,
         work: impl FnOnce(&Path, &mut Option<AppendFile>) -> Result<T, FileError> + Send + 'static,
     ) -> io::Result<T> {
-        let mut open = Arc::clone(if file == File::Log { &self.log } else { &self.store }).lock_owned().await;
+        let open = match file {
+            File::Store => &self.store,
+            File::Log => &self.log,
+            File::Peers => &self.peers,
+        };
+        let mut open = Arc::clone(open).lock_owned().await;
         let dir = Arc::clone(&self.dir);
         env::spawn_blocking(move || work(&dir.path.join(file.name()), &mut open))
             .await?
@@ -120,14 +128,16 @@ impl ReplicaFiles {
         .await
     }
 
-    pub(super) async fn clear(&self, keep: bool) -> io::Result<()> {
+    pub(super) async fn clear(&self, keep: Keep) -> io::Result<()> {
         let (mut log, dir) = (Arc::clone(&self.log).lock_owned().await, Arc::clone(&self.dir));
         self.with(File::Store, move |_, _| {
             *log = None;
-            if keep {
-                set_aside(&dir.path)?;
+            if keep != Keep::Nothing {
+                set_aside(&dir.path, keep)?;
                 dir.has_set_aside.store(true, Ordering::Relaxed);
-                for old in set_aside_dirs(&dir.path).iter().rev().skip(SET_ASIDE_MAX) {
+                for old in
+                    set_aside_dirs(&dir.path).iter().filter(|it| !has_diverged(it)).rev().skip(SET_ASIDE_MAX)
+                {
                     fs::remove_dir_all(old).map_err(|error| FileError::new("remove", old, error))?;
                 }
             }
@@ -140,11 +150,28 @@ impl ReplicaFiles {
         self.dir.has_set_aside.load(Ordering::Relaxed)
     }
 
+    /// An operator can remove them at any time.
+    pub(super) async fn diverged_copies(&self) -> usize {
+        if !self.has_set_aside() {
+            return 0;
+        }
+        let dir = self.dir.path.clone();
+        let count = move || set_aside_dirs(&dir).iter().filter(|it| has_diverged(it)).count();
+        env::spawn_blocking(count).await.unwrap_or(0)
+    }
+
     /// Waits for the operations that have started.
     pub(super) async fn idle(&self) {
         drop(self.log.lock().await);
         drop(self.store.lock().await);
+        drop(self.peers.lock().await);
     }
+}
+
+/// Whether a data directory holds a replica, or has held one and has not been used for a single store since.
+pub(crate) fn is_replica_dir(dir: &Path) -> bool {
+    let exists = |file: File| dir.join(file.name()).exists();
+    exists(File::Log) || exists(File::Peers) && !exists(File::Store)
 }
 
 /// The contents of a file, if it exists.
@@ -185,12 +212,13 @@ fn replace(path: &Path, parts: &[Bytes]) -> io::Result<()> {
 
 /// Saves both files in a new directory below [`SET_ASIDE`], and returns that directory. The originals stay, and must be
 /// replaced or removed instead of being changed.
-pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, FileError> {
+pub(crate) fn set_aside(dir: &Path, keep: Keep) -> Result<PathBuf, FileError> {
     let parent = dir.join(SET_ASIDE);
     // Later than all others, even if the clock has gone back.
     let after =
         set_aside_dirs(dir).last().and_then(|last| time_of(last)).map_or(0, |last| last.saturating_add(1));
-    let target = parent.join(unix_time::millis().max(after).to_string());
+    let suffix = if keep == Keep::Diverged { DIVERGED } else { "" };
+    let target = parent.join(format!("{}{suffix}", unix_time::millis().max(after)));
     let save = || -> io::Result<()> {
         env::before_write(0, None)?;
         DirBuilder::new().recursive(true).mode(0o700).create(&target)?;
@@ -218,5 +246,9 @@ pub(crate) fn set_aside_dirs(dir: &Path) -> Vec<PathBuf> {
 }
 
 fn time_of(path: &Path) -> Option<u64> {
-    path.file_name()?.to_str()?.parse().ok()
+    path.file_name()?.to_str()?.trim_end_matches(DIVERGED).parse().ok()
+}
+
+fn has_diverged(path: &Path) -> bool {
+    path.to_string_lossy().ends_with(DIVERGED)
 }

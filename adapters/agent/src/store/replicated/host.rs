@@ -5,9 +5,10 @@ use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::Status;
 use tidings_core::registry::REPLICA_PROPERTY;
 use tidings_core::store::{Change, Store};
-use tidings_replica::{Advert, BoxFuture, Cluster, File, Host, Lane, Level};
+use tidings_replica::{Advert, BoxFuture, Cluster, File, Host, Keep, Lane, Level};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -133,12 +134,20 @@ impl Host for AgentHost {
         Box::pin(self.files.capacity())
     }
 
-    fn clear(&self, keep: bool) -> BoxFuture<'_, io::Result<()>> {
+    fn clear(&self, keep: Keep) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(self.files.clear(keep))
     }
 
     fn has_set_aside(&self) -> bool {
         self.files.has_set_aside()
+    }
+
+    fn diverged_copies(&self) -> BoxFuture<'_, usize> {
+        Box::pin(self.files.diverged_copies())
+    }
+
+    fn has_joined(&self) -> bool {
+        self.agent().0.node().view().iter().filter(|member| member.status() == Status::Alive).nth(1).is_some()
     }
 
     fn cluster(&self) -> Cluster {

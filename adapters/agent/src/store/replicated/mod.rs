@@ -9,8 +9,9 @@
 //! | `files` | its files in the data directory |
 //! | `transport`, `seal` | messages between replicas, and their encryption with `store_key` |
 //! | `backup` | a backup from the files |
-//! | `status` | asks all replicas about their state |
+//! | `status`, `agreement` | asks all replicas about their state, and whether their data is equal |
 
+pub(crate) mod agreement;
 mod backup;
 mod config;
 pub(crate) mod files;
@@ -122,6 +123,11 @@ impl Replicated {
         if was_leading {
             sleep(LINGER).await;
         }
+    }
+
+    /// Applies the settings that a reload can change.
+    pub(crate) fn reload(&self, config: &ReplicaConfig) {
+        self.replica.set_bootstrap(config.bootstrap);
     }
 
     /// See [`Replica::prepare_leave`].

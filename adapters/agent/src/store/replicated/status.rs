@@ -9,6 +9,7 @@ use tidings_tokio::Handle;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::agreement::{DataState, data_of};
 use crate::store::forward::write_request;
 use crate::store::tracker::Replication;
 use crate::util::task;
@@ -53,6 +54,11 @@ pub(crate) struct ReplicaRow {
     /// Those of its last log entry.
     pub(crate) term: Option<u64>,
     pub(crate) position: Option<u64>,
+    pub(crate) data: DataState,
+    /// The log position at which its data was last equal to that of the other voters.
+    pub(crate) compared_position: Option<u64>,
+    /// How many copies it has set aside because they differed from the store.
+    pub(crate) diverged_copies: u8,
     /// The median time of the latest writes to its log.
     #[serde(skip)]
     pub(crate) sync_ms: u64,
@@ -88,24 +94,31 @@ impl ReplicaReport {
         ReplicaReport::new(store_id, replication.voters, asked.join_all().await)
     }
 
-    fn new(store_id: Option<&str>, wanted_voters: u8, mut responses: Responses) -> ReplicaReport {
+    pub(crate) fn new(store_id: Option<&str>, wanted_voters: u8, mut responses: Responses) -> ReplicaReport {
         responses.sort_by(|a, b| a.0.cmp(&b.0));
         let responded = || responses.iter().filter_map(|(node, status)| Some((node, status.as_ref()?)));
         let replicas = || {
             responded().filter(|(_, it)| it.advert.store.as_ref().is_some_and(|it| Some(&*it.id) == store_id))
         };
-        let leader =
-            replicas().filter(|(_, it)| it.advert.leads.is_some()).max_by_key(|(_, it)| it.advert.leads);
+        let leaders = || replicas().filter(|(_, it)| it.advert.leads.is_some());
+        let leader = leaders()
+            .filter(|(_, it)| !leaders().any(|(_, other)| it.advert.is_superseded_by(&other.advert)))
+            .max_by_key(|(_, it)| it.advert.leads);
         let quorum = leader.and_then(|(_, it)| it.advert.quorum.clone()).unwrap_or_default();
         // Without a leader, the longest log has the latest membership.
         let latest = leader.or_else(|| replicas().max_by_key(|(_, it)| it.last_entry));
         let voters = latest.map_or(&[][..], |(_, it)| &it.voters);
 
+        let responding_voters: Vec<_> = replicas().filter(|(node, _)| voters.contains(node)).collect();
         let row = |node: &String, status: Option<&Status>| {
+            let (data, compared_position) =
+                status.map(|it| data_of(node, it, &responding_voters)).unwrap_or_default();
             // The leader notices a restart only after two seconds.
             let is_current = status.is_some_and(|status| {
                 status.has_caught_up
                     && !status.is_lagging
+                    && data != DataState::Differs
+                    && leader.is_some_and(|(_, leader)| status.follows(leader))
                     && quorum.members.iter().any(|it| it.replica == status.advert.replica && it.is_current)
             });
             let (term, position) = status.and_then(|it| it.last_entry).unzip();
@@ -115,7 +128,20 @@ impl ReplicaReport {
                 leader?.1.contacts.iter().find(|it| it.replica == member.replica).copied()
             });
             let sync_ms = status.map_or(0, |it| it.sync_ms);
-            ReplicaRow { node: node.clone(), role, is_voter, is_current, term, position, sync_ms, contact }
+            let diverged_copies = status.map_or(0, |it| it.advert.diverged_copies);
+            ReplicaRow {
+                node: node.clone(),
+                role,
+                is_voter,
+                is_current,
+                term,
+                position,
+                data,
+                compared_position,
+                diverged_copies,
+                sync_ms,
+                contact,
+            }
         };
         let mut rows: Vec<ReplicaRow> =
             responses.iter().map(|(node, status)| row(node, status.as_ref())).collect();
@@ -137,6 +163,13 @@ impl ReplicaReport {
             if !waiting.contains(&reason) {
                 waiting.push(reason);
             }
+        }
+        if let Some((reference, latest)) = latest {
+            let others =
+                replicas().filter(|(_, it)| it.advert.key_fingerprint != latest.advert.key_fingerprint);
+            waiting.extend(others.map(|(node, _)| {
+                format!("the store_key on {node} differs from that on {reference}: give all replicas the same key, and restart them")
+            }));
         }
         if leader.is_none() && !voters.is_empty() {
             let has_served = replicas().any(|(_, it)| it.last_entry.is_some() && !it.is_new);
@@ -162,7 +195,17 @@ impl ReplicaReport {
         self.replicas.iter().filter(|it| it.is_voter && (!it.is_current || it.role == Some(Role::Learner)))
     }
 
-    /// Whether all N voters are up to date.
+    /// The replicas whose data differs, and that have no majority on their side.
+    pub(crate) fn differing(&self) -> impl Iterator<Item = &ReplicaRow> {
+        self.replicas.iter().filter(|it| it.data == DataState::Differs)
+    }
+
+    /// Whether any voter can fail, and any other can then lead.
+    pub(crate) fn is_redundant(&self) -> bool {
+        self.failure_tolerance > 0 && self.differing().all(|it| !it.is_voter)
+    }
+
+    /// Whether all N voters are up to date, and none is known to differ.
     pub(crate) fn is_healthy(&self) -> bool {
         self.leader.is_some()
             && self.voters >= usize::from(self.wanted_voters)
@@ -208,6 +251,7 @@ mod tests {
             last_entry: Some((4, 10)),
             voters: NODES.map(str::to_owned).into(),
             has_caught_up: true,
+            nonce: Some(1),
             ..Status::default()
         }
     }
@@ -245,7 +289,11 @@ mod tests {
         let restarted = Status { has_caught_up: false, ..follower(2) };
         let wiped = Status { role: Role::Spare, ..Status::default() };
         let rejoining = Status { role: Role::Learner, ..follower(7) };
-        for third in [None, Some(restarted), Some(wiped), Some(rejoining)] {
+        let of_other_term = Status { last_entry: Some((3, 10)), ..follower(2) };
+        let of_other_leader = Status { nonce: Some(2), ..follower(2) };
+        for third in
+            [restarted, wiped, rejoining, of_other_term, of_other_leader].map(Some).into_iter().chain([None])
+        {
             let report = report([Some(leader()), Some(follower(1)), third]);
             assert_eq!((report.is_healthy(), report.failure_tolerance), (false, 0), "{report:?}");
             assert_eq!(report.failing_voters().map(|it| &*it.node).collect::<Vec<_>>(), ["c"]);

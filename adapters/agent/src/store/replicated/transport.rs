@@ -130,7 +130,7 @@ impl Transport {
     async fn handle(&self, replica: &Replica, from: &str, sealed: Bytes) -> Result<Bytes, String> {
         let purpose = Purpose::response_to(&sealed);
         let message = self.seal.open(Purpose::Request, sealed).map_err(|error| self.reject(from, &error))?;
-        let response = replica.handle(&message).await.map_err(|error| match error {
+        let response = replica.handle(from, &message).await.map_err(|error| match error {
             Rejected::Malformed(_) | Rejected::OtherStore => self.reject(from, &error),
             Rejected::OtherReplica | Rejected::Unavailable(_) => error.to_string(),
         })?;

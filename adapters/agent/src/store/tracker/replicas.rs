@@ -25,6 +25,8 @@ pub(crate) struct Replication {
     /// The N of `-store=N`: the lowest among the live replicas, or else among all agents.
     pub(crate) voters: u8,
     pub(crate) leader: Option<Leader>,
+    /// The number of live agents whose replica differs from the others, or that still keep the files of one that did.
+    pub(crate) diverged: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,10 +91,15 @@ impl Replication {
         let (id, replicas) = store.unwrap_or_default();
         let holds_store = |advert: &Advert| advert.store.as_ref().is_some_and(|store| store.id == id);
         let alive = || agents.iter().filter(|agent| agent.is_alive);
-        let advertised =
-            alive().filter(|it| holds_store(&it.advert)).filter_map(|it| Some((it.advert.leads?, &it.node)));
+        let leaders = || alive().filter(|it| holds_store(&it.advert) && it.advert.leads.is_some());
+        let is_superseded = |node: &String| {
+            leaders().any(|it| {
+                it.node == *node && leaders().any(|other| it.advert.is_superseded_by(&other.advert))
+            })
+        };
+        let advertised = leaders().filter_map(|it| Some((it.advert.leads?, &it.node)));
         let claimed = claim.filter(|claim| claim.store_id == id).map(|claim| (claim.term, &claim.node));
-        let leader = advertised.chain(claimed).max();
+        let leader = advertised.chain(claimed).filter(|(_, node)| !is_superseded(node)).max();
         let advert =
             leader.and_then(|(_, node)| agents.iter().find(|it| it.node == *node)).map(|it| &it.advert);
         let mut spares: Vec<String> =
@@ -101,6 +108,7 @@ impl Replication {
         Replication {
             replicas: replicas.to_vec(),
             spares,
+            diverged: alive().filter(|it| it.advert.is_disputed || it.advert.diverged_copies > 0).count(),
             voters: alive()
                 .filter(|it| holds_store(&it.advert))
                 .map(|it| it.advert.voters)

@@ -55,7 +55,14 @@ export async function followAgentProblems() {
 }
 
 function ofFinding(finding) {
-  const storeWarnings = ["store-degraded", "store-stray", "store-not-shared", "store-slow-disk", "store-slow-link"];
+  const storeWarnings = [
+    "store-degraded",
+    "store-diverged-copy",
+    "store-stray",
+    "store-not-shared",
+    "store-slow-disk",
+    "store-slow-link",
+  ];
   const isWarning = ["access", "restart-required", "recursor", ...storeWarnings].includes(finding.trouble);
   return { key: `finding ${finding.trouble}`, state: isWarning ? "warning" : "critical", finding };
 }

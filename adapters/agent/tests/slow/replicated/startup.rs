@@ -8,7 +8,7 @@ use super::{Cluster, failed_start};
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
 #[test]
-fn an_agent_does_not_start_with_invalid_settings_or_another_nodes_replica() {
+fn an_agent_does_not_start_with_invalid_settings_or_a_replica_as_a_single_store() {
     let dir = tempfile::tempdir().unwrap();
     let files = ["store.log", "replica.log"];
     fs::create_dir(dir.path().join("a")).unwrap();
@@ -30,8 +30,6 @@ fn an_agent_does_not_start_with_invalid_settings_or_another_nodes_replica() {
             "-store -node=a -data-dir=a",
             "holds a replica of a replicated store: start the agent with -store=3",
         ),
-        ("-store=1 -node=a -data-dir=a", "holds a replica of a replicated store"),
-        ("-store=3 -node=b -data-dir=a", "it holds the replica of node \"a\""),
     ] {
         for flags in [flags.to_owned(), format!("{flags} -check-config")] {
             let output = failed_start(dir.path(), &flags);

@@ -99,7 +99,9 @@ function eventsTile() {
 function replicasTile(hosts) {
   const report = storeReplication();
   const names = report?.replicas.filter((it) => it.is_voter).map((it) => it.node) ?? hosts.map((node) => node.name);
-  const name = (it, at) => [at ? ", " : "", word(it), it === report?.leader ? " (leader)" : ""];
+  const differs = (node) => report?.replicas.some((it) => it.node === node && it.data === "differs");
+  const remark = (node) => (differs(node) ? " (data differs)" : node === report?.leader ? " (leader)" : "");
+  const name = (it, at) => [at ? ", " : "", word(it), remark(it)];
   const state = report?.leader ? `can lose ${report.failure_tolerance}` : "unavailable: no leader";
   return tile("kv", "store", count(names.length, "replica"), [report && `${state}; `, ...names.map(name)]);
 }

@@ -1,7 +1,8 @@
-//! The handle of a replica, and its life cycle: a spare joins or creates a store, and a member that is removed or finds its
-//! files damaged becomes a spare again.
+//! The handle of a replica, and the state that outlasts its time in any one store.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+mod lifecycle;
+
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
@@ -11,26 +12,22 @@ use thiserror::Error;
 use tidings_core::Time;
 use tidings_core::store::{Commit, Session, SessionId, Store};
 use tokio::sync::{MutexGuard, Notify, oneshot};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::files::{self, Found};
-use crate::host::{BoxFuture, File, Host, Level, Settings, bug, lock, offload};
+use crate::host::{BoxFuture, Host, Level, Settings, bug, lock};
 use crate::leader::Leader;
 use crate::machine::contents::Contents;
-use crate::member::{self, Ended, Member};
+use crate::member::Member;
 use crate::membership::departure::{self, Departed, LeaveError};
 use crate::message::{Request, Response};
+use crate::network::Standing;
 use crate::runtime;
 use crate::server::Rejected;
-use crate::snapshot::{Identity, PREDECESSORS_MAX, Progress};
 use crate::space::{Room, Space};
-use crate::spare::Bootstrap;
 use crate::status::{Advert, Peer, Role, Status, StoreName};
 
 /// Pause before a replica that has failed restarts from its files.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
-/// Interval at which a spare checks the conditions for a bootstrap.
-const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval at which the disk is measured.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -57,6 +54,13 @@ pub(crate) struct Shared {
     stop: Notify,
     /// The last result of [`Host::capacity`].
     capacity: AtomicU64,
+    /// Starts as [`Settings::bootstrap`].
+    may_bootstrap: AtomicBool,
+    /// This agent has created its store, has had other voters, or has looked for them.
+    has_searched: AtomicBool,
+    started: Instant,
+    /// The last result of [`Host::diverged_copies`].
+    diverged_copies: AtomicU8,
 }
 
 #[derive(Default)]
@@ -81,6 +85,10 @@ impl Replica {
     pub fn new(host: Arc<dyn Host>, settings: Settings) -> Replica {
         Replica(Arc::new(Shared {
             host,
+            may_bootstrap: AtomicBool::new(settings.bootstrap),
+            has_searched: AtomicBool::new(false),
+            started: Instant::now(),
+            diverged_copies: AtomicU8::new(0),
             settings,
             state: Mutex::default(),
             is_stopping: AtomicBool::new(false),
@@ -132,6 +140,11 @@ impl Replica {
         self.0.stop.notify_waiters();
     }
 
+    /// Changes [`Settings::bootstrap`].
+    pub fn set_bootstrap(&self, is_allowed: bool) {
+        self.0.may_bootstrap.store(is_allowed, Ordering::Relaxed);
+    }
+
     /// Hands this voter's place to a spare, or makes sure that the store can do without it. After a success, the caller must
     /// [`stop`](Self::stop) the replica at once.
     #[inline(never)]
@@ -152,14 +165,14 @@ impl Replica {
         Room { size_max: self.0.settings.size_max(capacity), free: space.free().saturating_sub(queued) }
     }
 
-    /// Handles a message from another replica, and returns the response.
+    /// Handles a message from the replica on the node `sender`, and returns the response.
     ///
     /// # Errors
     /// The message is invalid or misdirected, or the replica is not running.
-    pub async fn handle(&self, message: &[u8]) -> Result<Bytes, Rejected> {
+    pub async fn handle(&self, sender: &str, message: &[u8]) -> Result<Bytes, Rejected> {
         let (envelope, request) = Request::decode(message)?;
         if let Some(member) = self.member() {
-            return member.handle(&envelope, request).await;
+            return member.handle(sender, &envelope, request).await;
         }
         let not_running = || Rejected::Unavailable(io::Error::other("it is not running"));
         let (accepted, receiver) = oneshot::channel();
@@ -262,6 +275,12 @@ impl Replica {
     pub fn staleness(&self) -> Option<Duration> {
         self.member()?.staleness()
     }
+
+    /// Whether the replica's files may hold data that the store does not have, so that they must not be served.
+    #[must_use]
+    pub fn is_distrusted(&self) -> bool {
+        self.member().is_some_and(|member| member.network.standing() != Standing::Trusted)
+    }
 }
 
 impl Shared {
@@ -302,11 +321,31 @@ impl Shared {
     async fn measure_disk(&self) {
         let capacity = self.host.capacity().await.unwrap_or(Space::UNKNOWN);
         self.capacity.store(capacity, Ordering::Relaxed);
-        // Small changes are not worth gossiping.
+        let diverged_copies = u8::try_from(self.host.diverged_copies().await).unwrap_or(u8::MAX);
+        self.diverged_copies.store(diverged_copies, Ordering::Relaxed);
         self.advertise(|advert| {
+            // There is no advert until the files have been read.
+            advert.diverged_copies = if advert.can_compare() { diverged_copies } else { 0 };
+            // Small changes are not worth gossiping.
             advert.capacity =
                 advert.capacity.map(|old| if old.abs_diff(capacity) > old / 16 { capacity } else { old })
         });
+    }
+
+    pub(crate) fn diverged_copies(&self) -> u8 {
+        self.diverged_copies.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn uptime(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    pub(crate) fn has_searched(&self) -> bool {
+        self.has_searched.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn finish_search(&self) {
+        self.has_searched.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn count_takeover(&self) {
@@ -356,137 +395,5 @@ impl Shared {
         if !self.is_stopping() {
             stop.await;
         }
-    }
-
-    fn new_advert(&self, replica: u64, store: Option<StoreName>) -> Advert {
-        let Settings { voters, bootstrap, key_fingerprint, .. } = self.settings.clone();
-        let bootstrap = bootstrap && store.is_none() && !self.host.has_set_aside();
-        Advert {
-            replica,
-            voters,
-            bootstrap,
-            key_fingerprint,
-            store,
-            leads: None,
-            quorum: None,
-            capacity: Some(self.capacity()),
-        }
-    }
-
-    /// A new ID each time, so that an empty disk never votes in the place of a lost one.
-    fn new_replica_id(&self) -> u64 {
-        if bug!(self.host, ReusesReplicaId) {
-            return self.settings.node.bytes().map(u64::from).sum();
-        }
-        // JavaScript reads 53 bits exactly.
-        self.host.random() >> 11
-    }
-
-    /// The identity of a store's first voter. Its ID is new, so that two copies of one directory never pass for one store.
-    fn founder(&self, replica: u64, predecessors: &[String]) -> Identity {
-        let id = SessionId::from_bytes(
-            (u128::from(self.host.random()) << 64 | u128::from(self.host.random())).to_be_bytes(),
-        );
-        let store = StoreName {
-            id: id.to_string(),
-            predecessors: predecessors.iter().take(PREDECESSORS_MAX).cloned().collect(),
-        };
-        Identity { store, replica, node: self.settings.node.clone() }
-    }
-
-    /// Does what the data directory calls for, until that changes.
-    async fn run_once(self: &Arc<Self>) -> io::Result<()> {
-        let (host, node) = (Arc::clone(&self.host), self.settings.node.clone());
-        let (store, log) = (host.read(File::Store).await?, host.read(File::Log).await?);
-        let examine = move || {
-            files::examine(&node, store.as_deref(), log.as_deref()).inspect(|found| match found {
-                Found::Replica(loaded) => host.on_loaded(&loaded.snapshot.store),
-                _ => host.on_loaded(&Store::new()),
-            })
-        };
-        match offload(&*self.host, examine).await?.map_err(io::Error::other)? {
-            Found::Nothing => self.run_spare().await,
-            Found::Leftover => self.host.clear(false).await,
-            Found::Damaged(reason) => {
-                self.host.clear(true).await?;
-                self.log(Level::Error, format_args!("The replica's files were set aside, because {reason}"));
-                Ok(())
-            }
-            Found::Single(store) => {
-                let mut contents = Contents::new(*store, Progress::default());
-                // The store may be a restored backup, whose clients have seen later indexes.
-                contents.raise(self.host.first_index());
-                let identity = self.founder(self.new_replica_id(), &self.settings.predecessors);
-                files::found(&*self.host, &identity, contents).await?;
-                self.log(
-                    Level::Info,
-                    format_args!(
-                        "Converted the single store into the replicated store {}",
-                        identity.store.id
-                    ),
-                );
-                Ok(())
-            }
-            Found::Replica(loaded) => {
-                if loaded.is_torn {
-                    self.log(
-                        Level::Warn,
-                        format_args!("Dropped an incomplete last write from {}", File::Log.name()),
-                    );
-                }
-                let Identity { store, replica, .. } = loaded.snapshot.identity.clone();
-                let advert = self.new_advert(replica, Some(store));
-                self.advertise(|old| *old = advert);
-                match member::run(self, *loaded).await {
-                    Ended::Stopped => Ok(()),
-                    Ended::Failed(error) => Err(error),
-                    Ended::Removed { keeps_files } => self.leave_store(keeps_files).await,
-                }
-            }
-        }
-    }
-
-    async fn leave_store(&self, keeps_files: bool) -> io::Result<()> {
-        // A spare is a learner during each restart of a voter, and those copies would fill its disk.
-        self.host.clear(keeps_files).await?;
-        self.log(Level::Warn, format_args!("This replica was removed from the store, and is now a spare"));
-        Ok(())
-    }
-
-    /// Returns when this agent has the files of a replica.
-    async fn run_spare(&self) -> io::Result<()> {
-        let (advert, (sender, mut invitations)) =
-            (self.new_advert(self.new_replica_id(), None), oneshot::channel());
-        lock(&self.state).invitations = Some(sender);
-        self.advertise(|old| *old = advert.clone());
-        let mut bootstrap = Bootstrap::new();
-        let invitation = loop {
-            tokio::select! {
-                biased;
-                () = self.stop_requested() => return Ok(()),
-                invitation = &mut invitations => break invitation.ok(),
-                () = sleep(BOOTSTRAP_INTERVAL) => match bootstrap.poll(&self.settings.node, &advert, &self.host.cluster()) {
-                    Ok(()) => break None,
-                    Err(reason) => self.set_waiting(reason),
-                },
-            }
-        };
-        lock(&self.state).invitations = None;
-        self.set_waiting(None);
-        match invitation {
-            Some(Invitation { store, accepted }) => {
-                let identity = Identity { store, replica: advert.replica, node: self.settings.node.clone() };
-                files::join(&*self.host, &identity).await?;
-                self.log(Level::Info, format_args!("Joining the replicated store {}", identity.store.id));
-                // If the leader has given up, it will confirm that this replica is not a member.
-                let _ = accepted.send(());
-            }
-            None => {
-                let identity = self.founder(advert.replica, &[]);
-                files::found(&*self.host, &identity, Contents::default()).await?;
-                self.log(Level::Info, format_args!("Created the replicated store {}", identity.store.id));
-            }
-        }
-        Ok(())
     }
 }

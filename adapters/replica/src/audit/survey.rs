@@ -1,0 +1,106 @@
+//! Collects the reports of all other replicas of the store, including those that are not in this replica's membership.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use super::decision::Witness;
+use super::standing::review;
+use crate::codec::MEMBERS_MAX;
+use crate::evidence::report::{Comparison, Report};
+use crate::host::{Lane, lock};
+use crate::member::Member;
+use crate::network::Standing;
+use crate::status::Peer;
+
+/// In heartbeats: the interval at which a replica is asked if it had the same data, and if anything is unclear.
+const CALM_INTERVAL: u32 = 20;
+const BUSY_INTERVAL: u32 = 4;
+/// In heartbeats: an older report does not count.
+const REPORT_AGE_MAX: u32 = 60;
+
+#[derive(Clone)]
+pub(super) struct Received {
+    pub(super) node: String,
+    pub(super) replica: u64,
+    pub(super) report: Report,
+    /// When the request was sent. The report is no older than that.
+    pub(super) asked: Instant,
+}
+
+impl Received {
+    pub(super) const fn witness(&self) -> Witness<'_> {
+        Witness { replica: self.replica, report: &self.report }
+    }
+}
+
+/// The latest report from each node.
+#[derive(Default)]
+pub(super) struct Survey(BTreeMap<String, Received>);
+
+impl Survey {
+    pub(super) fn recent(&mut self, heartbeat: Duration) -> Vec<Received> {
+        self.0.retain(|_, it| it.asked.elapsed() < heartbeat * REPORT_AGE_MAX);
+        self.0.values().cloned().collect()
+    }
+}
+
+/// The other replicas of this store according to gossip, live ones first.
+pub(super) fn replicas_among(member: &Member, peers: &[Peer]) -> Vec<Peer> {
+    let store = &member.machine.identity().store.id;
+    let holds_store = |peer: &&Peer| peer.advert.store.as_ref().is_some_and(|it| it.id == *store);
+    let mut replicas: Vec<Peer> = peers.iter().filter(holds_store).cloned().collect();
+    replicas.sort_by_key(|peer| !peer.is_alive);
+    replicas
+}
+
+/// Keeps the survey up to date, and has the audit review each report. A silent replica does not delay the others.
+pub(super) async fn run(member: &Member) -> Infallible {
+    let (heartbeat, audit) = (member.shared.settings.heartbeat, &member.audit);
+    let (mut requests, mut in_flight) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut last_asked = BTreeMap::<String, Instant>::new();
+    let mut ticks = interval(heartbeat * 2);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            Some((node, replica, asked, report)) = requests.next() => {
+                in_flight.remove::<String>(&node);
+                let survey = &mut lock(&audit.survey).0;
+                match report {
+                    Some(report) => drop(survey.insert(node.clone(), Received { node, replica, report, asked })),
+                    None => drop(survey.remove(&node)),
+                }
+            }
+            _ = ticks.tick() => {}
+        }
+        let cluster = member.shared.host.cluster();
+        let (replicas, membership) = (replicas_among(member, &cluster.peers), member.membership());
+        review(member, &cluster);
+
+        last_asked.retain(|_, at| at.elapsed() < heartbeat * CALM_INTERVAL);
+        // Gossip can consider a member failed that still responds.
+        let is_worth_asking = |peer: &Peer| {
+            peer.advert.can_compare()
+                && (peer.is_alive || membership.get_node(&peer.advert.replica).is_some())
+        };
+        for Peer { node, advert, .. } in replicas.into_iter().filter(is_worth_asking).take(MEMBERS_MAX) {
+            let is_calm = member.network.standing() == Standing::Trusted
+                && matches!(audit.comparison_with(&node), Comparison::Equal(_));
+            let is_due =
+                last_asked.get(&node).is_none_or(|at| !is_calm && at.elapsed() >= heartbeat * BUSY_INTERVAL);
+            if is_due && in_flight.len() < MEMBERS_MAX && in_flight.insert(node.clone()) {
+                let (replica, asked) = (advert.replica, Instant::now());
+                last_asked.insert(node.clone(), asked);
+                requests.push(async move {
+                    let report = member.network.client_at(replica, &node, Lane::Control).report().await;
+                    (node, replica, asked, report)
+                });
+            }
+        }
+    }
+}
