@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -30,7 +31,11 @@ pub(crate) enum Bug {
 }
 
 pub(crate) fn has_bug(bug: Bug) -> bool {
-    Process::current().is_some_and(|process| process.shared.lock().bug == Some(bug))
+    let Some(process) = Process::current() else { return false };
+    if bug == Bug::Replica(tidings_replica::Bug::SkipsWrite) {
+        return process.skips_write.swap(false, Ordering::Relaxed);
+    }
+    process.shared.lock().bug == Some(bug)
 }
 
 pub(crate) fn proposal_fate() -> ProposalFate {

@@ -1,9 +1,11 @@
 //! The machines that simulated agents run on.
 
 mod agent;
+mod agreement;
 pub(super) mod disk;
 pub(super) mod hooks;
 pub(super) mod http;
+pub(super) mod images;
 mod network;
 pub(super) mod process;
 pub(super) mod store;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
@@ -70,6 +71,8 @@ pub(crate) struct Process {
     pub(super) replica: Mutex<Option<Replica>>,
     /// Set once the agent accepts clients.
     pub(super) clients: OnceLock<mpsc::UnboundedSender<Exchange>>,
+    /// Its replica drops the next write instead of applying it.
+    pub(super) skips_write: AtomicBool,
     scheduler: Arc<Mutex<Scheduler>>,
 }
 
@@ -84,8 +87,8 @@ struct Scheduler {
 
 impl Process {
     pub(super) fn new(shared: Shared, disk: Arc<Mutex<Disk>>) -> Arc<Process> {
-        let (runtime, replica, clients, scheduler) = Default::default();
-        Arc::new(Process { shared, disk, runtime, replica, clients, scheduler })
+        let (runtime, replica, clients, skips_write, scheduler) = Default::default();
+        Arc::new(Process { shared, disk, runtime, replica, clients, skips_write, scheduler })
     }
 
     /// The process whose task is running on this thread.
@@ -149,6 +152,10 @@ impl Process {
         scheduler.has_ended = true;
         // These refer to the scheduler.
         (scheduler.ready, scheduler.dispatcher) = Default::default();
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        lock(&self.scheduler).is_paused
     }
 
     pub(super) fn has_ended(&self) -> bool {

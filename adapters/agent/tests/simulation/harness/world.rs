@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fs;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,8 +14,10 @@ use tidings_sim::{Purpose, SeededRng};
 use tokio::sync::{mpsc, oneshot};
 
 use super::agent::{Launch, boot};
+use super::agreement::Oracle;
 use super::disk::Disk;
 use super::hooks::Bug;
+use super::images::Recorder;
 use super::process::{Process, Shared, State};
 use super::{millis, secs};
 use crate::daemon::signals::AgentSignal;
@@ -33,6 +36,9 @@ pub(crate) struct World {
     /// The host, level and text of each log line.
     log: Vec<(usize, Level, String)>,
     dir: TempDir,
+    pub(super) oracle: Oracle,
+    /// Set if the run may roll disks back.
+    pub(super) recorder: Option<Recorder>,
 }
 
 pub(crate) struct Host {
@@ -73,7 +79,16 @@ impl World {
         sim.step().unwrap();
         // Syncs would take real time on a real disk.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        World { sim, shared, hosts: Vec::new(), clients, log: Vec::new(), dir }
+        World {
+            sim,
+            shared,
+            hosts: Vec::new(),
+            clients,
+            log: Vec::new(),
+            dir,
+            oracle: Oracle::default(),
+            recorder: None,
+        }
     }
 
     /// Adds a host with an empty disk and a new address. Its agent is not running yet.
@@ -123,14 +138,11 @@ impl World {
         format!("{}:7946", self.hosts[host].ip)
     }
 
-    /// Does nothing if the agent is running.
-    pub(crate) fn start(&mut self, index: usize) {
-        if self.is_running(index) {
-            return;
-        }
+    /// Returns the path of the file.
+    fn write_config(&self, index: usize) -> PathBuf {
         let seeds: Vec<_> =
             self.all().into_iter().filter(|it| *it != index).map(|it| self.address(it)).collect();
-        let (bind, host) = (self.address(index), &mut self.hosts[index]);
+        let (bind, host) = (self.address(index), &self.hosts[index]);
         let mut config = json!({
             "node_name": host.name, "bind": bind, "data_dir": lock(&host.disk).dir, "retry_join": seeds,
             "retry_interval": "1s", "rpc_addr": "off", "http_addr": "127.0.0.1:8500",
@@ -138,7 +150,21 @@ impl World {
         config.as_object_mut().unwrap().extend(host.config.as_object().unwrap().clone());
         let file = self.dir.path().join(format!("{index}.json"));
         fs::write(&file, config.to_string()).unwrap();
+        file
+    }
 
+    /// Has the agent apply its changed configuration.
+    pub(crate) fn reload(&mut self, host: usize) {
+        self.write_config(host);
+        assert_eq!(self.put(host, "/v1/agent/reload", "").status, 200);
+    }
+
+    /// Does nothing if the agent is running.
+    pub(crate) fn start(&mut self, index: usize) {
+        if self.is_running(index) {
+            return;
+        }
+        let (file, host) = (self.write_config(index), &mut self.hosts[index]);
         let process = Process::new(self.shared.clone(), Arc::clone(&host.disk));
         let (log, (sender, signals)) = (Log::new(Level::Info, None), mpsc::unbounded_channel());
         host.running = Some((sender, log.subscribe(Level::Info, "simulation".to_owned()).live));
@@ -241,6 +267,8 @@ impl World {
                 self.crash(index);
             }
         }
+        self.record_disks();
+        self.check_agreement();
     }
 
     pub(crate) fn run(&mut self, time: Duration) {
@@ -314,13 +342,14 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        let panics = self.shared.lock().panics;
-        if std::thread::panicking() || panics > 0 {
+        let (violation, panics) = (self.take_violation(), self.shared.lock().panics);
+        if std::thread::panicking() || panics > 0 || violation.is_err() {
             println!("{}", self.report());
         }
         // The processes refer to the state that holds them.
         self.clients.end();
         (0..self.hosts.len()).for_each(|host| self.crash(host));
         assert!(panics == 0 || std::thread::panicking(), "a task has panicked");
+        assert!(violation.is_ok() || std::thread::panicking(), "{violation:?}");
     }
 }

@@ -2,7 +2,9 @@
 
 mod clients;
 mod faults;
+mod operations;
 pub(super) mod progress;
+mod rollbacks;
 mod scenarios;
 
 use std::hash::{Hash as _, Hasher as _};
@@ -36,6 +38,8 @@ struct Run {
     rng: SeededRng,
     record: Arc<Mutex<Record>>,
     injected: Vec<Fault>,
+    /// Parts of the errors that the operations so far may cause.
+    expected_errors: Vec<&'static str>,
 }
 
 /// Runs one seed. An error starts with the name of the check that has failed.
@@ -46,30 +50,44 @@ fn run(seed: u64, voters: u8, bug: Option<Bug>) -> Result<Summary, String> {
     }
     ["a", "b"].into_iter().for_each(|name| _ = world.add(name, json!({})));
     single_store(&world, 0);
-    world.start_all();
+    world.start_recording(SeededRng::of(seed, Purpose::Script, 1));
     let mut run = Run {
         world,
         rng: SeededRng::of(seed, Purpose::Script, 0),
         record: Arc::default(),
         injected: Vec::new(),
+        expected_errors: Vec::new(),
     };
-    run.perform().map_err(|wrong| format!("{wrong}\n{}", run.world.report()))
+    let result = run.perform();
+    run.world.take_violation().and(result).map_err(|wrong| format!("{wrong}\n{}", run.world.report()))
 }
 
 impl Run {
     fn perform(&mut self) -> Result<Summary, String> {
         let mut clients: Vec<_> = (0..4).map(|_| self.start_client(Client::use_keys)).collect();
         clients.extend((0..2).map(|_| self.start_client(Client::contend)));
+        if self.rng.chance(0.3) {
+            operations::convert(self)?;
+        }
+        self.world.start_all();
         // Some runs have faults while the store is still growing.
         if self.rng.chance(0.3) {
             self.world.run(self.rng.between(millis(100), secs(2)));
             self.overlap_faults();
         }
-        let scenario_round = self.rng.index(ROUNDS);
+        let [scenario_round, operation_round, rollback_round] = [(); 3].map(|()| self.rng.index(ROUNDS));
         for round in 0..ROUNDS {
             if round == scenario_round {
                 self.recover()?;
                 scenarios::ALL[self.rng.index(scenarios::ALL.len())](self)?;
+            }
+            if round == operation_round {
+                self.recover()?;
+                operations::ALL[self.rng.index(operations::ALL.len())](self)?;
+            }
+            if round == rollback_round {
+                self.recover()?;
+                rollbacks::roll_back_one(self)?;
             }
             self.recover()?;
             if self.rng.chance(0.5) { self.overlap_faults() } else { self.fail_one_host()? }
@@ -80,7 +98,12 @@ impl Run {
         for client in clients {
             self.world.wait(2 * clients::TIMEOUT, client).ok_or("a client has failed")?;
         }
-        self.check()
+        let summary = self.check()?;
+        // It comes last, because it can lose writes that the clients have seen.
+        if self.rng.chance(0.4) {
+            rollbacks::roll_back_majority(self)?;
+        }
+        Ok(summary)
     }
 
     fn start_client<F: Future<Output = ()> + Send + 'static>(
@@ -166,6 +189,7 @@ impl Run {
 
     fn check(&mut self) -> Result<Summary, String> {
         let dump = self.world.converge(HEALTHY_WITHIN)?;
+        self.world.compare_replicas()?;
         let mut record = lock(&self.record);
         let (successes, holds) = record.check(&dump)?;
         converted(&dump)?;
@@ -178,6 +202,7 @@ impl Run {
         ];
         let is_expected = |error: &str| {
             expected.iter().any(|(fault, text)| self.injected.contains(fault) && error.contains(text))
+                || self.expected_errors.iter().any(|text| error.contains(text))
         };
         if let Some(error) = self.world.store_errors().iter().find(|error| !is_expected(error)) {
             return Err(format!("error: {error}"));
@@ -242,4 +267,5 @@ fn resending_a_write_with_an_unknown_outcome_fails_a_seed() {
 fn random_runs_find_bugs_in_the_replica() {
     assert_found(Bug::Replica(tidings_replica::Bug::KeepsTtls), "lock");
     assert_found(Bug::Replica(tidings_replica::Bug::UnconfirmedRead), "order");
+    assert_found(Bug::Replica(tidings_replica::Bug::NoHistoryCheck), "agreement");
 }

@@ -7,7 +7,7 @@ use super::faults::Fault;
 use super::progress::{Holder, RECOVERY_MAX, REVIEW_MAX, await_service, await_slow_service};
 use crate::simulation::harness::{millis, secs};
 
-type Scenario = fn(&mut Run) -> Result<(), String>;
+pub(super) type Scenario = fn(&mut Run) -> Result<(), String>;
 
 pub(super) const ALL: [Scenario; 5] =
     [replace_voters, fail_over_slowly, fail_holder_with_leader, add_stray, damage_last_record];

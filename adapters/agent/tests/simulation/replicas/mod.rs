@@ -4,12 +4,15 @@ mod bugs;
 mod clients;
 mod crashes;
 mod damage;
+mod divergence;
 mod large;
 mod leaving;
 mod lifecycle;
 mod margins;
 mod monitoring;
+mod renames;
 mod sessions;
+mod shrinking;
 mod space;
 mod strays;
 
