@@ -2,6 +2,7 @@
 
 mod failover;
 mod membership;
+mod operations;
 mod outage;
 mod startup;
 mod stored;
