@@ -43,9 +43,16 @@ fn after_an_outage_only_the_holders_that_are_really_gone_lose_their_locks() {
     world.retire(lost);
     world.run(secs(70));
     world.heal();
-    world.eventually("there is a leader", |world| world.leader().is_some());
-    let leader = world.leader().unwrap();
-    dead.await_release(&mut world, leader, secs(6)).unwrap();
+    // Turmoil never repeats a lost connection attempt, so the first leader may have no heartbeats, and give up after 1.6 s.
+    let lasting_leader = |_| {
+        world.eventually("there is a leader", |world| world.leader().is_some());
+        let leader = world.leader();
+        leader.filter(|_| {
+            world.run_until(secs(2), "it has given up", |world| world.leader() != leader).is_err()
+        })
+    };
+    let leader = (0..2).find_map(lasting_leader).unwrap();
+    dead.await_release(&mut world, leader, secs(4)).unwrap();
     assert!(alive.await_release(&mut world, leader, secs(65)).is_err());
 }
 
