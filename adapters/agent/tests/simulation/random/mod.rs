@@ -267,5 +267,4 @@ fn resending_a_write_with_an_unknown_outcome_fails_a_seed() {
 fn random_runs_find_bugs_in_the_replica() {
     assert_found(Bug::Replica(tidings_replica::Bug::KeepsTtls), "lock");
     assert_found(Bug::Replica(tidings_replica::Bug::UnconfirmedRead), "order");
-    assert_found(Bug::Replica(tidings_replica::Bug::NoHistoryCheck), "agreement");
 }

@@ -117,14 +117,24 @@ fn the_only_voter_stops_but_keeps_its_files_when_one_replica_contradicts_it() {
     assert_keys(&mut world, "key/", 50);
 }
 
+/// What happens before the third voter returns to a restored majority.
+#[derive(Clone, Copy, PartialEq)]
+enum Return {
+    Thawed,
+    /// All three restart, so only their files say what was committed.
+    Restarted,
+    /// One restored voter is down for a while, so no majority can outvote the third.
+    OneAgainstOne,
+}
+
 /// Restores two voters while the third is away and has a later term.
-fn restore_majority(world: &mut World, restarts: bool) -> Result<(), String> {
+fn restore_majority(world: &mut World, how: Return) -> Result<(), String> {
     await_comparison(world);
     let images = [0, 1].map(|host| world.image(host));
     write_keys(world, "lost", 40);
     (0..2).for_each(|_| force_election(world));
     world.run(secs(2));
-    if restarts {
+    if how == Return::Restarted {
         world.crash(2)
     } else {
         world.set_paused(2, true)
@@ -137,11 +147,18 @@ fn restore_majority(world: &mut World, restarts: bool) -> Result<(), String> {
     let leader = leader(world).unwrap();
     (0..40).for_each(|number| _ = world.write(leader, &format!("later/{number}"), "value").unwrap());
     world.run(secs(2));
-    if restarts {
-        // Now only the files say what was committed.
-        (0..2).for_each(|host| world.crash(host));
+    match how {
+        Return::Thawed => {}
+        Return::Restarted => (0..2).for_each(|host| world.crash(host)),
+        Return::OneAgainstOne => world.crash(leader),
     }
     world.set_paused(2, false);
+    if how == Return::OneAgainstOne {
+        world.run(secs(10));
+        if world.read(2, "later/0") == Ok(None) {
+            return Err("stale: the third voter leads, and lacks a later key".to_owned());
+        }
+    }
     world.start_all();
     let (_, entries, _) = world.converge(secs(30))?;
     let kept = entries.iter().filter(|entry| entry.key.starts_with(b"later/")).count();
@@ -150,9 +167,9 @@ fn restore_majority(world: &mut World, restarts: bool) -> Result<(), String> {
 
 #[test]
 fn a_replica_that_is_ahead_of_a_restored_majority_keeps_its_files_and_says_so() {
-    for restarts in [false, true] {
+    for how in [Return::Thawed, Return::Restarted, Return::OneAgainstOne] {
         let mut world = three_voters(1, 3, None);
-        restore_majority(&mut world, restarts).unwrap();
+        restore_majority(&mut world, how).unwrap();
         assert_eq!([0, 1, 2].map(|host| set_aside(&world, host).concat()), ["", "", "-diverged"]);
         assert_eq!(world.count_logged(2, "may hold writes that the store has lost"), 1);
         assert_eq!(problems(&mut world, 0), ["store-diverged-copy [n2]"]);
@@ -160,16 +177,10 @@ fn a_replica_that_is_ahead_of_a_restored_majority_keeps_its_files_and_says_so() 
 }
 
 #[test]
-fn without_the_check_of_each_message_a_restored_majority_loses_later_writes() {
-    let bug = Some(crate::simulation::Bug::Replica(Bug::NoHistoryCheck));
-    let fails = |seed| {
-        let mut world = three_voters(seed, 3, bug);
-        let result = restore_majority(&mut world, seed % 2 == 0);
-        // The library panics when it is asked to truncate committed entries.
-        let panics = std::mem::take(&mut world.shared.lock().panics);
-        world.take_violation().and(result).is_err() || panics > 0
-    };
-    assert!((0..10).any(fails));
+fn without_the_check_of_each_message_the_replica_that_is_ahead_hides_later_writes() {
+    let mut world = three_voters(1, 3, Some(crate::simulation::Bug::Replica(Bug::NoHistoryCheck)));
+    let wrong = restore_majority(&mut world, Return::OneAgainstOne).unwrap_err();
+    assert!(wrong.starts_with("stale"), "{wrong}");
 }
 
 #[test]
@@ -248,7 +259,10 @@ fn two_of_five_replicas_are_repaired_one_after_the_other() {
     world.start_all();
     world.converge(secs(10)).unwrap();
     await_comparison(&mut world);
-    [3, 4].into_iter().for_each(|host| world.skip_write(host, &format!("skipped{host}/")).unwrap());
+    for host in [3, 4] {
+        world.skip_write(host, &format!("skipped{host}/")).unwrap();
+        world.run(millis(200));
+    }
     let is_fetching = |world: &World, host| {
         !set_aside(world, host).is_empty() && world.status(host).is_some_and(|it| it.role != Role::Follower)
     };

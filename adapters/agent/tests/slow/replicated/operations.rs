@@ -53,13 +53,18 @@ impl Cluster {
 
     /// Checks the number of keys while `name` leads.
     async fn assert_keys_on(&mut self, name: &str, prefix: &str, count: usize) {
-        for _ in 0..30 {
+        for _ in 0..10 {
             let leader = self.healthy();
             assert_eq!(self.count_keys(prefix).await, count, "{leader} leads");
             if leader == name {
                 return;
             }
+            // With the third voter down, the leader can hand over only to `name`.
+            let mut names = self.replicas.iter().map(|it| it.0.clone());
+            let third = names.find(|it| it != name && *it != leader).unwrap();
+            self.agent(&third).stop("TERM");
             self.restart(&leader, &["-store=3"]);
+            self.agent(&third).come_back();
         }
         panic!("{name} has never become the leader");
     }
@@ -126,6 +131,7 @@ async fn all_replicas_come_back_under_new_names() {
     cluster.grow(&["b", "c"], "-store=3");
     cluster.put_keys("key", 5).await;
     REPLICAS.iter().for_each(|name| cluster.agent(name).kill());
+    cluster.replicas.clear();
     for name in REPLICAS {
         cluster.copy(name, &format!("new-{name}"));
         cluster.start(&format!("new-{name}"), &["-store=3"]);
