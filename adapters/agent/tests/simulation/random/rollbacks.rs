@@ -49,6 +49,22 @@ pub(super) fn roll_back_one(Run { world, rng, record, expected_errors, .. }: &mu
         world.wipe(host);
         world.start(host);
     }
+    let result = await_return(world, host);
+    // After the host was replaced, the voters can all be copies of one replica, which cannot outvote it.
+    let is_former_voter = world.healthy_voters().is_some_and(|voters| !voters.contains(&host));
+    if result.is_err()
+        && is_former_voter
+        && world.status(host).is_some_and(|it| it.advert.is_disputed && it.advert.leads.is_none())
+    {
+        world.note("it has stopped, and the operator empties its disk");
+        world.wipe(host);
+        world.start(host);
+        return await_return(world, host);
+    }
+    result
+}
+
+fn await_return(world: &mut World, host: usize) -> Result<(), String> {
     world.run_until(HEALTHY_WITHIN, "the host follows the store again", |world| {
         world.run(millis(200));
         // Until gossip has found it again, it may still lead alone.
