@@ -20,6 +20,8 @@ pub(crate) struct Moment {
     pub(crate) images: BTreeMap<usize, Image>,
     /// The replica IDs of the voters, if the store was healthy.
     pub(crate) voters: Option<Vec<u64>>,
+    /// The hosts of those voters.
+    pub(crate) voter_hosts: Vec<usize>,
     pub(crate) names: Vec<String>,
 }
 
@@ -76,7 +78,8 @@ impl World {
         let Some(mut recorder) = self.recorder.take_if(|recorder| recorder.next <= time) else { return };
         let images = self.all().into_iter().map(|host| (host, self.image(host))).collect();
         let names = self.hosts.iter().map(|host| host.name.clone()).collect();
-        recorder.moments.push(Moment { time, images, voters: self.voter_ids(), names });
+        let voter_hosts = self.healthy_voters().unwrap_or_default();
+        recorder.moments.push(Moment { time, images, voters: self.voter_ids(), voter_hosts, names });
         recorder.next = time + recorder.rng.between(Duration::ZERO, millis(400) + time / 3);
         self.recorder = Some(recorder);
     }

@@ -99,6 +99,10 @@ pub(super) fn roll_back_majority(Run { world, rng, .. }: &mut Run) -> Result<(),
     }
     for host in restored {
         let moment = &moments[rng.index(moments.len())];
+        // A clone that had not taken over yet would wait for the others in the same way.
+        if !moment.voter_hosts.contains(host) {
+            return Ok(());
+        }
         world
             .note(&format!("rolling {} back to {:?}, with a majority", world.hosts[*host].name, moment.time));
         world.restore(*host, &moment.images[host]);
