@@ -20,7 +20,7 @@ pub(crate) struct Moment {
     pub(crate) images: BTreeMap<usize, Image>,
     /// The replica IDs of the voters, if the store was healthy.
     pub(crate) voters: Option<Vec<u64>>,
-    /// The hosts of those voters.
+    /// The hosts of those voters, except for any that was still waiting to vote.
     pub(crate) voter_hosts: Vec<usize>,
     pub(crate) names: Vec<String>,
 }
@@ -78,7 +78,8 @@ impl World {
         let Some(mut recorder) = self.recorder.take_if(|recorder| recorder.next <= time) else { return };
         let images = self.all().into_iter().map(|host| (host, self.image(host))).collect();
         let names = self.hosts.iter().map(|host| host.name.clone()).collect();
-        let voter_hosts = self.healthy_voters().unwrap_or_default();
+        let mut voter_hosts = self.healthy_voters().unwrap_or_default();
+        voter_hosts.retain(|host| self.status(*host).is_some_and(|it| it.waiting.is_none()));
         recorder.moments.push(Moment { time, images, voters: self.voter_ids(), voter_hosts, names });
         recorder.next = time + recorder.rng.between(Duration::ZERO, millis(400) + time / 3);
         self.recorder = Some(recorder);

@@ -99,7 +99,7 @@ pub(super) fn roll_back_majority(Run { world, rng, .. }: &mut Run) -> Result<(),
     }
     for host in restored {
         let moment = &moments[rng.index(moments.len())];
-        // A clone that had not taken over yet would wait for the others in the same way.
+        // A clone that had not taken over, or a renamed voter that had not caught up, would wait for the others.
         if !moment.voter_hosts.contains(host) {
             return Ok(());
         }
