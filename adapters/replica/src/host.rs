@@ -142,8 +142,8 @@ pub trait Host: Send + Sync + 'static {
     fn clear(&self, keep: Keep) -> BoxFuture<'_, io::Result<()>>;
     /// Whether the data directory has files that [`clear`](Self::clear) has saved.
     fn has_set_aside(&self) -> bool;
-    /// How many of the saved copies are [`Keep::Diverged`].
-    fn diverged_copies(&self) -> BoxFuture<'_, usize>;
+    /// How many of the saved copies are [`Keep::Diverged`], or `None` if they cannot be counted.
+    fn diverged_copies(&self) -> BoxFuture<'_, Option<usize>>;
 
     /// What gossip says about the other agents.
     fn cluster(&self) -> Cluster;

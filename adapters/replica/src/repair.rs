@@ -14,8 +14,9 @@ use crate::journal::Lost;
 use crate::member::Member;
 use crate::message::Request;
 
-const DAMAGED: &str = "has dropped a damaged last record from replica.log, and does not vote until a leader \
-    has repaired it or all voters are running. If a voter is lost for good, run `tidings store recover`";
+/// After a restart, the log does not say which of the two happened.
+const DAMAGED: &str = "has dropped a damaged last record from replica.log or was renamed, and does not vote until a \
+    leader has repaired it or all voters are running. If a voter is lost for good, run `tidings store recover`";
 
 /// What a replica with this doubt is waiting for.
 pub(crate) fn waiting(doubt: &Doubt) -> Option<&'static str> {

@@ -198,13 +198,17 @@ impl LiveCatalog {
         let _ = self.0.settled.subscribe().wait_for(|settled| *settled).await;
     }
 
+    /// Whether gossip knows no other live member.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.0.node.view().iter().filter(|member| member.status() == Status::Alive).nth(1).is_none()
+    }
+
     /// Whether an entry that the catalog lacks can be assumed not to exist. False just after start-up, even after a
     /// sync: the other member may have started at the same moment.
     pub(crate) fn is_complete(&self) -> bool {
         let view = self.0.node.view();
-        let is_alone = view.iter().filter(|member| member.status() == Status::Alive).nth(1).is_none();
         let age = self.0.started.elapsed();
-        if age < if is_alone { SYNC_TIMEOUT } else { 2 * SYNC_TIMEOUT } {
+        if age < if self.is_alone() { SYNC_TIMEOUT } else { 2 * SYNC_TIMEOUT } {
             return false;
         }
         // Every member with a registry has a node record, so one without shows that its records have not arrived.

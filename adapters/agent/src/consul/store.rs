@@ -6,12 +6,12 @@ use super::api::ConsulApi;
 use super::catalog::txn;
 use super::dispatch;
 use super::query::{self, replication};
-use crate::access::{Caller, Need};
+use crate::access::{Caller, Level, Need, Resource};
 use crate::store::api::audited;
 use crate::store::request::{KEYS, QUERIES, StoreRequest, Subject};
 use crate::store::serve::Extension;
 use crate::store::transaction::Transaction;
-use crate::store::{ApiError, StoreBackend};
+use crate::store::{ApiError, StoreBackend, StoreError};
 use crate::util::task::boxed;
 use crate::web::paths::moved;
 use crate::web::request::Request;
@@ -24,6 +24,22 @@ pub(super) async fn call(api: &ConsulApi, http: &Request) -> Result<Response, Ap
             Box::pin(catalog_transaction(api, http, transaction)).await
         }
         _ => api.store.call(&request).await,
+    }
+    .map_err(|error| without_details(api, http, error))
+}
+
+/// The store authorizes requests, so nothing has authorized one that fails because there are several stores. Their IDs
+/// and key counts are only for clients that may run `doctor`.
+fn without_details(api: &ConsulApi, http: &Request, error: ApiError) -> ApiError {
+    let may_run_doctor = || {
+        let caller = api.control.gate().identify(http.credentials);
+        !caller.is_enforced() || caller.may(Level::Read, Resource::Agent, api.name())
+    };
+    match error {
+        ApiError::Store(StoreError::MultipleStores(_)) if !may_run_doctor() => {
+            StoreError::MultipleStores("run `tidings doctor` to see which".to_owned()).into()
+        }
+        error => error,
     }
 }
 

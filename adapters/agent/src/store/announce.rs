@@ -252,3 +252,8 @@ pub(crate) fn holders(catalog: &LiveCatalog, announces: bool) -> BTreeSet<Text> 
     });
     others.chain(announces.then(|| me.into())).collect()
 }
+
+/// The start of a store's ID, for messages.
+pub(crate) fn short_id(id: &str) -> String {
+    crate::util::quote::EscapedText(&id.chars().take(8).collect::<String>()).to_string()
+}

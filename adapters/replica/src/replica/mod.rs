@@ -321,7 +321,11 @@ impl Shared {
     async fn measure_disk(&self) {
         let capacity = self.host.capacity().await.unwrap_or(Space::UNKNOWN);
         self.capacity.store(capacity, Ordering::Relaxed);
-        let diverged_copies = u8::try_from(self.host.diverged_copies().await).unwrap_or(u8::MAX);
+        let diverged_copies = match self.host.diverged_copies().await {
+            Some(count) => u8::try_from(count).unwrap_or(u8::MAX),
+            // An unreadable directory must not clear the alert.
+            None => self.diverged_copies(),
+        };
         self.diverged_copies.store(diverged_copies, Ordering::Relaxed);
         self.advertise(|advert| {
             // There is no advert until the files have been read.

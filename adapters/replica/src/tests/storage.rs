@@ -60,8 +60,8 @@ impl Host for Files {
         false
     }
 
-    fn diverged_copies(&self) -> BoxFuture<'_, usize> {
-        Box::pin(async { 0 })
+    fn diverged_copies(&self) -> BoxFuture<'_, Option<usize>> {
+        Box::pin(async { Some(0) })
     }
 
     fn has_joined(&self) -> bool {

@@ -10,12 +10,10 @@ use crate::cli::terminal::{Failure, Terminal, no_words};
 use crate::operations::examine::divergence::DIVERGED_REPLICA;
 use crate::operations::examine::store::OUT_OF_SPACE;
 use crate::operations::store_status::{Availability, DIFFERING_ACLS, StoreKind, StoreStatus};
+use crate::store::announce::short_id;
 use crate::store::replicated::agreement::DataState;
 use crate::store::replicated::status::{ReplicaReport, ReplicaRow};
 use crate::util::quote::EscapedText;
-
-/// Characters of the store's ID that are shown.
-const SHORT_ID: usize = 8;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -63,8 +61,8 @@ fn text(status: &StoreStatus) -> String {
 }
 
 fn summary(status: &StoreStatus) -> String {
-    let id = status.id.as_ref().map(|id| id.chars().take(SHORT_ID).collect::<String>());
-    let store = id.map_or_else(|| "The store".to_owned(), |id| format!("Store {}", EscapedText(&id)));
+    let store =
+        status.id.as_ref().map_or_else(|| "The store".to_owned(), |id| format!("Store {}", short_id(id)));
     if let Some(report) = &status.replication {
         return replicated(&store, status, report);
     }

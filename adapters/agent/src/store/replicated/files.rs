@@ -150,14 +150,14 @@ impl ReplicaFiles {
         self.dir.has_set_aside.load(Ordering::Relaxed)
     }
 
-    /// An operator can remove them at any time.
-    pub(super) async fn diverged_copies(&self) -> usize {
+    /// An operator can remove them at any time. Returns `None` if they cannot be counted.
+    pub(super) async fn diverged_copies(&self) -> Option<usize> {
         if !self.has_set_aside() {
-            return 0;
+            return Some(0);
         }
         let dir = self.dir.path.clone();
-        let count = move || set_aside_dirs(&dir).iter().filter(|it| has_diverged(it)).count();
-        env::spawn_blocking(count).await.unwrap_or(0)
+        let dirs = env::spawn_blocking(move || read_set_aside(&dir)).await.ok()?.ok()?;
+        Some(dirs.iter().filter(|it| has_diverged(it)).count())
     }
 
     /// Waits for the operations that have started.
@@ -238,11 +238,17 @@ pub(crate) fn set_aside(dir: &Path, keep: Keep) -> Result<PathBuf, FileError> {
 
 /// Oldest first.
 pub(crate) fn set_aside_dirs(dir: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir.join(SET_ASIDE)).into_iter().flatten().flatten();
-    let mut dirs: Vec<PathBuf> =
-        entries.map(|entry| entry.path()).filter(|path| time_of(path).is_some()).collect();
+    read_set_aside(dir).unwrap_or_default()
+}
+
+fn read_set_aside(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut dirs: Vec<PathBuf> = match fs::read_dir(dir.join(SET_ASIDE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        entries => entries?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>()?,
+    };
+    dirs.retain(|path| time_of(path).is_some());
     dirs.sort_by_key(|path| time_of(path));
-    dirs
+    Ok(dirs)
 }
 
 fn time_of(path: &Path) -> Option<u64> {

@@ -5,7 +5,6 @@ use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::Status;
 use tidings_core::registry::REPLICA_PROPERTY;
 use tidings_core::store::{Change, Store};
 use tidings_replica::{Advert, BoxFuture, Cluster, File, Host, Keep, Lane, Level};
@@ -142,12 +141,12 @@ impl Host for AgentHost {
         self.files.has_set_aside()
     }
 
-    fn diverged_copies(&self) -> BoxFuture<'_, usize> {
+    fn diverged_copies(&self) -> BoxFuture<'_, Option<usize>> {
         Box::pin(self.files.diverged_copies())
     }
 
     fn has_joined(&self) -> bool {
-        self.agent().0.node().view().iter().filter(|member| member.status() == Status::Alive).nth(1).is_some()
+        !self.agent().0.is_alone()
     }
 
     fn cluster(&self) -> Cluster {

@@ -3,13 +3,11 @@
 use std::fmt;
 
 use super::dev::Place;
-use crate::store::announce::Announcement;
-use crate::util::quote::{EscapedText, Quoted};
+use crate::store::announce::{Announcement, short_id};
+use crate::util::quote::Quoted;
 
 /// Maximum number of stores in the message, and of hosts for each store.
 const LISTED_MAX: usize = 8;
-/// Characters of an ID that are shown, as in `tidings store status`.
-const SHORT_ID: usize = 8;
 
 /// A replica rejects `leave` while its store needs it, so these steps do without that command.
 const STEPS: &str = "Choose the store to keep, and stop the agents that host any other. Once `tidings members` no \
@@ -56,7 +54,7 @@ impl fmt::Display for Duplicates {
 impl fmt::Display for Duplicate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_list(f, self.hosts.iter().map(|name| Quoted(name)), ", ")?;
-        write!(f, " (store {}", EscapedText(&self.id.chars().take(SHORT_ID).collect::<String>()))?;
+        write!(f, " (store {}", short_id(&self.id))?;
         if self.is_in_memory {
             write!(f, " in memory")?;
         }
