@@ -57,6 +57,10 @@ fn text(answer: &DoctorReport) -> String {
         }
         let _ = writeln!(text, "  {}\n", EscapedText(advice));
     }
+    for Finding { trouble, members, seen, advice, .. } in &answer.suggestions {
+        let (seen, advice) = (EscapedText(seen), EscapedText(advice));
+        let _ = writeln!(text, "{} ({trouble}, suggestion): {seen}\n  {advice}\n", listed(members));
+    }
     if answer.more > 0 {
         let noun = if answer.more == 1 { "finding" } else { "findings" };
         let _ = writeln!(text, "{} more {noun} not shown.\n", answer.more);

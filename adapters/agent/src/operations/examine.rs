@@ -36,6 +36,8 @@ pub(crate) struct DoctorReport {
     pub(crate) silent: Vec<String>,
     pub(crate) mute: Vec<String>,
     pub(crate) untried: Vec<String>,
+    /// Improvements that need the operator's consent. They are not problems, so they do not affect the exit status.
+    pub(crate) suggestions: Vec<Finding>,
 }
 
 pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorReport, OperationError> {
@@ -49,6 +51,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
             answer.findings.extend(of_configuration(&operator).chain(border));
             answer.findings.sort_by_key(|finding| finding.past);
+            answer.suggestions.extend(store::suggestions(control));
             Ok(answer)
         }
         Ok(other) => {
@@ -69,6 +72,6 @@ impl From<Diagnosis> for DoctorReport {
     fn from(diagnosis: Diagnosis) -> Self {
         let Diagnosis { findings, more, members, witnesses, silent, mute, untried, .. } = diagnosis;
         let findings = findings.into_iter().map(Finding::from).collect();
-        DoctorReport { findings, more, members, witnesses, silent, mute, untried }
+        DoctorReport { findings, more, members, witnesses, silent, mute, untried, ..DoctorReport::default() }
     }
 }

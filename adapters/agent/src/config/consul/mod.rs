@@ -4,6 +4,7 @@
 //! produce the content of one of our configuration files.
 
 mod addresses;
+mod data_dir;
 mod input;
 mod security;
 mod storage;

@@ -271,3 +271,8 @@ fn as_sentence(message: &str) -> String {
     }
     sentence
 }
+
+/// Changes to the store that an upgrade does not make by itself.
+pub(super) fn suggestions(_control: &Control) -> Vec<Finding> {
+    Vec::new()
+}
