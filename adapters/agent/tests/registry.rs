@@ -101,7 +101,7 @@ fn a_reload_checks_what_the_next_start_reads_and_reports_what_waits_for_it() {
     let answer = request(addr, "PUT", "/v1/agent/reload", "");
     let wrong = "Invalid http_config.allow_write_http_from: 'zz'";
     assert_eq!((answer.status, answer.text().contains(wrong)), (500, true), "{}", answer.text());
-    std::fs::write(&path, r#"{"http_config": {"block_endpoints": ["/v1/acl"]}}"#).unwrap();
+    std::fs::write(&path, r#"{"http_config": {"unknown_check_status": 500}}"#).unwrap();
     assert_eq!(request(addr, "PUT", "/v1/agent/reload", "").status, 200);
     agent.wait_for("Restart required for changed settings: http_config", 1);
 }

@@ -11,8 +11,8 @@ use crate::operations::reload::ReloadStatus;
 #[derive(Debug, Parser)]
 #[command(
     about = "Reloads the agent's configuration, as SIGHUP does, and waits until the new configuration is\n  \
-             applied. If the configuration is invalid, nothing changes. Settings that need a restart are listed\n  \
-             in a warning.",
+             applied. If the configuration is invalid, or has a restriction that needs a restart, the reload\n  \
+             fails and nothing changes. Other settings that need a restart are listed in a warning.",
     override_usage = "tidings reload [options]"
 )]
 pub(crate) struct Flags {

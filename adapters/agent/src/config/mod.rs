@@ -50,6 +50,7 @@ pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
 pub use self::seeds::SeedCommand;
 pub(crate) use self::seeds::{SeedHost, SeedList, host_and_port, seed_host};
 pub(crate) use self::settings::DEFAULT_DATACENTER;
+pub(crate) use self::settings::changes::Reach;
 pub use self::settings::dns_settings::DnsSettings;
 #[doc(hidden)]
 pub use self::settings::sections::ConsulMode;

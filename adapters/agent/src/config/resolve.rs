@@ -423,6 +423,16 @@ impl AgentConfig {
         self.check_node()
     }
 
+    /// Checks that the node could gossip these tags.
+    pub(crate) fn check_tags(&self, tags: &BTreeMap<String, String>) -> Result<(), CoreError> {
+        let mut core = self.core.clone();
+        core.tags = tags::to_core(tags);
+        match core.validate() {
+            Err(error @ CoreError::TagsTooLarge) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// The part of [`check_core`](Self::check_core) that can be done before the keyring is read.
     pub(crate) fn check_node(&self) -> Result<(), ConfigError> {
         self.core.validate().map_err(|error| match error {

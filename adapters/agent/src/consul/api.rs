@@ -1,6 +1,6 @@
 //! The state that all handlers share.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use super::agent::latest_overview::LatestResponse;
 use super::catalog::cache::Cache;
@@ -16,10 +16,13 @@ use crate::federation::Federation;
 use crate::lookup::Lookups;
 use crate::operations::{Operator, Process};
 use crate::store::service::StoreService;
+use crate::web::Rules;
 
 /// The state that all handlers share.
 pub(crate) struct ConsulApi {
     pub(super) config: HttpConfig,
+    /// The rules of the last reload. A request must pass both these and the ones in `config`.
+    pub(super) reloaded_rules: Mutex<Rules>,
     pub(super) registry: RegistryConfig,
     pub(super) catalog: LiveCatalog,
     pub(super) control: Control,

@@ -18,6 +18,7 @@ use crate::store::api::kv;
 use crate::store::request::{KEYS, SNAPSHOT};
 use crate::ui;
 use crate::util::bulk;
+use crate::util::mutex::lock;
 use crate::util::quote::Quoted;
 use crate::web::access::{Access, credentials, is_cross_origin};
 use crate::web::audit;
@@ -46,8 +47,12 @@ const CROSS_SITE: &str = "Permission denied: cross-site request refused: the Ori
 impl ConsulApi {
     /// The error response for a request that is rejected before its body is read.
     fn refuse_head(&self, head: &Head<'_>) -> Option<Response> {
-        if let Some(refusal) = self.config.rules.refusal(head.from.addr, head.method, head.path) {
-            return Some(refusal);
+        let mut open = true;
+        for rules in [&self.config.rules, &lock(&self.reloaded_rules)] {
+            if let Some(refusal) = rules.refusal(head.from.addr, head.method, head.path) {
+                return Some(refusal);
+            }
+            open &= rules.is_open();
         }
         // Clients use these to detect an agent and the methods that it allows.
         if head.path.starts_with("/v1/status/") || head.method == Method::OPTIONS {
@@ -58,7 +63,7 @@ impl ConsulApi {
             return None;
         }
         let commands = head.method != Method::GET && control::has(head.path);
-        let access = Access { token: self.config.token.as_deref(), open: self.config.rules.is_open() };
+        let access = Access { token: self.config.token.as_deref(), open };
         let gate = self.control.gate();
         if commands && is_cross_origin(head.headers) && !access.has_token(gate, head) {
             return Some(Response::error(StatusCode::FORBIDDEN, CROSS_SITE));
@@ -104,6 +109,10 @@ impl Api for ConsulApi {
         let endpoint = routes::find(served.path).map(|(endpoint, _)| endpoint);
         let is_store = endpoint.is_some_and(|endpoint| endpoint.stored && endpoint.path != SNAPSHOT);
         self.traffic.record(served, endpoint.map(|endpoint| endpoint.path), is_store);
+    }
+
+    fn is_reload(&self, path: &str) -> bool {
+        matches!(path, "/v1/agent/reload" | "/v1/control/reload")
     }
 
     fn is_finite(&self, path: &str) -> bool {

@@ -33,8 +33,9 @@ use crate::store;
 use crate::store::api::call::{Context, Snapshots};
 use crate::store::serve::StoreServer;
 use crate::store::service::StoreService;
-use crate::tls::{CertificateError, Certificates};
+use crate::tls::{CertificateError, Certificates, Loaded};
 use crate::util::listen;
+use crate::util::mutex::lock;
 use crate::util::socket::Listener;
 use crate::util::threads::NodeThread;
 use crate::util::{task, unix_time};
@@ -42,9 +43,12 @@ use crate::web::{BoundEndpoint, Endpoint, Listeners, Style};
 
 /// Loads the server's TLS certificates, if it has any.
 pub(crate) fn load_certificates(config: &HttpConfig) -> Result<Option<Arc<Certificates>>, CertificateError> {
-    let Some((cert, key)) = &config.tls else { return Ok(None) };
+    Ok(read_tls_files(config)?.map(|loaded| Arc::new(Certificates::new(loaded))))
+}
+
+fn read_tls_files(config: &HttpConfig) -> Result<Option<Loaded>, CertificateError> {
     let (clients, is_required) = (config.rules.client_ca(), config.rules.requires_client_cert());
-    Ok(Some(Arc::new(Certificates::load_with_clients(cert, key, clients, is_required)?)))
+    config.tls.as_ref().map(|(cert, key)| Loaded::read(cert, key, clients, is_required)).transpose()
 }
 
 /// The HTTP server before the node runs. The default has no socket, and only answers requests that other agents forward.
@@ -227,6 +231,7 @@ impl Server {
             || control.store().shares_dev_store();
         let store = StoreService::new(context, store.0, is_shared, control.store().clone(), &members.bounds);
         let api = Arc::new(ConsulApi {
+            reloaded_rules: config.rules.clone().into(),
             config,
             registry,
             catalog: directory,
@@ -263,12 +268,18 @@ impl Server {
         self.certificates.clone()
     }
 
-    /// Rereads the certificates. They take effect when the result is called, so that a reload can still be abandoned.
-    pub(crate) fn reload(&self) -> Result<impl FnOnce(), CertificateError> {
-        let loaded = self.certificates.as_ref().map(|it| it.read_again()).transpose()?;
+    /// Reads the TLS files of `next`. They and its rules take effect when the result is called, so that a reload can still
+    /// be abandoned.
+    pub(crate) fn reload(&self, next: &HttpConfig) -> Result<impl FnOnce(), CertificateError> {
+        let loaded = read_tls_files(next)?;
         Ok(move || {
             if let (Some(certificates), Some(loaded)) = (&self.certificates, loaded) {
                 certificates.install(loaded);
+            }
+            let before =
+                std::mem::replace(&mut *lock(&self.listeners.api().reloaded_rules), next.rules.clone());
+            if next.rules.blocks_more_than(&before) {
+                self.listeners.close_connections();
             }
         })
     }

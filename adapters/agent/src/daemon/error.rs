@@ -289,6 +289,29 @@ pub enum ReloadError {
         /// The cause.
         error: ListenError,
     },
+    /// Changed settings would restrict access, but only a restart applies them.
+    #[error(
+        "The changes to these settings restrict access, and only a restart applies them: {}. Nothing was reloaded. \
+         Restart the agent, or undo these changes and reload",
+        .keys.join(", ")
+    )]
+    #[non_exhaustive]
+    Unprotected {
+        /// The configuration keys.
+        keys: Vec<&'static str>,
+    },
+    /// The agent has no gossip key, and the new configuration requires encryption at once.
+    #[error(
+        "Cannot apply 'encrypt_key': it would cut this agent off from members that have no gossip key. Nothing was \
+         reloaded. Set encrypt_verify_incoming and encrypt_verify_outgoing to false first, or restart the agent"
+    )]
+    FirstGossipKey,
+    /// The configured gossip key is not the one that the cluster uses.
+    #[error(
+        "Cannot apply 'encrypt_key': a reload cannot change gossip keys. Nothing was reloaded. Use `tidings keys` to \
+         change the key on all members first"
+    )]
+    ChangedGossipKey,
 }
 
 impl ReloadError {

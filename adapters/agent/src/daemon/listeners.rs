@@ -7,25 +7,11 @@ use std::net::SocketAddr;
 
 use super::error::ReloadError;
 use super::parts::Parts;
-use crate::config::{ConfigError, HttpConfig, RegistryConfig};
+use crate::config::{HttpConfig, RegistryConfig};
 use crate::dns::BoundAddr;
 use crate::log::Log;
 use crate::util::listen::overlap;
 use crate::web::{BoundEndpoint, Endpoint};
-
-/// Settings that restrict HTTP clients, and that a reload may be unable to apply.
-const PROTECTIONS: [&str; 10] = [
-    "http_token",
-    "http_cert_file",
-    "http_key_file",
-    "http_client_ca_file",
-    "http_require_client_cert",
-    "http_open",
-    "http_control",
-    "http_config.block_endpoints",
-    "http_config.allow_write_http_from",
-    "enable_script_checks",
-];
 
 /// The new sockets of a reload. Dropping this closes them again.
 #[derive(Default)]
@@ -40,11 +26,12 @@ impl ListenerChange {
     /// and gains the addresses that have to wait too.
     ///
     /// # Errors
-    /// An address cannot be opened, or would lose its protection.
+    /// An address cannot be opened.
     pub(super) fn prepare(
         served: &RegistryConfig,
         next: &RegistryConfig,
         socket_mode: u32,
+        has_certificates: bool,
         needs_restart: &mut Vec<&'static str>,
     ) -> Result<ListenerChange, ReloadError> {
         let mut change = ListenerChange::default();
@@ -55,18 +42,21 @@ impl ListenerChange {
         let (before, after) = (served.http_endpoints(), next.http_endpoints());
         let added = || after.iter().filter(|it| !before.contains(it));
         let mode = |it: &RegistryConfig| it.http.as_ref().map(HttpConfig::has_tls_on_http_addr);
-        // The addresses were validated against the new settings, so they are only safe if those are in effect.
-        let lacks_protection = PROTECTIONS.iter().any(|key| needs_restart.contains(key))
-            || needs_restart.contains(&"rpc_socket_mode") && added().any(|it| it.socket_path().is_some());
-        if mode(served) != mode(next)
-            || lacks_protection
+        let has_tls = |it: &RegistryConfig| it.http.as_ref().is_some_and(|http| http.tls.is_some());
+        let is_switched = mode(served) != mode(next);
+        if has_certificates != has_tls(next) {
+            needs_restart.push("http_cert_file");
+        }
+        if is_switched
+            || !has_certificates && added().any(Endpoint::is_https)
             || added().filter_map(Endpoint::tcp_addr).any(is_own_port)
         {
-            check_still_protected(served, next)?;
             let changed = || added().chain(before.iter().filter(|it| !after.contains(it)));
-            needs_restart.extend(
-                ["http_addr", "https_addr"].into_iter().filter(|key| changed().any(|it| it.key() == *key)),
-            );
+            // The same address may serve TLS instead of plain HTTP.
+            let is_changed = |key: &str| {
+                changed().any(|it| it.key() == key) || is_switched && before == after && key == "http_addr"
+            };
+            needs_restart.extend(["http_addr", "https_addr"].into_iter().filter(|key| is_changed(key)));
         } else if before != after {
             let bind = |it: &Endpoint| {
                 it.bind(socket_mode).map_err(|error| ReloadError::Listen { key: it.key(), error })
@@ -110,23 +100,4 @@ impl ListenerChange {
 fn log_addresses(log: &Log, server: &str, addrs: &[impl ToString]) {
     let addrs: Vec<String> = addrs.iter().map(ToString::to_string).collect();
     log.info("agent", format_args!("{server} is now served on {}", addrs.join(" ")));
-}
-
-/// ACLs change at once, so they must not stop protecting an address that stays open until the restart.
-fn check_still_protected(served: &RegistryConfig, next: &RegistryConfig) -> Result<(), ConfigError> {
-    let Some(http) = &served.http else { return Ok(()) };
-    let is_audit_mode = next.access.tokens.is_some() && !next.access.is_enforced();
-    let has_token = next.http.as_ref().is_some_and(|it| it.token.is_some());
-    if !is_audit_mode || has_token || http.has_tls_on_http_addr() || http.rules.is_open() {
-        return Ok(());
-    }
-    let Some(addr) = http.endpoints().iter().filter(|it| !it.is_https()).find_map(Endpoint::exposed_addr)
-    else {
-        return Ok(());
-    };
-    let reason = format!(
-        "HTTP on {addr} stays open until the agent restarts, and other hosts could use it without a token: keep \
-         enforcing ACLs, or restart the agent"
-    );
-    Err(ConfigError::Setting { key: "http_addr", reason })
 }

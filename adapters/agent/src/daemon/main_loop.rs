@@ -3,27 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::Command;
-use tidings_core::registry::command::RegistryCommand;
-use tidings_core::registry::node::NodeInfo;
-
-use super::error::ReloadError;
-use super::listeners::ListenerChange;
 use super::signals::{self, AgentSignal, Signals};
 use super::{Agent, telemetry};
-use crate::catalog::pairs;
-use crate::config::{
-    AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings,
-    StoreConfig,
-};
+use crate::config::{AgentConfig, Flags, RegistryConfig, ReloadableConfig, Settings};
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
-use crate::operations::examine::local::Unapplied;
-use crate::util::mutex::lock;
-use crate::util::{env, task};
+use crate::util::task;
 
 /// Time-out of a graceful leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -208,181 +195,10 @@ impl MainLoop<'_> {
             }
         }
     }
-
-    /// Rereads files and flags, and applies the reloadable settings.
-    ///
-    /// # Errors
-    /// The configuration is invalid. Nothing has changed.
-    async fn reload(&mut self, agent: &Agent) -> Result<(), ReloadError> {
-        self.outputs.out.headline("Reloading configuration...");
-        let console = self.outputs.out.clone();
-        let advertised = self.config.core.advertise.ip();
-        let answered_dns = self.served.answers_dns_at(advertised);
-        let done = async {
-            let (live, registry, settings) = read_again(self.flags.clone(), console).await?;
-            agent.check_access(&registry.access, &live.encryption, self.config).await?;
-            let mut needs_restart = self.settings.keys_needing_restart(&settings);
-            let socket_mode = self.config.rpc_socket_mode;
-            let listeners =
-                ListenerChange::prepare(&self.served, &registry, socket_mode, &mut needs_restart)?;
-            agent.parts.reload(&self.live, &live, &self.log).await?;
-            agent.reload_access(&registry.access, &settings.rpc_auth).await;
-            if let (Some(replica), Some(StoreConfig::Replicated(config))) =
-                (agent.parts.replica(), &registry.store)
-            {
-                replica.reload(config);
-            }
-            listeners.commit(&agent.parts, &mut self.served, &registry, &self.log).await;
-            match agent.parts.api() {
-                Some(api) => api.watches.replace(&registry.watches),
-                None if registry.watches.is_empty() => {}
-                None => needs_restart.push("watches"),
-            }
-            Ok::<_, ReloadError>((live, settings, needs_restart))
-        };
-        let (mut live, settings, needs_restart) = match done.await {
-            Ok(done) => done,
-            Err(error) => {
-                if let Some(hint) = self.outputs.error(&error, error.hint()) {
-                    self.outputs.errors.plain(&hint);
-                }
-                self.outputs.out.error("Failed to reload configs");
-                return Err(error);
-            }
-        };
-        let mut unapplied = Unapplied { needs_restart, ..Unapplied::default() };
-        if live.encryption != self.live.encryption
-            && !encrypt(agent, &self.live.encryption, &live.encryption, &mut unapplied).await
-        {
-            // The next reload must report it again.
-            live.encryption = self.live.encryption.clone();
-        }
-        let answers_dns = self.served.answers_dns_at(advertised);
-        if self.applied_meta.as_ref() != Some(&settings.node_meta) || answers_dns != answered_dns {
-            let result = describe_node(agent, &settings, answers_dns).await;
-            self.applied_meta = result.is_ok().then(|| settings.node_meta.clone());
-            unapplied
-                .ignored
-                .extend(result.err().map(|error| format!("Failed to update 'node_meta': {error}")));
-        }
-        if self.config.tags_file.is_some() && !settings.tags.is_empty() {
-            unapplied
-                .ignored
-                .push("Ignoring 'tags', because the agent keeps its tags in 'tags_file'".to_owned());
-        }
-        for warning in unapplied.warnings(&agent.local) {
-            self.log.warn("agent", format_args!("{warning}"));
-        }
-        // These are on the console already. The caller needs them too, because an empty file may have removed services.
-        let of_files = settings.file_warnings.iter().map(|it| it.trim_start_matches("Warning: ").to_owned());
-        unapplied.ignored.extend(of_files);
-        match &live.log_level {
-            Ok(level) => self.log.set_level(*level),
-            Err(error) => {
-                self.outputs.out.error(error);
-                unapplied.ignored.push(error.clone());
-            }
-        }
-        *lock(&agent.local.unapplied) = unapplied;
-        agent.handlers.replace(Arc::clone(&live.handlers));
-        let control = agent.control().clone();
-        if self.config.tags_file.is_none() {
-            let (tags, log) = (live.tags.clone(), self.log.clone());
-            // This waits for the broadcast, which must not delay signals.
-            task::spawn(async move {
-                if let Err(error) = control.replace_tags(tags).await {
-                    log.error("agent", format_args!("Failed to update tags: {error}"));
-                }
-            });
-        }
-        self.live = live;
-        Ok(())
-    }
 }
 
 async fn another_signal(signals: &mut Signals) {
     while signals.next().await == AgentSignal::Metrics {}
-}
-
-/// Applies reloaded gossip encryption settings (`adapters/agent/docs/encryption.md#enable-encryption-in-a-running-cluster`).
-/// Returns `false` if nothing has changed.
-async fn encrypt(
-    agent: &Agent,
-    before: &EncryptionConfig,
-    now: &EncryptionConfig,
-    unapplied: &mut Unapplied,
-) -> bool {
-    let (node, log) = (agent.control().node(), agent.control().log());
-    let was_encrypted = node.stats().await.is_ok_and(|stats| stats.encrypted);
-    if !was_encrypted && !now.key.is_empty() && (now.verify_incoming || now.verify_outgoing) {
-        let text = "'encrypt_key' was not applied: it would cut this agent off from members that have no gossip key. Set \
-            encrypt_verify_incoming and encrypt_verify_outgoing to false first, or restart the agent";
-        unapplied.ignored.push(text.to_owned());
-        unapplied.needs_restart.push("encrypt_key");
-        return false;
-    }
-    if was_encrypted && before.key != now.key {
-        let how =
-            "a reload cannot change gossip keys; use `tidings keys -rotate` to change them on all members";
-        unapplied.ignored.push(format!("Ignoring the changed 'encrypt_key': {how}"));
-    }
-    let changed = match now.checked() {
-        Ok(encryption) => node.command(Command::Encrypt(encryption)).await.map_err(|error| error.to_string()),
-        Err(error) => Err(error.to_string()),
-    };
-    if changed.is_ok() {
-        agent
-            .control()
-            .gate()
-            .set_gossip_encrypted((was_encrypted || !now.key.is_empty()) && now.verify_outgoing);
-    }
-    let on = |on| if on { "on" } else { "off" };
-    match &changed {
-        Ok(_) => log.info(
-            "agent",
-            format_args!(
-                "Gossip encryption: verify_incoming is {}, verify_outgoing is {}",
-                on(now.verify_incoming),
-                on(now.verify_outgoing)
-            ),
-        ),
-        Err(error) => unapplied.ignored.push(format!("Failed to update gossip encryption: {error}")),
-    }
-    changed.is_ok()
-}
-
-async fn describe_node(
-    agent: &Agent,
-    settings: &Settings,
-    answers_dns: bool,
-) -> Result<(), tidings_tokio::Error> {
-    let node = agent.control().node();
-    let Some(info) = node.config().registry.node.as_deref() else { return Ok(()) };
-    let meta = pairs(&Vec::from_iter(settings.node_meta.clone()));
-    node.register(RegistryCommand::DescribeNode(NodeInfo { meta, answers_dns, ..info.clone() })).await
-}
-
-/// Reads files and flags on another thread, because resolving their host names may block.
-async fn read_again(
-    flags: Flags,
-    console: Console,
-) -> Result<(ReloadableConfig, RegistryConfig, Settings), ReloadError> {
-    let read = env::spawn_blocking(move || {
-        let settings = flags.read()?;
-        settings.warn_of_files(&mut |notice| console.warning(notice));
-        let live = ReloadableConfig::new(&settings)?;
-        live.encryption.checked()?;
-        // Also validates settings that need a restart, so that the next start does not fail.
-        let registry = RegistryConfig::new(&settings)?;
-        registry.access.warn(&settings, &mut |notice| console.warning(notice));
-        if let Some(http) = &registry.http {
-            http.warn_if_exposed(&settings, registry.access.is_enforced(), &mut |notice| {
-                console.warning(notice)
-            });
-        }
-        Ok::<_, ConfigError>((live, registry, settings))
-    });
-    Ok(read.await??)
 }
 
 /// Returns only when the join retries are exhausted.

@@ -3,7 +3,8 @@
 //! | file | purpose |
 //! |---|---|
 //! | `parts` | builds, reloads and closes the HTTP, REST and DNS servers, the store and the health checks |
-//! | `main_loop`, `signals` | signals, reloads and the exit status |
+//! | `main_loop`, `signals` | signals and the exit status |
+//! | `reload`, `protections` | applies a changed configuration, or fails if a protection would be left out |
 //! | `listeners` | changes the addresses of the HTTP and DNS servers at a reload |
 //! | `event_dispatch` | delivers the node's events to the log, event handlers and streams |
 //! | `config_services` | registers the services and checks of configuration files |
@@ -18,6 +19,8 @@ mod listeners;
 pub(crate) mod main_loop;
 mod metrics;
 mod parts;
+mod protections;
+mod reload;
 pub(crate) mod signals;
 mod telemetry;
 

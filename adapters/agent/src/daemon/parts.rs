@@ -298,11 +298,12 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    /// Applies new certificates, DNS settings and service definitions: all of them or none.
+    /// Applies new TLS settings, HTTP rules, DNS settings and service definitions: all of them or none.
     pub(super) async fn reload(
         &self,
         before: &ReloadableConfig,
         now: &ReloadableConfig,
+        http: Option<&HttpConfig>,
         log: &Log,
     ) -> Result<(), ReloadError> {
         let reload_dns = |config: Option<&DnsConfig>| match (&self.dns, config) {
@@ -310,7 +311,8 @@ impl Parts {
             // Enabling or disabling DNS requires a restart.
             _ => Ok(()),
         };
-        let commit_http = self.http.as_ref().map(|http| http.reload()).transpose()?;
+        let commit_http =
+            self.http.as_ref().zip(http).map(|(server, next)| server.reload(next)).transpose()?;
         reload_dns(now.dns.as_ref())?;
         if let Err(error) = self.define(&now.defined, log).await {
             reload_dns(before.dns.as_ref())?;

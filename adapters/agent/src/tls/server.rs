@@ -1,31 +1,32 @@
 //! The server's certificate and key, reloaded with the configuration.
 
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::panic::AssertUnwindSafe;
+use std::path::Path;
+use std::sync::Arc;
 
 use rustls::ServerConfig;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier as _;
 use tidings_net::tls::{certificates, private_key, provider};
+use tokio::sync::watch;
 
 use super::CertificateError;
 use super::clients::Clients;
-use super::validity::{Validity, is_version_1};
-use crate::util::mutex::lock;
+use super::der::Fields;
+use super::validity::Validity;
 
 /// The certificate that the HTTP server presents. Clones of its `Arc` share it.
 #[derive(Debug)]
 pub struct Certificates {
-    cert: PathBuf,
-    key: PathBuf,
-    /// The CA file for client certificates.
-    clients: Option<PathBuf>,
-    requires_client_cert: bool,
-    current: Mutex<Loaded>,
+    // The released type is unwind safe, and must stay so.
+    current: AssertUnwindSafe<watch::Sender<Arc<Loaded>>>,
 }
 
 /// The contents of the files at one time.
 #[derive(Debug)]
 pub(crate) struct Loaded {
     config: Arc<ServerConfig>,
+    clients: Option<Arc<Clients>>,
     validity: Option<Validity>,
 }
 
@@ -35,48 +36,34 @@ impl Certificates {
     /// # Errors
     /// Which file cannot be used, and why.
     pub fn load(cert: &Path, key: &Path) -> Result<Certificates, CertificateError> {
-        Certificates::load_with_clients(cert, key, None, false)
+        Loaded::read(cert, key, None, false).map(Certificates::new)
     }
 
-    /// Like [`load`](Self::load), with a PEM file of CAs for client certificates.
-    ///
-    /// # Errors
-    /// As for [`load`](Self::load).
-    pub(crate) fn load_with_clients(
-        cert: &Path,
-        key: &Path,
-        clients: Option<&Path>,
-        requires_client_cert: bool,
-    ) -> Result<Certificates, CertificateError> {
-        let current = Mutex::new(read(cert, key, clients, requires_client_cert)?);
-        Ok(Certificates {
-            cert: cert.to_owned(),
-            key: key.to_owned(),
-            clients: clients.map(Path::to_owned),
-            requires_client_cert,
-            current,
-        })
+    pub(crate) fn new(loaded: Loaded) -> Certificates {
+        Certificates { current: AssertUnwindSafe(watch::Sender::new(Arc::new(loaded))) }
     }
 
-    /// Reads the files again.
-    ///
-    /// # Errors
-    /// As for [`load`](Self::load).
-    pub(crate) fn read_again(&self) -> Result<Loaded, CertificateError> {
-        read(&self.cert, &self.key, self.clients.as_deref(), self.requires_client_cert)
-    }
-
-    /// Uses the [reloaded](Self::read_again) configuration for new connections.
+    /// Uses these files for new connections, and has the open ones verify their clients again.
     pub(crate) fn install(&self, reloaded: Loaded) {
-        *lock(&self.current) = reloaded;
+        self.current.send_replace(Arc::new(reloaded));
     }
 
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<Loaded>> {
+        self.current.subscribe()
+    }
+
+    #[cfg(test)]
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
-        lock(&self.current).config.clone()
+        self.current.borrow().config()
+    }
+
+    /// Whether some client certificates are trusted.
+    pub(crate) fn trusts_clients(&self) -> bool {
+        self.current.borrow().clients.is_some()
     }
 
     pub(crate) fn validity(&self) -> Option<Validity> {
-        lock(&self.current).validity
+        self.current.borrow().validity
     }
 
     /// Why clients reject the certificate right now.
@@ -85,32 +72,57 @@ impl Certificates {
     }
 }
 
-fn read(
-    cert: &Path,
-    key: &Path,
-    clients: Option<&Path>,
-    requires_client_cert: bool,
-) -> Result<Loaded, CertificateError> {
-    let chain = certificates(cert).map_err(CertificateError::Certificate)?;
-    if chain.first().is_some_and(|leaf| is_version_1(leaf)) {
-        return Err(CertificateError::Version1(cert.to_owned()));
-    }
-    let validity = Validity::of(&chain);
-    let private = private_key(key).map_err(CertificateError::Key)?;
-    let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-    let builder = match clients {
-        None => builder.with_no_client_auth(),
-        Some(authorities) => {
-            builder.with_client_cert_verifier(Clients::of(authorities, requires_client_cert)?)
+impl Loaded {
+    /// Reads a certificate chain, its key, and the CAs for client certificates.
+    ///
+    /// # Errors
+    /// Which file cannot be used, and why.
+    pub(crate) fn read(
+        cert: &Path,
+        key: &Path,
+        clients: Option<&Path>,
+        requires_client_cert: bool,
+    ) -> Result<Loaded, CertificateError> {
+        let chain = certificates(cert).map_err(CertificateError::Certificate)?;
+        if chain.first().and_then(|leaf| Fields::of(leaf)).is_some_and(|leaf| leaf.is_version_1) {
+            return Err(CertificateError::Version1(cert.to_owned()));
         }
-    };
-    let served = builder.with_single_cert(chain, private);
-    let mut config = served.map_err(|error| {
-        let (cert, key) = (cert.to_owned(), key.to_owned());
-        CertificateError::Mismatch { cert, key, error }
-    })?;
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Loaded { config: Arc::new(config), validity })
+        let validity = Validity::of(&chain);
+        let private = private_key(key).map_err(CertificateError::Key)?;
+        let builder =
+            ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+        let clients = clients.map(|path| Clients::of(path, requires_client_cert)).transpose()?;
+        let builder = match &clients {
+            None => builder.with_no_client_auth(),
+            Some(clients) => builder.with_client_cert_verifier(clients.clone()),
+        };
+        let served = builder.with_single_cert(chain, private);
+        let mut config = served.map_err(|error| {
+            let (cert, key) = (cert.to_owned(), key.to_owned());
+            CertificateError::Mismatch { cert, key, error }
+        })?;
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Ok(Loaded { config: Arc::new(config), clients, validity })
+    }
+
+    pub(crate) fn config(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.config)
+    }
+
+    /// Verifies the chain that a client presented in an earlier handshake. It is empty if the client had no certificate.
+    pub(crate) fn check_client(&self, chain: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
+        match (&self.clients, chain.split_first()) {
+            (Some(clients), Some((own, others))) => {
+                clients.verify_client_cert(own, others, UnixTime::now()).map(drop)
+            }
+            (Some(clients), None) if clients.client_auth_mandatory() => {
+                Err(rustls::Error::NoCertificatesPresented)
+            }
+            // The connection would keep the permissions of its certificate.
+            (None, Some(_)) => Err(rustls::CertificateError::UnknownIssuer.into()),
+            (_, None) => Ok(()),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -151,15 +163,6 @@ mod tests {
             let expected = expected.replace("DIR", &dir.path().display().to_string());
             assert!(error.starts_with(&expected), "{error}\nfor {expected}");
         }
-        let loaded = Certificates::load(&at("a.crt"), &at("a.key")).unwrap();
-        let before = loaded.current();
-        fs::copy(at("text"), at("a.crt")).unwrap();
-        assert!(loaded.read_again().is_err());
-        assert!(Arc::ptr_eq(&before, &loaded.current()), "what was good stays");
-        fs::copy(at("b.crt"), at("a.crt")).unwrap();
-        fs::copy(at("b.key"), at("a.key")).unwrap();
-        loaded.install(loaded.read_again().unwrap());
-        assert!(!Arc::ptr_eq(&before, &loaded.current()));
     }
 
     /// Rewrites a file from its PEM and its DER.

@@ -9,6 +9,7 @@ mod drain;
 mod endpoint;
 mod exchange;
 mod half_close;
+mod handshake;
 mod heads;
 mod limits;
 pub(crate) mod local;

@@ -117,6 +117,11 @@ pub(crate) trait Api: Send + Sync + 'static {
         false
     }
 
+    /// Whether a write request to this path reloads the configuration.
+    fn is_reload(&self, _path: &str) -> bool {
+        false
+    }
+
     /// Counts a response.
     fn on_served(&self, _served: &Served<'_>) {}
 

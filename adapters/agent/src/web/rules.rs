@@ -112,6 +112,12 @@ impl Rules {
         self.requires_client_cert || !self.blocked.is_empty() || !self.writers.is_empty()
     }
 
+    /// Whether these rules block a path that `before` allows.
+    pub(crate) fn blocks_more_than(&self, before: &Rules) -> bool {
+        self.without_control && !before.without_control
+            || self.blocked.iter().any(|it| !before.blocked.contains(it))
+    }
+
     /// The response status for updates of unknown checks.
     pub(crate) const fn unknown_check_status(&self) -> StatusCode {
         if self.old_status { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NOT_FOUND }

@@ -1,4 +1,4 @@
-//! The accept loop, the TLS handshake, and the task of each connection.
+//! The accept loop, and the task of each connection.
 
 use std::io;
 use std::pin::pin;
@@ -10,21 +10,21 @@ use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use rustls::ServerConfig;
-use tidings_net::tls::Connection;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
-use tokio_rustls::TlsAcceptor;
 
+use super::access::reads;
 use super::admission::{Admission, Admitted};
 use super::endpoint::{BoundEndpoint, Endpoint};
 use super::exchange::{Style, respond};
 use super::half_close::ClientStream;
+use super::handshake::Tls;
 use super::heads::{EscapingReader, ParserState};
 use super::limits::Limits;
 use super::request::{Api, Peer};
 use crate::access::ProofCache;
+use crate::log::RateLimitedLog;
 use crate::tls::Certificates;
 use crate::util::mutex::lock;
 use crate::util::socket::{Listener, Socket};
@@ -46,17 +46,32 @@ pub(crate) fn serve<A: Api>(
     style: Style,
     certificates: Option<Arc<Certificates>>,
 ) -> JoinHandle<()> {
-    let admission = Admission::new(limits.connections_per_client, api.log().clone());
-    task::spawn(accept(listener, api, admission, limits, style, certificates, mpsc::channel(1).1))
+    task::spawn(accept(listener, Shared::new(api, limits, style), certificates, mpsc::channel(1).1))
+}
+
+/// What all connections to one API share.
+struct Shared<A> {
+    api: Arc<A>,
+    admission: Arc<Admission>,
+    limits: Limits,
+    style: Style,
+    rejections: RateLimitedLog,
+    /// Signals that requests in progress may no longer be allowed.
+    restricted: watch::Sender<()>,
+}
+
+impl<A: Api> Shared<A> {
+    fn new(api: Arc<A>, limits: Limits, style: Style) -> Arc<Shared<A>> {
+        let admission = Admission::new(limits.connections_per_client, api.log().clone());
+        let rejections = RateLimitedLog::new(api.log().clone(), "agent.http", "rejected HTTPS clients");
+        Arc::new(Shared { api, admission, limits, style, rejections, restricted: watch::Sender::new(()) })
+    }
 }
 
 /// The listeners of one API, which can change while it runs. A client's connections to all of them count toward the same
 /// limits. Dropping this closes the listeners and their connections.
 pub(crate) struct Listeners<A> {
-    api: Arc<A>,
-    admission: Arc<Admission>,
-    limits: Limits,
-    style: Style,
+    shared: Arc<Shared<A>>,
     open: Mutex<Vec<OpenEndpoint>>,
     tasks: Mutex<JoinSet<()>>,
 }
@@ -70,8 +85,16 @@ struct OpenEndpoint {
 
 impl<A: Api> Listeners<A> {
     pub(crate) fn new(api: Arc<A>, limits: Limits, style: Style) -> Listeners<A> {
-        let admission = Admission::new(limits.connections_per_client, api.log().clone());
-        Listeners { api, admission, limits, style, open: Mutex::default(), tasks: Mutex::default() }
+        Listeners { shared: Shared::new(api, limits, style), open: Mutex::default(), tasks: Mutex::default() }
+    }
+
+    pub(crate) fn api(&self) -> &A {
+        &self.shared.api
+    }
+
+    /// Closes all connections within [`DRAIN_TIME`], so that no stream outlasts a new rule that would reject it.
+    pub(crate) fn close_connections(&self) {
+        self.shared.restricted.send_replace(());
     }
 
     /// The addresses, with the ports that the system chose.
@@ -90,9 +113,8 @@ impl<A: Api> Listeners<A> {
         while tasks.try_join_next().is_some() {}
         for BoundEndpoint { configured, actual, listener } in sockets {
             let tls = certificates.filter(|_| is_all_tls || configured.is_https()).cloned();
-            let (api, admission) = (Arc::clone(&self.api), Arc::clone(&self.admission));
             let (close, closing) = mpsc::channel(1);
-            tasks.spawn(task::boxed(accept(listener, api, admission, self.limits, self.style, tls, closing)));
+            tasks.spawn(task::boxed(accept(listener, Arc::clone(&self.shared), tls, closing)));
             lock(&self.open).push(OpenEndpoint { configured, actual, close });
         }
     }
@@ -111,10 +133,7 @@ impl<A: Api> Listeners<A> {
 
 async fn accept<A: Api>(
     mut listener: Listener,
-    api: Arc<A>,
-    admission: Arc<Admission>,
-    limits: Limits,
-    style: Style,
+    shared: Arc<Shared<A>>,
     certificates: Option<Arc<Certificates>>,
     mut close: mpsc::Receiver<()>,
 ) {
@@ -127,9 +146,9 @@ async fn accept<A: Api>(
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    if let Some(admitted) = stream.peer_addr().ok().and_then(|from| admission.admit(&stream, from)) {
-                        let tls = certificates.as_ref().map(|it| it.current());
-                        let served = connection(stream, tls, api.clone(), limits, style, admitted, drain.subscribe());
+                    if let Some(admitted) = stream.peer_addr().ok().and_then(|from| shared.admission.admit(&stream, from)) {
+                        let tls = certificates.as_ref().map(|it| Tls::new(it.subscribe(), shared.rejections.clone(), admitted.ip()));
+                        let served = connection(stream, tls, Arc::clone(&shared), admitted, drain.subscribe());
                         connections.spawn(task::boxed(served));
                     }
                 }
@@ -139,7 +158,7 @@ async fn accept<A: Api>(
             Some(_) = connections.join_next() => {}
             Some(()) = close.recv() => break,
             _ = restore.tick(), if has_file => {
-                let (restored, log) = (listener.restore(), api.log());
+                let (restored, log) = (listener.restore(), shared.api.log());
                 match &restored {
                     Ok(true) => log.warn("agent.http", format_args!(
                         "The socket file was removed and has been recreated"
@@ -159,31 +178,21 @@ async fn accept<A: Api>(
     let _ = tokio::time::timeout(DRAIN_TIME, drain.closed()).await;
 }
 
-/// Performs the TLS handshake, if any. Returns the stream and whether the client presented a certificate; `None` on
-/// failure or time-out.
-async fn secured(
-    stream: Socket,
-    tls: Option<Arc<ServerConfig>>,
-    limits: Limits,
-) -> Option<(Connection, bool)> {
-    let stream = stream.into_stream();
-    let Some(config) = tls else { return Some((stream, false)) };
-    let accepted = tokio::time::timeout(limits.read_time, TlsAcceptor::from(config).accept(stream)).await;
-    let stream = accepted.ok()?.ok()?;
-    let certified = stream.get_ref().1.peer_certificates().is_some_and(|shown| !shown.is_empty());
-    Some((Box::new(stream), certified))
-}
-
 async fn connection<A: Api>(
     stream: Socket,
-    tls: Option<Arc<ServerConfig>>,
-    api: Arc<A>,
-    limits: Limits,
-    style: Style,
+    mut tls: Option<Tls>,
+    shared: Arc<Shared<A>>,
     admitted: Admitted,
     mut drain: watch::Receiver<()>,
 ) {
-    let Some((stream, certified)) = secured(stream, tls, limits).await else { return };
+    let Shared { api, limits, style, .. } = &*shared;
+    let (limits, style, mut restricted) = (*limits, *style, shared.restricted.subscribe());
+    let stream = match &mut tls {
+        Some(tls) => tls.accept(stream.into_stream(), limits.read_time).await,
+        None => Some(stream.into_stream()),
+    };
+    let Some(stream) = stream else { return };
+    let (certified, is_reloading) = (tls.as_ref().is_some_and(Tls::is_certified), AtomicBool::new(false));
     let stream = &ClientStream::new(stream);
     let from = &Peer { addr: admitted.ip(), certified, proofs: ProofCache::default() };
     // Dropped with the connection, which signals that the agent's last response has been sent.
@@ -191,6 +200,8 @@ async fn connection<A: Api>(
         (Mutex::new(None), AtomicBool::new(false), ParserState::new(limits.read_time));
     let service = service_fn(|request: http::Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
+        is_reloading
+            .store(!reads(request.method()) && api.is_reload(request.uri().path()), Ordering::Relaxed);
         parser.head_was_read(request.body().size_hint().exact());
         let (api, exit_guard, admitted) = (api.clone(), &exit_guard, &admitted);
         async move {
@@ -232,20 +243,43 @@ async fn connection<A: Api>(
         }
     };
     let mut connection = pin!(connection);
-    tokio::select! {
-        biased;
-        // A disconnect or a protocol error needs no further response.
-        _ = &mut connection => {}
-        () = stream.unsubscribed() => {}
-        () = silence => {}
-        () = must_close => {
-            // A request that has come in the same moment is answered.
-            connection.as_mut().graceful_shutdown();
-            tokio::select! {
-                biased;
-                _ = connection => {}
-                () = stream.unsubscribed() => {}
-            }
+    let mut revoked = pin!(async {
+        match &mut tls {
+            Some(tls) => tls.revoked().await,
+            None => std::future::pending().await,
         }
+    });
+    let (mut is_closing, mut is_revoked, mut deadline) = (false, false, None);
+    let (mut silence, mut must_close) = (pin!(silence), pin!(must_close));
+    loop {
+        tokio::select! {
+            biased;
+            // First, so that no further request is read.
+            () = &mut revoked, if !is_revoked => {
+                // The client that asked for the reload gets its response.
+                if !is_reloading.load(Ordering::Relaxed) {
+                    return;
+                }
+                is_revoked = true;
+                deadline = Some(Instant::now() + DRAIN_TIME);
+            }
+            // A disconnect or a protocol error needs no further response.
+            _ = &mut connection => return,
+            () = stream.unsubscribed() => return,
+            () = &mut silence => return,
+            () = sleep_until(deadline) => return,
+            _ = restricted.changed(), if deadline.is_none() => deadline = Some(Instant::now() + DRAIN_TIME),
+            () = &mut must_close, if !is_closing => {}
+        }
+        // A request that has come in the same moment is answered.
+        connection.as_mut().graceful_shutdown();
+        is_closing = true;
+    }
+}
+
+async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
     }
 }

@@ -5,7 +5,7 @@ mod dev;
 mod etcd;
 mod join;
 mod renames;
-mod settings;
+pub(crate) mod settings;
 mod store;
 
 use std::net::SocketAddr;

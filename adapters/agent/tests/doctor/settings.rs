@@ -21,8 +21,8 @@ fn a_reload_reports_what_needs_a_restart_and_applies_node_metadata() {
     let node = || request(host.http, "GET", "/v1/catalog/nodes", "").json()[0].clone();
     let id = node()["ID"].clone();
 
-    configure(r#"{"node_meta": {"rack": "r1"}, "http_token": "secret"}"#);
-    let warning = "Restart required for changed settings: http_token";
+    configure(r#"{"node_meta": {"rack": "r1"}, "ui": true}"#);
+    let warning = "Restart required for changed settings: ui";
     for words in [&["reload"][..], &["reload", &format!("-http-addr={}", host.http)]] {
         assert_eq!(
             host.run_with_stderr(words),
@@ -98,9 +98,8 @@ fn a_certificate_outside_its_validity_period_is_reported_everywhere() {
     }
 }
 
-#[test]
-fn a_version_1_certificate_is_named_as_the_cause() {
-    let dir = tempfile::tempdir().unwrap();
+/// A certificate and its key, in PEM.
+pub(crate) fn version_1_certificate() -> (String, String) {
     // rcgen cannot issue one, so this removes the version from a certificate without extensions.
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::default().self_signed(&key).unwrap();
@@ -116,8 +115,14 @@ fn a_version_1_certificate_is_named_as_the_cause() {
         "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
         BASE64_STANDARD.encode(join(&parts))
     );
-    fs::write(dir.path().join("tls.crt"), pem).unwrap();
-    fs::write(dir.path().join("tls.key"), key.serialize_pem()).unwrap();
+    (pem, key.serialize_pem())
+}
+
+#[test]
+fn a_version_1_certificate_is_named_as_the_cause() {
+    let (dir, (certificate, key)) = (tempfile::tempdir().unwrap(), version_1_certificate());
+    fs::write(dir.path().join("tls.crt"), certificate).unwrap();
+    fs::write(dir.path().join("tls.key"), key).unwrap();
     let (status, printed) = check_config(dir.path());
     assert!(
         status == Some(1) && printed.contains("X.509 version 1") && printed.contains("-extfile"),

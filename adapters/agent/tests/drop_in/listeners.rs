@@ -49,11 +49,11 @@ impl Site {
         Site { agent, dir }
     }
 
-    fn run(&self, line: &str) -> Result<String, String> {
+    pub(super) fn run(&self, line: &str) -> Result<String, String> {
         outcome(&mut command(self.dir.path(), line))
     }
 
-    fn write(&self, config: &Value) {
+    pub(super) fn write(&self, config: &Value) {
         fs::write(self.dir.path().join("a.json"), config.to_string()).unwrap();
     }
 
@@ -63,7 +63,7 @@ impl Site {
     }
 }
 
-fn with_tls(mut config: Value) -> Value {
+pub(super) fn with_tls(mut config: Value) -> Value {
     config["http_cert_file"] = "server.crt".into();
     config["http_key_file"] = "server.key".into();
     config
@@ -143,13 +143,16 @@ fn an_address_waits_for_the_restart_that_its_protection_needs() {
     let [http, new] = [(); 2].map(|()| own_addr());
     let site = Site::start(&json!({ "http_addr": http }));
     for (config, key) in [
-        (json!({ "http_addr": [http, new], "http_token": "s3cret" }), "http_addr"),
-        (with_tls(json!({ "http_addr": new })), "http_addr"),
-        (with_tls(json!({ "http_addr": http, "https_addr": new })), "https_addr"),
-        (json!({ "http_addr": http, "dns_addr": new }), "dns_addr"),
-        (json!({}), "http_addr"),
+        (json!({ "http_addr": [http, new], "http_token": "s3cret" }), Err("http_token")),
+        (with_tls(json!({ "http_addr": new })), Err("http_addr")),
+        (with_tls(json!({ "http_addr": http, "https_addr": new })), Ok("https_addr")),
+        (json!({ "http_addr": http, "dns_addr": new }), Ok("dns_addr")),
+        (json!({}), Err("http_addr")),
     ] {
-        assert_has(&site.reload(&config).unwrap(), key);
+        match key {
+            Ok(key) => assert_has(&site.reload(&config).unwrap(), key),
+            Err(key) => assert_has(&site.reload(&config).unwrap_err(), key),
+        }
         assert!(is_open(http) && !is_open(new), "{config}");
     }
     assert_eq!(site.reload(&json!({ "http_addr": [http, new] })).unwrap(), "Configuration reloaded\n");

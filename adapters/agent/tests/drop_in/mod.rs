@@ -4,6 +4,7 @@ mod api;
 mod configuration;
 mod listeners;
 mod migrate;
+mod reload;
 mod supervisor;
 mod watches;
 

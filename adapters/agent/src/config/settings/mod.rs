@@ -5,6 +5,7 @@
 //! `TIDINGS_PACKAGING=write cargo test -p tidings --lib packaging`. The keys below `timings` write straight to the
 //! core's configuration; their rows are in `timings.rs`.
 
+pub(crate) mod changes;
 pub(crate) mod dns_settings;
 #[cfg(test)]
 pub(crate) mod reference;
@@ -181,16 +182,17 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "http_cert_file" => Text(http_cert_file),
             "PEM file with the TLS certificate for -https-addr. Without -https-addr, -http-addr serves TLS instead of \
              plain HTTP",
-            flag("http-cert-file", "file");
+            flag("http-cert-file", "file"), reloadable();
         "http_key_file" => Text(http_key_file),
-            "PEM file with the private key for the certificate in -http-cert-file", flag("http-key-file", "file");
+            "PEM file with the private key for the certificate in -http-cert-file", flag("http-key-file", "file"),
+            reloadable();
         "http_client_ca_file" => Text(http_client_ca_file),
             "PEM file of trusted CAs; an HTTP client with a certificate signed by one of these CAs does not need a \
              token",
-            flag("http-client-ca-file", "file");
+            flag("http-client-ca-file", "file"), reloadable();
         "http_require_client_cert" => Bool(http_require_client_cert),
             "Reject HTTPS clients that have no certificate signed by a CA in -http-client-ca-file",
-            flag("http-require-client-cert", "");
+            flag("http-require-client-cert", ""), reloadable();
         "http_open" => Bool(http_open), "Accept HTTP write requests from other hosts without a token (insecure)",
             flag("http-open", "");
         "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");

@@ -255,20 +255,6 @@ impl Settings {
         had_any
     }
 
-    /// The keys that differ in `later` and take effect only after a restart.
-    pub(crate) fn keys_needing_restart(&self, later: &Settings) -> Vec<&'static str> {
-        let (mut before, mut after) = (self.clone(), later.clone());
-        row::all()
-            .filter(|row| !row.is_reloadable && row.effective(&mut before) != row.effective(&mut after))
-            .map(|row| row.key)
-            // With rules these are tokens like the others.
-            .filter(|key| later.access.blocks.is_empty() || !matches!(*key, "http_token" | "rpc_auth"))
-            // A reload replaces the RPC key, but a lost file must not remove it.
-            .filter(|key| *key != "rpc_auth" || later.rpc_auth.is_empty())
-            .chain((self.timings != later.timings).then_some("timings"))
-            .collect()
-    }
-
     /// Warns about files that were skipped, are empty, or contradict each other.
     pub(crate) fn warn_of_files(&self, notice: &mut dyn FnMut(&str)) {
         for path in &self.unread {
@@ -340,18 +326,6 @@ fn key_of(error: &CoreError) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn changed_keys_that_need_a_restart_are_listed() {
-        let read = |json| crate::config::input::file::decode(json).unwrap();
-        let before = read(r#"{"http_addr": "127.0.0.1", "ui": true}"#);
-        let after = read(
-            r#"{"http_addr": "127.0.0.1:1", "ui": true, "datacenter": "dc2", "log_level": "debug",
-                "rpc_socket_mode": "0660", "http_config": {"block_endpoints": ["/v1/acl"]}}"#,
-        );
-        let expected = ["datacenter", "rpc_socket_mode", "http_config.block_endpoints"];
-        assert_eq!(before.keys_needing_restart(&after), expected);
-    }
 
     #[test]
     fn a_later_source_wins_appends_and_merges_by_type() {

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::consul::api::ConsulApi;
 use crate::operations::{self, Done, OperationError, Operator, Outcome};
+use crate::util::mutex::lock;
 use crate::web::params::{Params, argument};
 use crate::web::paths::not_allowed;
 use crate::web::request::Request;
@@ -20,7 +21,10 @@ pub(crate) fn has(path: &str) -> bool {
 
 pub(super) fn operator(api: &ConsulApi) -> Result<&Operator, Response> {
     let off = "control commands over HTTP are disabled on this agent (see 'http_control')";
-    let operator = api.operator.as_ref().filter(|_| api.config.rules.has_control());
+    let operator = api
+        .operator
+        .as_ref()
+        .filter(|_| api.config.rules.has_control() && lock(&api.reloaded_rules).has_control());
     operator.ok_or_else(|| Response::error(StatusCode::FORBIDDEN, off))
 }
 

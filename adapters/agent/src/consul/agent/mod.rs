@@ -256,9 +256,14 @@ pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Response {
     if let Err(error) = api.process.reload().await {
         return Response::refused(error);
     }
-    let warnings = api.operator.iter().flat_map(|operator| operator.local.reload_warnings());
+    let mut warnings: Vec<_> =
+        api.operator.iter().flat_map(|operator| operator.local.reload_warnings()).collect();
+    if warnings.len() > WARNING_HEADERS_MAX {
+        let more = warnings.split_off(WARNING_HEADERS_MAX - 1).len();
+        warnings.push(format!("The agent's log has {more} more warnings"));
+    }
     warnings
-        .take(WARNING_HEADERS_MAX)
+        .into_iter()
         .fold(Response::done(), |response, warning| response.with("x-tidings-warning", warning))
 }
 

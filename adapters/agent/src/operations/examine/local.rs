@@ -32,6 +32,8 @@ impl Unapplied {
 #[derive(Default)]
 pub(crate) struct LocalState {
     pub(crate) unapplied: Mutex<Unapplied>,
+    /// Why the last reload failed, if it did.
+    pub(crate) reload_error: Mutex<Option<String>>,
     pub(crate) certificates: OnceLock<Arc<Certificates>>,
     pub(crate) recursors: OnceLock<Arc<RecursorHealth>>,
 }
@@ -60,6 +62,13 @@ impl LocalState {
                 "certificate",
                 self.certificate_problem(),
                 "Renew the certificate and run `tidings reload`, or correct this host's clock.",
+            ),
+            (
+                "reload-failed",
+                lock(&self.reload_error)
+                    .as_ref()
+                    .map(|error| format!("The last reload failed: {}", error.trim_end_matches('.'))),
+                "The previous configuration is still in effect. Correct the cause and reload, or restart the agent.",
             ),
             (
                 "restart-required",
