@@ -62,6 +62,8 @@ pub(super) struct Lookup<'a> {
     pub(super) domain: &'a Domain,
     pub(super) config: &'a DnsConfig,
     pub(super) caller: &'a Caller,
+    /// `translate_wan_addrs`
+    pub(super) translates: bool,
     /// Records that could ever fit into the answer.
     pub(super) records_max: usize,
     /// The prepared queries and remote names that have been looked up for this answer.
@@ -289,7 +291,18 @@ impl Lookup<'_> {
             if targets.insert(target.clone()) {
                 match target_addr {
                     Some(addr) => {
-                        reply.additionals.push(Record { owner: target, ttl, data: Data::of(addr) });
+                        // The name of a node has its tagged addresses, but a name that encodes an address has only that one.
+                        let mut all = if usable.address.is_empty() {
+                            host.tagged(self.is_translated(host))
+                        } else {
+                            [None; 2]
+                        };
+                        if all != [None; 2] && self.domain.node(host.name()).is_none() {
+                            all = [None; 2];
+                        }
+                        all[usize::from(addr.is_ipv6())].get_or_insert(addr);
+                        let record = |addr| Record { owner: target.clone(), ttl, data: Data::of(addr) };
+                        reply.additionals.extend(all.into_iter().flatten().map(record));
                     }
                     None if followed < FOLLOWED_MAX => {
                         followed += 1;

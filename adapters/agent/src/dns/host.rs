@@ -1,13 +1,28 @@
 //! Nodes and instances, as far as records need them: from the catalog, or listed by another datacenter or a query.
 
+use std::net::IpAddr;
+
 use tidings_client::consul;
 use tidings_core::registry::catalog::{Instance, Node};
 use tidings_core::registry::check::Health;
+use tidings_core::registry::service::Service;
 
 use super::reach::Target;
 
 /// The meta data entry that every agent has.
 const SEGMENT: &str = "consul-network-segment";
+
+/// The addresses of a dual-stack node or instance: at most one per IP version, IPv4 first.
+pub(super) type Tagged = [Option<IpAddr>; 2];
+
+/// Selects among tagged addresses. `is_translated`: the client needs WAN addresses.
+fn select<'a>(get: impl Fn(&str) -> Option<&'a str>, is_translated: bool) -> Tagged {
+    [("lan_ipv4", "wan_ipv4", true), ("lan_ipv6", "wan_ipv6", false)].map(|(lan, wan, is_ipv4)| {
+        // A registration fills in both tags with its address, which must not hide the `wan` address.
+        let text = if is_translated { get(wan).filter(|it| Some(*it) != get(lan)) } else { get(lan) };
+        text?.parse().ok().filter(|addr: &IpAddr| addr.is_ipv4() == is_ipv4)
+    })
+}
 
 #[derive(Clone, Copy)]
 pub(super) enum Host<'a> {
@@ -34,6 +49,16 @@ impl<'a> Host<'a> {
         }
     }
 
+    pub(super) fn tagged(self, is_translated: bool) -> Tagged {
+        let get = |tag: &str| match self {
+            Host::Catalog(node) => {
+                node.info()?.tagged_addresses.iter().find(|(it, _)| **it == *tag).map(|(_, it)| &**it)
+            }
+            Host::Listed(node) => node.tagged_addresses.as_ref()?.get(tag).map(String::as_str),
+        };
+        select(get, is_translated)
+    }
+
     /// Its meta data, entry by entry.
     pub(super) fn meta(self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let (is_agent, own, listed) = match self {
@@ -46,9 +71,16 @@ impl<'a> Host<'a> {
     }
 }
 
+#[derive(Clone, Copy)]
+pub(super) enum Registration<'a> {
+    Catalog(&'a Service),
+    Listed(&'a consul::Service),
+}
+
 /// An instance that may be served.
 pub(super) struct Usable<'a> {
     pub(super) host: Host<'a>,
+    pub(super) service: Registration<'a>,
     /// Empty: that of its host.
     pub(super) address: &'a str,
     pub(super) port: i64,
@@ -60,7 +92,27 @@ impl<'a> Usable<'a> {
     pub(super) fn of(Instance { node, service, .. }: Instance<'a>, health: Health) -> Self {
         let weight =
             if health == Health::Passing { service.weights.passing } else { service.weights.warning };
-        Usable { host: Host::Catalog(node), address: &service.address, port: service.port, weight }
+        Usable {
+            host: Host::Catalog(node),
+            service: Registration::Catalog(service),
+            address: &service.address,
+            port: service.port,
+            weight,
+        }
+    }
+
+    /// An instance with its own address may not listen on those of its host.
+    pub(super) fn tagged(&self, is_translated: bool) -> Tagged {
+        let get = |tag: &str| match self.service {
+            Registration::Catalog(it) => {
+                it.tagged_addresses.iter().find(|(it, _)| **it == *tag).map(|(_, it)| &*it.address)
+            }
+            Registration::Listed(it) => it.tagged_addresses.as_ref()?.get(tag).map(|it| it.address.as_str()),
+        };
+        let [ipv4, ipv6] = select(get, is_translated);
+        let of_host =
+            if self.address.is_empty() { self.host.tagged(is_translated) } else { Tagged::default() };
+        [ipv4.or(of_host[0]), ipv6.or(of_host[1])]
     }
 
     pub(super) fn target(&self) -> Target {

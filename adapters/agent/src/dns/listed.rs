@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::Lookup;
-use super::host::{Host, Usable};
+use super::host::{Host, Registration, Usable};
 use super::maps::Map;
 use super::name::Name;
 use super::question::{ListedTarget, QueryTarget, rfc2782_query};
@@ -127,7 +127,13 @@ fn tags(entry: &HealthEntry) -> impl Iterator<Item = String> {
 fn usable(entry: &HealthEntry) -> Usable<'_> {
     let (service, weights) = (&entry.service, entry.service.weights.unwrap_or_default());
     let weight = if entry.health() == Health::Passing { weights.passing } else { weights.warning };
-    Usable { host: Host::Listed(&entry.node), address: &service.address, port: service.port, weight }
+    Usable {
+        host: Host::Listed(&entry.node),
+        service: Registration::Listed(service),
+        address: &service.address,
+        port: service.port,
+        weight,
+    }
 }
 
 impl Lookup<'_> {

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 
 use super::answer::Lookup;
-use super::host::{Host, Usable};
+use super::host::{Host, Tagged, Usable};
 use super::listed::Listing;
 use super::maps::Set;
 use super::name::Name;
@@ -97,6 +97,25 @@ impl Lookup<'_> {
         }
     }
 
+    /// Like [`reach`](Self::reach), but a tagged address replaces the target for its IP version.
+    fn reach_tagged(&self, tagged: Tagged, target: Target, depth: usize, reached: &mut Reached) {
+        let [ipv4, ipv6] = tagged.map(|addr| addr.filter(|addr| matches_type(reached.kind, *addr)));
+        let is_replaced = match target {
+            Target::At(IpAddr::V4(_)) => ipv4.is_some(),
+            Target::At(IpAddr::V6(_)) => ipv6.is_some(),
+            Target::Named(_) | Target::Nowhere => ipv4.or(ipv6).is_some(),
+        };
+        ipv4.into_iter().chain(ipv6).for_each(|addr| reached.put(Data::of(addr)));
+        if !is_replaced {
+            self.reach(target, depth, reached);
+        }
+    }
+
+    /// Whether a host is in a remote datacenter, and its addresses are to be translated.
+    pub(super) fn is_translated(&self, host: Host<'_>) -> bool {
+        self.translates && matches!(host, Host::Listed(node) if node.datacenter != self.zone.datacenter)
+    }
+
     /// Resolves any name in the zone. `target` is what the name stands for in the local datacenter.
     fn follow_name(&self, name: &Name, target: &QueryTarget, depth: usize, reached: &mut Reached) {
         if !matches!(target, QueryTarget::Query(_) | QueryTarget::Nothing) {
@@ -139,14 +158,19 @@ impl Lookup<'_> {
     /// Resolves a node's address.
     pub(super) fn follow_node(&self, node: Host<'_>, depth: usize, reached: &mut Reached) {
         reached.ttl = reached.ttl.min(self.config.node_ttl);
-        self.reach(node.target(), depth, reached);
+        self.reach_tagged(node.tagged(self.is_translated(node)), node.target(), depth, reached);
     }
 
     /// Resolves the addresses of a service's instances.
     pub(super) fn follow_all(&self, ttl: u32, found: &[Usable<'_>], depth: usize, reached: &mut Reached) {
         reached.ttl = reached.ttl.min(ttl);
         for usable in found {
-            self.reach(usable.target(), depth, reached);
+            self.reach_tagged(
+                usable.tagged(self.is_translated(usable.host)),
+                usable.target(),
+                depth,
+                reached,
+            );
             if reached.is_full {
                 break;
             }

@@ -177,6 +177,7 @@ impl Responder {
             domain,
             config,
             caller,
+            translates: self.lookups.as_ref().is_some_and(|it| it.federation.translates()),
             records_max,
             listings,
             missing,

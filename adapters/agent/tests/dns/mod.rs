@@ -7,3 +7,4 @@ mod recorded;
 mod recursors;
 mod resolvers;
 mod servers;
+mod tagged;
