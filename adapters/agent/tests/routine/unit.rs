@@ -53,3 +53,15 @@ fn crashes_and_restarts_keep_sessions_and_a_shutdown_leaves() {
     until("the host has left", || store.run_with_stderr(&["members", "-status=left"]).1.starts_with("b "));
     assert_eq!(get(store, "catalog/node/b").json(), Value::Null);
 }
+
+#[test]
+fn only_a_failed_start_delays_the_restart() {
+    let script = setting("Service", "ExecStopPost").strip_prefix("-/bin/sh -c ").unwrap().trim_matches('\'');
+    // systemd passes the exit status, or the name of the signal.
+    for (status, expected) in
+        [("1", "2\n"), ("203", "2\n"), ("0", ""), ("101", ""), ("143", ""), ("KILL", "")]
+    {
+        let line = format!("sleep() {{ echo $1; }}; EXIT_STATUS={status}; {}", script.replace("$$", "$"));
+        assert_eq!(super::shell("/".as_ref(), &line), (0, expected.to_owned()), "{status}");
+    }
+}
