@@ -109,6 +109,8 @@ pub mod web;
 #[expect(deprecated)]
 pub use released::{agent, http, server};
 #[doc(hidden)]
+pub use util::huge_pages::restore_huge_pages_in_children;
+#[doc(hidden)]
 pub use util::{duration, errors, quote};
 
 /// Runs the README's examples as doctests.

@@ -43,6 +43,12 @@ pub(crate) fn ignores_hang_up() -> bool {
     ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
 }
 
+/// Sets whether this process and its future children may use transparent huge pages.
+pub(crate) fn allow_huge_pages(is_allowed: bool) {
+    // They only affect speed and memory use.
+    let _ = nix::sys::prctl::set_thp_disable(!is_allowed);
+}
+
 fn process_ids() -> Option<impl Iterator<Item = u32>> {
     Some(fs::read_dir("/proc").ok()?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()))
 }

@@ -36,6 +36,9 @@ pub(crate) fn ignores_hang_up() -> bool {
         .is_ok_and(|output| output.status.success())
 }
 
+/// Does nothing: only Linux has transparent huge pages.
+pub(crate) fn allow_huge_pages(_: bool) {}
+
 /// Runs `ps`, and returns its output.
 fn ps(args: &[&str]) -> Option<String> {
     let output = Command::new("/bin/ps").args(args).stdin(Stdio::null()).output().ok()?;

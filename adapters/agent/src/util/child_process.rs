@@ -12,6 +12,7 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::huge_pages;
 use super::mutex::lock;
 
 /// Retry delay when a child that another task awaits blocks the reaping.
@@ -61,7 +62,7 @@ impl Drop for ProcessGroup {
 pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
     // Locked across the spawn: the child may exit before its ID is recorded.
     let mut awaited = lock(&AWAITED);
-    let child = command.env_remove(NOTIFY_SOCKET).spawn()?;
+    let child = huge_pages::with_original_setting(|| command.env_remove(NOTIFY_SOCKET).spawn())?;
     let id = child.id();
     awaited.extend(id);
     Ok((child, ChildGuard(id)))

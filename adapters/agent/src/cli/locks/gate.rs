@@ -19,6 +19,8 @@ use rustix::net::{
 };
 use tokio::process::Command;
 
+use crate::util::huge_pages;
+
 /// The first word of the waiting process's command line.
 pub(crate) const WORD: &str = "gate-of-a-command";
 
@@ -62,7 +64,9 @@ pub(crate) fn run(program: &OsString, args: &[OsString]) -> io::Result<()> {
     };
     let stdin = stdin.ok_or(io::ErrorKind::UnexpectedEof)?;
     fcntl_setfd(&stdin, FdFlags::CLOEXEC)?;
-    let error = std::process::Command::new(program).args(args).stdin(stdin).exec();
+    let error = huge_pages::with_original_setting(|| {
+        std::process::Command::new(program).args(args).stdin(stdin).exec()
+    });
     parent.write_all(&error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error()).to_ne_bytes())?;
     Err(error)
 }
