@@ -14,6 +14,7 @@ mod input;
 mod keys;
 mod listeners;
 mod load;
+mod log_file;
 mod mdns;
 mod net;
 mod registry;

@@ -22,6 +22,7 @@ use super::settings::row;
 use super::settings::values::Settings;
 use super::{keys, net, tags, template};
 use crate::handlers::EventScript;
+use crate::handlers::watch::WATCHES_MAX;
 use crate::log::{Facility, Level};
 use crate::util::hostname::hostname;
 use crate::util::quote::{may_hold_secret, redacted};
@@ -140,6 +141,7 @@ pub(crate) fn resolve_with_levels(
             .filter(|ip| !ip.is_unspecified());
         net::interface_address(&settings.interface, ip).map_err(no_interface(settings))?;
     }
+    settings.log_file_config()?;
     let waits = Waits::new(settings, &mut |line| log(Level::Warn, line));
     live.log_level.clone().map_err(ConfigError::setting("log_level"))?;
 
@@ -268,12 +270,20 @@ impl ReloadableConfig {
     /// Takes the reloadable part out of settings.
     ///
     /// # Errors
-    /// An event handler, a service or a check is invalid.
+    /// An event handler, a service or a check is invalid, or there are too many watches.
     pub fn new(settings: &Settings) -> Result<ReloadableConfig, ConfigError> {
         let mut handlers = Vec::new();
         for spec in &settings.event_handlers {
             let parsed = EventScript::parse(spec).map_err(|e| format!("Invalid event script: {e}"));
             handlers.extend(parsed.map_err(ConfigError::setting("event_handlers"))?);
+        }
+        if settings.watches.len() > WATCHES_MAX {
+            let count = settings.watches.len();
+            let reason = format!(
+                "'watches' has {count} entries, but the limit is {WATCHES_MAX}. Combine them with `keyprefix` watches, \
+                 or run some with `tidings watch`"
+            );
+            return Err(ConfigError::Setting { key: "watches", reason });
         }
         let mut tags = settings.tags.clone();
         if !settings.role.is_empty() {

@@ -36,6 +36,15 @@ impl Outputs {
         Console::report_panics_as_json();
     }
 
+    /// Copies all further output to the configured log file, if any. Invalid settings are left to the validation.
+    pub(crate) fn use_log_file(&self, settings: &Settings) {
+        if let Ok(Some(config)) = settings.log_file_config()
+            && let Err(error) = self.out.copy_to_file(&self.errors, config)
+        {
+            self.out.warning(&format!("Warning: cannot start a thread for 'log_file': {error}"));
+        }
+    }
+
     /// Prints an error to stdout, as Serf does. In the JSON format the hint is a field of the same record. Otherwise it
     /// is returned, for the caller to print to stderr.
     pub(crate) fn error(&self, error: &dyn Display, hint: Option<String>) -> Option<String> {
@@ -68,6 +77,9 @@ pub(crate) struct MainLoop<'a> {
 impl MainLoop<'_> {
     pub(crate) async fn run_until_exit(mut self, agent: Agent, signals: &mut Signals) -> u8 {
         agent.accept_configured_rpc_key(self.flags.clone());
+        if let Some(problem) = self.outputs.out.file_problem() {
+            agent.local.log_file.get_or_init(|| problem.clone());
+        }
         let end = self.wait(&agent, signals).await;
         agent.shutdown(end.left).await;
         end.status

@@ -177,6 +177,10 @@ impl Agent {
             operator.blued.get_or_init(|| rest.blued().clone());
         }
         let local = Arc::clone(&operator.local);
+        local.handlers.get_or_init(|| Arc::downgrade(&handlers));
+        if let Some(api) = parts.api() {
+            local.watches.get_or_init(|| api.watches.statuses().clone());
+        }
         if let Some(dns) = &parts.dns {
             local.recursors.get_or_init(|| Arc::clone(&dns.counts().recursors));
         }

@@ -112,7 +112,7 @@ impl MainLoop<'_> {
         }
         listeners.commit(&agent.parts, &mut self.served, registry, &self.log).await;
         match agent.parts.api() {
-            Some(api) => api.watches.replace(&registry.watches),
+            Some(api) => api.watches.reload(&registry.watches),
             None if registry.watches.is_empty() => {}
             None => needs_restart.push("watches"),
         }
@@ -203,6 +203,7 @@ async fn read_again(flags: Flags, started: Settings, console: Console) -> Result
         settings.warn_of_files(&mut |notice| console.warning(notice));
         let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
+        settings.log_file_config()?;
         // Also validates settings that need a restart, so that the next start does not fail.
         let registry = RegistryConfig::new(&settings)?;
         registry.access.warn(&settings, &mut |notice| console.warning(notice));

@@ -9,6 +9,10 @@ pub(super) struct Outcome {
     pub(super) failure: Option<String>,
 }
 
+/// Why a handler could not be invoked. It has not seen its input, so another attempt is safe.
+#[derive(Debug)]
+pub(super) struct NotStarted(pub(super) String);
+
 impl Outcome {
     pub(super) fn failed(why: impl Into<String>) -> Outcome {
         Outcome { output: OutputTail::default(), failure: Some(why.into()) }

@@ -34,6 +34,8 @@ const SLOW: Duration = Duration::from_secs(1);
 /// The first retry delay; it doubles up to [`LONGEST_GAP`].
 const FIRST_GAP: Duration = Duration::from_secs(1);
 const LONGEST_GAP: Duration = Duration::from_secs(60);
+/// How long `doctor` reports a failed run. A handler for rare events may have been fixed long before its next run.
+const FAILURE_REPORTED: Duration = Duration::from_secs(3600);
 
 /// State shared by all handlers.
 pub(super) struct HandlerContext {
@@ -84,6 +86,7 @@ struct State {
     dropped: u64,
     is_closed: bool,
     counts: Counts,
+    last_ended: Option<Instant>,
 }
 
 impl Queue {
@@ -103,6 +106,14 @@ impl Queue {
         let state = lock(&self.state);
         let (waiting, running) = (state.waiting.len(), state.running);
         Counts { waiting, running, ..state.counts.clone() }
+    }
+
+    pub(super) fn recent_failure(&self) -> Option<String> {
+        let state = lock(&self.state);
+        let last = state.counts.last.as_ref()?;
+        let (action, failure) = (&self.plan.action, last.failure.as_ref()?);
+        (state.last_ended?.elapsed() < FAILURE_REPORTED)
+            .then(|| format!("The event handler '{action}' failed at {}: {failure}", last.time))
     }
 
     /// Enqueues an event.
@@ -224,7 +235,9 @@ impl Queue {
     }
 
     fn count(&self, outcome: &Outcome, took: Duration) {
-        lock(&self.state).counts.add(outcome, took);
+        let mut state = lock(&self.state);
+        state.counts.add(outcome, took);
+        state.last_ended = Some(Instant::now());
         let Totals { runs, failures, .. } = &self.context.totals;
         runs.fetch_add(1, Ordering::Relaxed);
         failures.fetch_add(outcome.failure.is_some().into(), Ordering::Relaxed);

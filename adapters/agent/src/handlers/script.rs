@@ -10,10 +10,11 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use tokio::sync::Semaphore;
 
-use super::outcome::Outcome;
+use super::outcome::{NotStarted, Outcome};
+use crate::util::child_process::ChildGuard;
 use crate::util::errors::not_started;
 use crate::util::output::OutputTail;
 use crate::util::{child_process, duration, task};
@@ -38,9 +39,10 @@ pub(super) struct Task<'a> {
 }
 
 /// Runs a script until its shell exits, without waiting for background processes.
-pub(super) async fn run(task: Task<'_>) -> Outcome {
+pub(super) async fn run(mut task: Task<'_>) -> Outcome {
     let (script, timeout) = (task.script, task.timeout);
-    match execute(SHELL, &["-c".to_owned(), script.to_owned()], task).await {
+    let ran = async { finish(start(SHELL, &["-c".to_owned(), script.to_owned()], &mut task)?, &task).await };
+    match ran.await {
         Ok((Some(status), output)) => {
             let failure = (!status.success()).then(|| match missing_interpreter(script, status) {
                 Some(name) => format!("{}: interpreter {name:?} not found", status_text(status)),
@@ -71,16 +73,17 @@ pub(super) async fn run_program(
     args: &[String],
     env: Vec<(String, String)>,
     input: &[u8],
-) -> Outcome {
-    match execute(program, args, Task { script: program, env, input, output_max: CHUNK, timeout: None }).await
-    {
+) -> Result<Outcome, NotStarted> {
+    let mut task = Task { script: program, env, input, output_max: CHUNK, timeout: None };
+    let started = start(program, args, &mut task).map_err(|error| {
+        NotStarted(format!("cannot run {program:?}: {}", not_started(program.as_ref(), &error)))
+    })?;
+    Ok(match finish(started, &task).await {
         Ok((status, output)) => {
             Outcome { output, failure: status.filter(|it| !it.success()).map(status_text) }
         }
-        Err(error) => {
-            Outcome::failed(format!("cannot run {program:?}: {}", not_started(program.as_ref(), &error)))
-        }
-    }
+        Err(error) => Outcome::failed(crate::util::errors::reason(&error)),
+    })
 }
 
 /// The interpreter that the script's first word needs, if the shell failed because it is missing: shells report that as if
@@ -98,26 +101,28 @@ fn missing_interpreter(script: &str, status: ExitStatus) -> Option<String> {
     (!Path::new(name).exists()).then(|| name.to_owned())
 }
 
-/// Returns the exit status (`None` on time-out) and the output.
-async fn execute(
-    program: &str,
-    args: &[String],
-    task: Task<'_>,
-) -> io::Result<(Option<ExitStatus>, OutputTail)> {
+/// A running script, and the pipe with its output.
+type Started = (Child, ChildGuard, OutputPipe);
+
+fn start(program: &str, args: &[String], task: &mut Task<'_>) -> io::Result<Started> {
     // One pipe for both streams keeps what is written to them in order.
     let (reader, writer) = io::pipe()?;
-    let (mut child, _awaited) = {
-        let mut command = Command::new(program);
-        command.args(args).envs(task.env);
-        command.stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer);
-        if task.timeout.is_some() {
-            // Lets a time-out kill the script's children too.
-            command.process_group(0);
-        }
-        // The command holds our copies of the writing end; they close with it.
-        child_process::spawn(&mut command)?
-    };
-    let mut pipe = OutputPipe(Some(pipe::Receiver::from_owned_fd(reader.into())?));
+    let reader = pipe::Receiver::from_owned_fd(reader.into())?;
+    // The command holds our copies of the writing end; they close with it.
+    let mut command = Command::new(program);
+    command.args(args).envs(std::mem::take(&mut task.env));
+    command.stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer);
+    if task.timeout.is_some() {
+        // Lets a time-out kill the script's children too.
+        command.process_group(0);
+    }
+    let (child, awaited) = child_process::spawn(&mut command)?;
+    Ok((child, awaited, OutputPipe(Some(reader))))
+}
+
+/// Returns the exit status (`None` on time-out) and the output.
+async fn finish(started: Started, task: &Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)> {
+    let (mut child, _awaited, mut pipe) = started;
     let stdin = child.stdin.take();
     let mut feed = pin!(async {
         if let Some(mut stdin) = stdin {

@@ -157,6 +157,11 @@ impl Handlers {
         lock(&self.state).listed.iter().map(HandlerEntry::report).collect()
     }
 
+    /// One sentence for each handler whose last run has failed recently.
+    pub(crate) fn recent_failures(&self) -> Vec<String> {
+        lock(&self.state).listed.iter().filter_map(|it| it.queue.recent_failure()).collect()
+    }
+
     /// Counters since start-up, by metric name.
     pub(crate) fn totals(&self) -> [(&'static str, u64); 3] {
         let Totals { runs, failures, dropped } = &self.context.totals;

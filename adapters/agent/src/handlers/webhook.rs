@@ -5,10 +5,11 @@ use std::time::Duration;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
 use tidings_net::http::Client;
+use tidings_net::http::HttpError;
 use tidings_net::tls::Security;
 use url::{Position, Url};
 
-use super::outcome::Outcome;
+use super::outcome::{NotStarted, Outcome};
 use crate::catalog::NonstandardIpv4;
 use crate::checks::http as web;
 use crate::util::masked_url::MaskedUrl;
@@ -91,14 +92,20 @@ impl Webhook {
 
     /// Like [`send`](Self::send), but only the status counts. The output is the end of the response body, which may have any
     /// size or be cut short.
-    pub(super) async fn notify(&self, body: Vec<u8>, timeout: Duration, output_max: usize) -> Outcome {
+    pub(super) async fn notify(
+        &self,
+        body: Vec<u8>,
+        timeout: Duration,
+        output_max: usize,
+    ) -> Result<Outcome, NotStarted> {
         if let Some(address) = &self.ambiguous {
-            return Outcome::failed(address.to_string());
+            return Ok(Outcome::failed(address.to_string()));
         }
         let start = tokio::time::Instant::now();
         let mut reply = match self.client.stream(self.method.clone(), &self.path, body, timeout).await {
             Ok(reply) => reply,
-            Err(error) => return Outcome::failed(error.to_string()),
+            Err(HttpError::Dial(error)) => return Err(NotStarted(error.to_string())),
+            Err(error) => return Ok(Outcome::failed(error.to_string())),
         };
         let mut output = OutputTail::new(output_max);
         let read = async {
@@ -108,7 +115,7 @@ impl Webhook {
         };
         let _ = tokio::time::timeout_at(start + timeout, read).await;
         let status = reply.status();
-        Outcome { output, failure: (!status.is_success()).then(|| format!("status {status}")) }
+        Ok(Outcome { output, failure: (!status.is_success()).then(|| format!("status {status}")) })
     }
 
     /// Sends an event; the output is the response body.

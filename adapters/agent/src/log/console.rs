@@ -1,12 +1,13 @@
 //! Standard output, written by a dedicated thread: a stalled reader must not block the node.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use chrono::Utc;
 
+use super::file::{LogFile, LogFileConfig, LogFileProblem};
 use super::json;
 use super::logger::{Format, Level};
 use crate::util::mutex::lock;
@@ -22,6 +23,8 @@ pub struct Console(Arc<Shared>);
 struct Shared {
     state: Mutex<State>,
     changed: Condvar,
+    /// The writer of the log file, which gets a copy of every line.
+    file: OnceLock<(Console, LogFileProblem)>,
 }
 
 #[derive(Default)]
@@ -49,6 +52,24 @@ impl Console {
             }
         })?;
         Ok(Console(shared))
+    }
+
+    /// Copies all further output of this console and of `other` to log files. A separate thread writes them.
+    ///
+    /// # Errors
+    /// The thread cannot be started.
+    pub(crate) fn copy_to_file(&self, other: &Console, config: LogFileConfig) -> io::Result<()> {
+        let problem = LogFileProblem::default();
+        let file = Console::start(LogFile::new(config, self.clone(), problem.clone()))?;
+        file.set_format(self.format());
+        for console in [self, other] {
+            console.0.file.get_or_init(|| (file.clone(), problem.clone()));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn file_problem(&self) -> Option<&LogFileProblem> {
+        self.0.file.get().map(|(_, problem)| problem)
     }
 
     /// `==> text`: a headline or an error.
@@ -100,6 +121,10 @@ impl Console {
 
     /// Waits until everything is written, but no longer than `timeout`.
     pub fn finish(&self, timeout: Duration) {
+        if let Some((file, _)) = self.0.file.get() {
+            // It stays open, because the other console may still write to it.
+            file.flush(timeout);
+        }
         lock(&self.0.state).closed = true;
         self.0.changed.notify_all();
         self.flush(timeout);
@@ -125,6 +150,9 @@ impl Console {
 
     /// Queues a line that is already in the console's format.
     pub(super) fn push(&self, prefix: &str, text: &str) {
+        if let Some((file, _)) = self.0.file.get().filter(|_| !text.is_empty()) {
+            file.push("", text);
+        }
         let mut state = lock(&self.0.state);
         if state.waiting.len() + text.len() > WAITING_BYTES_MAX {
             state.dropped += 1;
@@ -143,7 +171,7 @@ impl Console {
     }
 }
 
-fn headline(format: Format, level: Level, text: &str, fields: &[(&'static str, &str)]) -> String {
+pub(super) fn headline(format: Format, level: Level, text: &str, fields: &[(&'static str, &str)]) -> String {
     match format {
         Format::Text => format!("==> {text}"),
         Format::Json => json::render(Utc::now(), level, "agent", text.trim_end(), fields),

@@ -4,6 +4,7 @@
 mod clock;
 mod conditions;
 mod console;
+mod file;
 mod json;
 mod logger;
 mod rate_limited;
@@ -12,6 +13,7 @@ mod syslog;
 
 pub(crate) use self::conditions::ConditionLog;
 pub use self::console::Console;
+pub(crate) use self::file::{LogFileConfig, LogFileProblem};
 pub(crate) use self::logger::Format;
 pub use self::logger::{Level, Line, Log, Subscription};
 pub(crate) use self::rate_limited::RateLimitedLog;

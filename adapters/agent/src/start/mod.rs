@@ -96,6 +96,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     if settings.log_json {
         outputs.use_json();
     }
+    outputs.use_log_file(&settings);
     // These threads serve clients. The agent starts another one for its node.
     let mut pool = tokio::runtime::Builder::new_multi_thread();
     let runtime = match pool.worker_threads(bulk::THREADS).thread_name("clients").enable_all().build() {

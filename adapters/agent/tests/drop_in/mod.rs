@@ -2,7 +2,9 @@
 
 mod api;
 mod configuration;
+mod failing_handlers;
 mod listeners;
+mod log_file;
 mod migrate;
 mod reload;
 mod supervisor;

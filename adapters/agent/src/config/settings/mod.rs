@@ -154,6 +154,14 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             flag("log-level", "level"), default("info"), reloadable();
         "log_json" => Bool(log_json), "Write the log and all other output as JSON, one record per line",
             flag("log-json", "");
+        "log_file" => Text(log_file), "Also log to files with this path, plus a timestamp before the extension",
+            flag("log-file", "path");
+        "log_rotate_bytes" => Int(log_rotate_bytes), "Size at which a new log file is started; unlimited by default",
+            flag("log-rotate-bytes", "n"), unit("bytes");
+        "log_rotate_duration" => Duration(log_rotate_duration), "Age at which a new log file is started",
+            flag("log-rotate-duration", "time"), default("24h");
+        "log_rotate_max_files" => Int(log_rotate_max_files),
+            "Number of earlier log files to keep; all by default, and none with -1", flag("log-rotate-max-files", "n");
         "enable_syslog" => Bool(enable_syslog), "Also log to syslog", flag("syslog", "");
         "syslog_facility" => Text(syslog_facility), "Syslog facility", default("LOCAL0");
         "statsd_addr" => Text(statsd_addr), "`host:port` of a statsd server to send metrics to";

@@ -51,6 +51,14 @@ pub struct Settings {
     pub snapshot_path: String,
     /// Writes all output as JSON, one record per line.
     pub log_json: bool,
+    /// Path of the log files, to which a timestamp is added; empty: none.
+    pub log_file: String,
+    /// Size in bytes at which a new log file is started; 0: no limit.
+    pub log_rotate_bytes: i64,
+    /// Age at which a new log file is started; 24 h by default.
+    pub log_rotate_duration: Duration,
+    /// Number of earlier log files to keep; 0 keeps all, and -1 none.
+    pub log_rotate_max_files: i64,
     /// Also logs to syslog.
     pub enable_syslog: bool,
     /// Syslog facility; `LOCAL0` by default.

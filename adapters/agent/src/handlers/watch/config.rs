@@ -66,6 +66,7 @@ impl WatchConfig {
         };
         let (query, handler) = (parameters.query()?, handler(&mut fields)?);
         fields.finish()?;
+        parameters.check_filter()?;
         Ok(WatchConfig { query, token, handler })
     }
 

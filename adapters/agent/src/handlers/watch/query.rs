@@ -5,12 +5,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::filter::{Filter, FilterError, selectors};
 use crate::web::paths::cleaned;
 
 const IN_PATHS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.');
 const STATES: [&str; 4] = ["any", "passing", "warning", "critical"];
 
-/// Why a watch is invalid. It never quotes a value, which may be a secret.
+/// Why a watch is invalid. It quotes no value except parts of a filter, because the others may be secrets.
 #[derive(Debug, Error)]
 pub(crate) enum InvalidWatch {
     #[error("'{0}' is required")]
@@ -25,6 +26,8 @@ pub(crate) enum InvalidWatch {
         "a watch needs exactly one of 'args', 'handler', and handler_type = \"http\" with 'http_handler_config'"
     )]
     Handler,
+    #[error("'filter' is invalid: {0}")]
+    Filter(#[from] FilterError),
 }
 
 /// The parameters that select a watch's data. Empty and `false` mean unset.
@@ -92,6 +95,18 @@ impl Parameters {
             .append_pair("wait", "60s")
             .finish();
         Ok(Query { shape, path, params })
+    }
+
+    /// Checks the filter as this agent's API would. `tidings watch` leaves that to its server, which may know other fields.
+    pub(super) fn check_filter(&self) -> Result<(), InvalidWatch> {
+        let fields = match &*self.kind {
+            "services" => selectors::CATALOG_SERVICE,
+            "nodes" => selectors::NODE,
+            "service" => selectors::HEALTH_SERVICE,
+            _ => selectors::CHECK,
+        };
+        Filter::new(&self.filter, fields)?;
+        Ok(())
     }
 
     fn checks_path(&self) -> Result<String, InvalidWatch> {
@@ -187,11 +202,19 @@ pub(crate) struct Cursor<'a> {
     /// The handler's last input.
     delivered: Option<Vec<u8>>,
     last_event: Option<String>,
+    /// The value of `last_event` before the last input.
+    earlier_event: Option<String>,
 }
 
 impl<'a> Cursor<'a> {
     pub(crate) const fn new(query: &'a Query) -> Cursor<'a> {
-        Cursor { query, index: 0, delivered: None, last_event: None }
+        Cursor { query, index: 0, delivered: None, last_event: None, earlier_event: None }
+    }
+
+    /// Forgets the last input, so that the handler runs again with current data.
+    pub(super) fn rewind(&mut self) {
+        (self.index, self.delivered) = (0, None);
+        self.last_event.clone_from(&self.earlier_event);
     }
 
     /// The query string for the next request. If that request fails, the one after it does not block, because a restarted
@@ -209,6 +232,7 @@ impl<'a> Cursor<'a> {
     ) -> Result<Option<Change>, ReadError> {
         // A 404 for an unknown path has a body, or no index.
         let is_missing = status == StatusCode::NOT_FOUND && body.is_empty() && index > 0;
+        let earlier_event = self.last_event.clone();
         let mut json = match self.query.shape {
             Shape::Key | Shape::Keys if is_missing => b"null".to_vec(),
             _ if status != StatusCode::OK => {
@@ -226,7 +250,7 @@ impl<'a> Cursor<'a> {
         if self.delivered.as_ref().is_some_and(|last| has_no_events || *last == json) {
             return Ok(None);
         }
-        self.delivered = Some(json.clone());
+        (self.delivered, self.earlier_event) = (Some(json.clone()), earlier_event);
         json.push(b'\n');
         Ok(Some(Change { index, json }))
     }

@@ -1,9 +1,12 @@
-//! Findings that only this agent knows about: settings that await a restart, its certificate and its DNS recursors.
+//! Findings that only this agent knows about: its last reload, certificate, DNS recursors, handlers and log file.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use super::finding::{Finding, abridged};
 use crate::dns::recursor_health::RecursorHealth;
+use crate::handlers::Handlers;
+use crate::handlers::watch::WatchStatuses;
+use crate::log::LogFileProblem;
 use crate::tls::Certificates;
 use crate::util::mutex::lock;
 
@@ -36,6 +39,9 @@ pub(crate) struct LocalState {
     pub(crate) reload_error: Mutex<Option<String>>,
     pub(crate) certificates: OnceLock<Arc<Certificates>>,
     pub(crate) recursors: OnceLock<Arc<RecursorHealth>>,
+    pub(crate) handlers: OnceLock<Weak<Handlers>>,
+    pub(crate) watches: OnceLock<WatchStatuses>,
+    pub(crate) log_file: OnceLock<LogFileProblem>,
 }
 
 impl LocalState {
@@ -47,13 +53,25 @@ impl LocalState {
         lock(&self.unapplied).warnings(self)
     }
 
+    /// The number of configured watches, and of those that work.
+    pub(crate) fn watch_counts(&self) -> (usize, usize) {
+        self.watches.get().map(WatchStatuses::counts).unwrap_or_default()
+    }
+
     fn recursor_problem(&self) -> Option<String> {
         let failing = self.recursors.get()?.failing();
         let failing: Vec<_> = failing
             .iter()
             .map(|(addr, error)| format!("The DNS recursor {addr} is failing: {error}"))
             .collect();
-        (!failing.is_empty()).then(|| abridged(failing.iter().map(String::as_str), ". "))
+        joined(&failing)
+    }
+
+    fn handler_problem(&self) -> Option<String> {
+        let mut problems = self.watches.get().map(WatchStatuses::handler_problems).unwrap_or_default();
+        problems
+            .extend(self.handlers.get().and_then(Weak::upgrade).iter().flat_map(|it| it.recent_failures()));
+        joined(&problems)
     }
 
     pub(super) fn findings(&self, own_name: &str) -> impl Iterator<Item = Finding> {
@@ -80,9 +98,30 @@ impl LocalState {
                 self.recursor_problem(),
                 "Check `recursors`, and that the server accepts recursive queries from this host.",
             ),
+            (
+                "handler",
+                self.handler_problem(),
+                "The agent's log has the handler's output. Under systemd, the unit may restrict what a handler can do. \
+                 `tidings reload` runs the failed handlers of watches again.",
+            ),
+            (
+                "watch",
+                self.watches.get().and_then(|watches| joined(&watches.read_problems())),
+                "The watch's handler does not run until a read succeeds. Check the watch's `token` and `datacenter`.",
+            ),
+            (
+                "log-file",
+                self.log_file.get().and_then(LogFileProblem::get),
+                "Check that the directory exists, has free space, and is writable for the agent. Under systemd, add it \
+                 to ReadWritePaths.",
+            ),
         ];
         problems.into_iter().filter_map(move |(trouble, seen, advice)| {
             Some(Finding::new(trouble, vec![own_name.to_owned()], format!("{}.", seen?), advice))
         })
     }
+}
+
+fn joined(problems: &[String]) -> Option<String> {
+    (!problems.is_empty()).then(|| abridged(problems.iter().map(String::as_str), ". "))
 }

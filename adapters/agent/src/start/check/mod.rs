@@ -56,6 +56,9 @@ fn examine(flags: &Flags) -> Findings {
     if let Err(error) = PidFile::check(&settings) {
         found.warn(&format!("Warning: {error}"));
     }
+    if let Ok(Some(Err(error))) = settings.log_file_config().map(|file| file.map(|it| it.check())) {
+        found.warn(&format!("Warning: cannot write to 'log_file': {error}"));
+    }
     for warning in config.shared_key_warnings() {
         found.warn(&format!("Warning: {warning}"));
     }
