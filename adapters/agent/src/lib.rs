@@ -109,7 +109,7 @@ pub mod web;
 #[expect(deprecated)]
 pub use released::{agent, http, server};
 #[doc(hidden)]
-pub use util::huge_pages::restore_huge_pages_in_children;
+pub use util::child_process::restore_huge_pages_in_children;
 #[doc(hidden)]
 pub use util::{duration, errors, quote};
 

@@ -20,11 +20,13 @@ fn release_large_buffers_promptly() {
 }
 
 /// The allocator turns off transparent huge pages before `main` runs. Whether they were on must be read even earlier.
-#[cfg(all(target_os = "linux", any(target_env = "gnu", target_env = "musl")))]
+#[cfg(any(target_env = "gnu", target_env = "musl"))]
 mod huge_pages {
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    pub(super) static WERE_ALLOWED: AtomicBool = AtomicBool::new(false);
+    use nix::sys::prctl::get_thp_disable;
+
+    static WERE_ALLOWED: AtomicBool = AtomicBool::new(false);
 
     // SAFETY: the function makes one system call and sets an atomic, so it needs nothing to be initialized. Constructors
     // run in the order of their numbers, and the allocator's has 101.
@@ -33,17 +35,19 @@ mod huge_pages {
     static CONSTRUCTOR: extern "C" fn() = record;
 
     extern "C" fn record() {
-        WERE_ALLOWED.store(nix::sys::prctl::get_thp_disable() == Ok(false), Ordering::Relaxed);
+        WERE_ALLOWED.store(get_thp_disable() == Ok(false), Ordering::Relaxed);
+    }
+
+    pub(super) fn restore_in_children() {
+        if WERE_ALLOWED.load(Ordering::Relaxed) && get_thp_disable() == Ok(true) {
+            tidings::restore_huge_pages_in_children();
+        }
     }
 }
 
 fn main() -> ExitCode {
-    #[cfg(all(target_os = "linux", any(target_env = "gnu", target_env = "musl")))]
-    if huge_pages::WERE_ALLOWED.load(std::sync::atomic::Ordering::Relaxed)
-        && nix::sys::prctl::get_thp_disable() == Ok(true)
-    {
-        tidings::restore_huge_pages_in_children();
-    }
+    #[cfg(any(target_env = "gnu", target_env = "musl"))]
+    huge_pages::restore_in_children();
     #[cfg(any(target_env = "gnu", target_env = "musl"))]
     release_large_buffers_promptly();
     ExitCode::from(tidings::cli::run_process())

@@ -291,13 +291,10 @@ impl Lookup<'_> {
             if targets.insert(target.clone()) {
                 match target_addr {
                     Some(addr) => {
-                        // The name of a node has its tagged addresses, but a name that encodes an address has only that one.
-                        let mut all = if usable.address.is_empty() {
-                            host.tagged(self.is_translated(host))
-                        } else {
-                            [None; 2]
-                        };
-                        if all != [None; 2] && self.domain.node(host.name()).is_none() {
+                        // A name that encodes an address has only that one.
+                        let is_node = || self.domain.node(host.name()).is_some_and(|name| name == target);
+                        let mut all = host.tagged(self.is_translated(host));
+                        if all != [None; 2] && !is_node() {
                             all = [None; 2];
                         }
                         all[usize::from(addr.is_ipv6())].get_or_insert(addr);

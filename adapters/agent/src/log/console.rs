@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use chrono::Utc;
 
-use super::file::{LogFile, LogFileConfig, LogFileProblem};
+use super::file::{LogFile, LogFileConfig, LogFileProblem, Output};
 use super::json;
 use super::logger::{Format, Level};
 use crate::util::mutex::lock;
@@ -171,7 +171,17 @@ impl Console {
     }
 }
 
-pub(super) fn headline(format: Format, level: Level, text: &str, fields: &[(&'static str, &str)]) -> String {
+impl Output for Console {
+    fn render(&self, message: &str) -> String {
+        headline(self.format(), Level::Info, message, &[])
+    }
+
+    fn warn(&self, message: &str) {
+        self.warning(message);
+    }
+}
+
+fn headline(format: Format, level: Level, text: &str, fields: &[(&'static str, &str)]) -> String {
     match format {
         Format::Text => format!("==> {text}"),
         Format::Json => json::render(Utc::now(), level, "agent", text.trim_end(), fields),

@@ -12,9 +12,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use nix::fcntl::{Flock, FlockArg};
+use nix::unistd::{AccessFlags, access};
 
-use super::console::{Console, headline};
-use super::logger::Level;
 use crate::util::errors::FileError;
 use crate::util::mutex::lock;
 use crate::util::{files, unix_time};
@@ -38,10 +37,9 @@ pub(crate) struct LogFileConfig {
 impl LogFileConfig {
     /// Checks that files can be created, without creating one.
     pub(crate) fn check(&self) -> Result<(), FileError> {
-        // The trailing dot makes the check fail for a parent that is missing, or is not a directory.
         let dir = files::parent(&self.path);
-        let mode = nix::unistd::AccessFlags::W_OK | nix::unistd::AccessFlags::X_OK;
-        nix::unistd::access(&dir.join("."), mode).map_err(|error| FileError::new("write", dir, error.into()))
+        // The dot makes the check fail for anything but a directory.
+        access(&dir.join("."), AccessFlags::W_OK).map_err(|error| FileError::new("write", dir, error.into()))
     }
 
     /// The parts of a file's name before and after its timestamp.
@@ -62,11 +60,18 @@ impl LogFileProblem {
     }
 }
 
-/// The sink of a [`Console`], whose thread absorbs the delays of the disk. Lines that cannot be written are counted.
-pub(super) struct LogFile {
+/// The agent's standard output.
+pub(super) trait Output: Send {
+    /// A line with this message, in the format of the log.
+    fn render(&self, message: &str) -> String;
+
+    fn warn(&self, message: &str);
+}
+
+/// The sink of a [`Console`](super::Console), whose thread absorbs the delays of the disk. Lines that cannot be written are counted.
+pub(super) struct LogFile<O> {
     config: LogFileConfig,
-    /// Standard output, which gets the warnings.
-    console: Console,
+    output: O,
     problem: LogFileProblem,
     current: Option<Current>,
     lost_lines: usize,
@@ -81,9 +86,9 @@ struct Current {
     has_lines: bool,
 }
 
-impl LogFile {
-    pub(super) const fn new(config: LogFileConfig, console: Console, problem: LogFileProblem) -> LogFile {
-        LogFile { config, console, problem, current: None, lost_lines: 0 }
+impl<O: Output> LogFile<O> {
+    pub(super) const fn new(config: LogFileConfig, output: O, problem: LogFileProblem) -> Self {
+        LogFile { config, output, problem, current: None, lost_lines: 0 }
     }
 
     fn write_line(&mut self, line: &[u8]) -> Result<(), FileError> {
@@ -113,9 +118,7 @@ impl LogFile {
             .and_then(|file| {
                 let mut current =
                     Current { file, path: path.clone(), created: Instant::now(), bytes: 0, has_lines: false };
-                current.append(
-                    (headline(self.console.format(), Level::Info, FIRST_MESSAGE, &[]) + "\n").as_bytes(),
-                )?;
+                current.append((self.output.render(FIRST_MESSAGE) + "\n").as_bytes())?;
                 Ok(Current { has_lines: false, ..current })
             });
         // Nothing would ever delete a file without the mark.
@@ -146,10 +149,10 @@ impl LogFile {
         let problem = error.map(|error| format!("Cannot write to 'log_file': {error}"));
         let before = std::mem::replace(&mut *lock(&self.problem.0), problem.clone());
         match (before, problem) {
-            (None, Some(problem)) => self.console.warning(&format!("Warning: {problem}; retrying")),
+            (None, Some(problem)) => self.output.warn(&format!("Warning: {problem}; retrying")),
             (Some(_), None) => {
                 let lost = std::mem::take(&mut self.lost_lines);
-                self.console.warning(&format!("Warning: {lost} lines could not be written to 'log_file'"));
+                self.output.warn(&format!("Warning: {lost} lines could not be written to 'log_file'"));
             }
             _ => {}
         }
@@ -177,7 +180,7 @@ fn is_finished_file_of_ours(path: &Path) -> bool {
         && Flock::lock(file, FlockArg::LockExclusiveNonblock).is_ok()
 }
 
-impl Write for LogFile {
+impl<O: Output> Write for LogFile<O> {
     /// Takes whole lines.
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         // Consul's rotation deletes our files too, and other tools may delete or truncate them.

@@ -12,7 +12,6 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::huge_pages;
 use super::mutex::lock;
 
 /// Retry delay when a child that another task awaits blocks the reaping.
@@ -23,6 +22,9 @@ pub(crate) const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
 
 /// The children that other tasks wait for.
 static AWAITED: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
+
+/// Whether this process was started with transparent huge pages, and its allocator has turned them off.
+static OWES_HUGE_PAGES: Mutex<bool> = Mutex::new(false);
 
 /// Protects a child from the orphan reaper while a task awaits it.
 pub(crate) struct ChildGuard(Option<u32>);
@@ -62,10 +64,31 @@ impl Drop for ProcessGroup {
 pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
     // Locked across the spawn: the child may exit before its ID is recorded.
     let mut awaited = lock(&AWAITED);
-    let child = huge_pages::with_original_setting(|| command.env_remove(NOTIFY_SOCKET).spawn())?;
+    let child = with_original_huge_pages(|| command.env_remove(NOTIFY_SOCKET).spawn())?;
     let id = child.id();
     awaited.extend(id);
     Ok((child, ChildGuard(id)))
+}
+
+/// Tells the library that the allocator has turned off transparent huge pages. Linux passes that on to children, and a
+/// database under `tidings lock` would be slower for it. Only for the `tidings` program.
+#[doc(hidden)]
+pub fn restore_huge_pages_in_children() {
+    *lock(&OWES_HUGE_PAGES) = true;
+}
+
+/// Runs `start`, which starts or executes a program, with the huge page setting that this process was started with.
+/// Changing it in the child instead would take a `fork`, which is slow in a large process.
+pub(crate) fn with_original_huge_pages<T>(start: impl FnOnce() -> T) -> T {
+    let owes_huge_pages = lock(&OWES_HUGE_PAGES);
+    if !*owes_huge_pages {
+        drop(owes_huge_pages);
+        return start();
+    }
+    crate::os::allow_huge_pages(true);
+    let started = start();
+    crate::os::allow_huge_pages(false);
+    started
 }
 
 /// Reaps orphaned processes until dropped. Only PID 1 needs to.

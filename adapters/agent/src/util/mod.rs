@@ -11,7 +11,6 @@ pub(crate) mod flag_syntax;
 pub(crate) mod go;
 pub(crate) mod help_text;
 pub(crate) mod hostname;
-pub(crate) mod huge_pages;
 pub(crate) mod listen;
 pub(crate) mod masked_url;
 pub(crate) mod mutex;

@@ -132,8 +132,8 @@ impl Rules {
     pub(crate) fn refusal(&self, from: IpAddr, method: &Method, path: &str) -> Option<Response> {
         let forbidden = |message: &str| Some(Response::error(StatusCode::FORBIDDEN, message));
         // Match the decoded path, however it was escaped.
-        let understood = argument(path);
-        if self.blocked.iter().any(|blocked| understood.starts_with(blocked.as_str())) {
+        let is_blocked = |path: &str| self.blocked.iter().any(|blocked| path.starts_with(blocked.as_str()));
+        if !self.blocked.is_empty() && is_blocked(&argument(path)) {
             return forbidden("Endpoint is blocked by agent configuration");
         }
         if !reads(method)

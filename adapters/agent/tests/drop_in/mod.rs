@@ -3,6 +3,7 @@
 mod api;
 mod configuration;
 mod failing_handlers;
+mod huge_pages;
 mod listeners;
 mod log_file;
 mod migrate;

@@ -18,8 +18,8 @@ use super::guard::{Guard, not_guarded};
 use crate::cli::signals;
 use crate::cli::terminal::Terminal;
 use crate::os;
+use crate::util::child_process::with_original_huge_pages;
 use crate::util::errors::not_started;
-use crate::util::huge_pages;
 use crate::util::quote::EscapedText;
 
 /// The shell's exit statuses for a command that is missing, or not executable.
@@ -81,7 +81,7 @@ impl Child {
         if is_group_leader {
             command.process_group(0);
         }
-        let process = huge_pages::with_original_setting(|| command.envs(env.iter().copied()).spawn())?;
+        let process = with_original_huge_pages(|| command.envs(env.iter().copied()).spawn())?;
         let id = process.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
         let id =
             id.ok_or_else(|| io::Error::other("started the command, but could not get its process ID"))?;

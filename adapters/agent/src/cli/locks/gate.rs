@@ -19,7 +19,7 @@ use rustix::net::{
 };
 use tokio::process::Command;
 
-use crate::util::huge_pages;
+use crate::util::child_process::with_original_huge_pages;
 
 /// The first word of the waiting process's command line.
 pub(crate) const WORD: &str = "gate-of-a-command";
@@ -64,9 +64,8 @@ pub(crate) fn run(program: &OsString, args: &[OsString]) -> io::Result<()> {
     };
     let stdin = stdin.ok_or(io::ErrorKind::UnexpectedEof)?;
     fcntl_setfd(&stdin, FdFlags::CLOEXEC)?;
-    let error = huge_pages::with_original_setting(|| {
-        std::process::Command::new(program).args(args).stdin(stdin).exec()
-    });
+    let error =
+        with_original_huge_pages(|| std::process::Command::new(program).args(args).stdin(stdin).exec());
     parent.write_all(&error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error()).to_ne_bytes())?;
     Err(error)
 }

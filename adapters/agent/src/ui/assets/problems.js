@@ -63,7 +63,8 @@ function ofFinding(finding) {
     "store-slow-disk",
     "store-slow-link",
   ];
-  const isWarning = ["access", "restart-required", "recursor", ...storeWarnings].includes(finding.trouble);
+  const localWarnings = ["restart-required", "reload-failed", "recursor", "handler", "watch", "log-file"];
+  const isWarning = ["access", ...localWarnings, ...storeWarnings].includes(finding.trouble);
   return { key: `finding ${finding.trouble}`, state: isWarning ? "warning" : "critical", finding };
 }
 

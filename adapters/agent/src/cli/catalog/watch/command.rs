@@ -16,7 +16,7 @@ use crate::cli::signals::Signals;
 use crate::cli::terminal::{Failure, Terminal};
 use crate::util::errors::not_started;
 use crate::util::quote::EscapedText;
-use crate::util::{huge_pages, task};
+use crate::util::{child_process, task};
 
 /// Time between SIGTERM and SIGKILL for the command.
 const GRACE: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ pub(super) async fn run(
     // Unlike a command under a lock it has no guard: what it leaves running, such as a reloaded server, is to stay.
     let mut launcher = Command::new(&command[0]);
     launcher.args(&command[1..]).env(variable, value).stdin(Stdio::piped()).process_group(0);
-    let mut process = match huge_pages::with_original_setting(|| launcher.spawn()) {
+    let mut process = match child_process::with_original_huge_pages(|| launcher.spawn()) {
         Ok(process) => process,
         Err(error) => {
             let (program, why) = (command[0].to_string_lossy(), not_started(command[0].as_ref(), &error));
