@@ -3,10 +3,16 @@
 //! Consul reads HCL 1, which allows `service { name = "web" port = 80 }` on one line, and quoted keys. Plain values
 //! mean the same in HCL 2, so one parser serves both. Expressions are not evaluated.
 
+#[cfg(test)]
+mod tests;
+mod verbatim;
+
+use std::mem::discriminant;
+
 use serde_json::{Map, Number, Value};
 
 use crate::config::settings::row::is_secret;
-use crate::util::text;
+use crate::util::{go, text};
 
 /// Maximum nesting of objects and lists. Each label of a block counts as a level, because it becomes an object.
 const DEPTH_MAX: usize = 64;
@@ -16,24 +22,48 @@ const DEPTH_MAX: usize = 64;
 /// # Errors
 /// A syntax error with its position, or an expression.
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
-    parse_with(text, false)
+    parse_with(text, Dialect::Own).map(|(value, _)| value)
 }
 
-/// Like [`parse`], but as Consul reads HCL: `${` is ordinary text, which scripts use for shell variables, and
-/// `key = { ... }` can be repeated like a block.
+/// Like [`parse`], but as Consul reads HCL: `${` is ordinary text, which scripts use for shell variables, a leading zero
+/// means octal, and `key = { ... }` can be repeated like a block.
 pub(crate) fn parse_verbatim(text: &str) -> Result<Value, String> {
-    parse_with(text, true)
+    parse_with(text, Dialect::Consul).map(|(value, _)| value)
 }
 
-fn parse_with(text: &str, is_verbatim: bool) -> Result<Value, String> {
+/// Like [`parse_verbatim`], but any key may be repeated: lists are joined, and otherwise the last value wins.
+pub(crate) fn parse_repeated(text: &str) -> Result<(Value, Surprises), String> {
+    parse_with(text, Dialect::ConsulWithRepeats)
+}
+
+/// Valid text that may not mean what its author expects.
+#[derive(Debug, Default)]
+pub(crate) struct Surprises {
+    /// The first key that is repeated.
+    pub(crate) repeated: Option<String>,
+    /// The first key whose number is changed by a leading zero.
+    pub(crate) octal: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    Own,
+    Consul,
+    ConsulWithRepeats,
+}
+
+fn parse_with(text: &str, dialect: Dialect) -> Result<(Value, Surprises), String> {
     // Line ends close comments, and become part of heredocs, which may be scripts.
-    let text = &*text.replace("\r\n", "\n").replace('\r', "\n");
+    let text = text.replace("\r\n", "\n");
+    let text = &*if dialect == Dialect::Own { text.replace('\r', "\n") } else { text };
     if text.trim_start().starts_with('{') {
-        return text::json(text).map_err(|error| text::explained(text, &error));
+        return text::json(text)
+            .map(|value| (value, Surprises::default()))
+            .map_err(|error| text::explained(text, &error));
     }
-    let mut parser = Parser { text, at: 0, depth: 0, is_verbatim };
+    let mut parser = Parser { text, at: 0, depth: 0, dialect, surprises: Surprises::default() };
     let map = parser.entries(None)?;
-    Ok(map.into())
+    Ok((map.into(), parser.surprises))
 }
 
 struct Parser<'a> {
@@ -41,10 +71,15 @@ struct Parser<'a> {
     /// Byte offset into the text.
     at: usize,
     depth: usize,
-    is_verbatim: bool,
+    dialect: Dialect,
+    surprises: Surprises,
 }
 
 impl<'a> Parser<'a> {
+    fn is_verbatim(&self) -> bool {
+        self.dialect != Dialect::Own
+    }
+
     fn rest(&self) -> &'a str {
         &self.text[self.at..]
     }
@@ -80,10 +115,13 @@ impl<'a> Parser<'a> {
         loop {
             self.take_while(char::is_whitespace);
             if self.take("#") || self.take("//") {
-                self.take_while(|c| c != '\n');
-            } else if self.rest().starts_with("/*") {
-                match self.rest().find("*/") {
-                    Some(end) => self.at += end + 2,
+                // An editor shows the rest as settings, and Consul reads it as part of the comment.
+                if self.take_while(|c| c != '\n').trim_end().contains('\r') {
+                    return self.wrong("a carriage return without a line feed does not end the comment");
+                }
+            } else if let Some(inside) = self.rest().strip_prefix("/*") {
+                match inside.find("*/") {
+                    Some(end) => self.at += "/*".len() + end + "*/".len(),
                     None => return self.wrong("unterminated comment"),
                 }
             } else {
@@ -122,14 +160,23 @@ impl<'a> Parser<'a> {
                 if !labels.is_empty() {
                     return self.wrong(format!("unexpected '=' in the labeled block '{key}'"));
                 }
-                if self.is_verbatim && value.is_object() {
+                if self.is_verbatim() && value.is_object() {
                     add(map, name, value);
                     return Ok(());
                 }
-                return match map.insert(name.clone(), value) {
-                    None => Ok(()),
-                    Some(_) => self.wrong(format!("duplicate key '{key}' in the entry that ends")),
+                let Some(earlier) = map.get_mut(&name) else {
+                    map.insert(name, value);
+                    return Ok(());
                 };
+                let type_of = |value: &Value| (discriminant(value), value.is_f64());
+                let may_repeat = self.dialect == Dialect::ConsulWithRepeats;
+                match (earlier, value) {
+                    (Value::Array(earlier), Value::Array(later)) if may_repeat => earlier.extend(later),
+                    (earlier, later) if may_repeat && type_of(earlier) == type_of(&later) => *earlier = later,
+                    _ => return self.wrong(format!("duplicate key '{key}' in the entry that ends")),
+                }
+                self.surprises.repeated.get_or_insert_with(|| key.to_owned());
+                return Ok(());
             }
             if self.peek() == Some('{') {
                 self.depth += labels.len();
@@ -215,6 +262,13 @@ impl<'a> Parser<'a> {
         let word = self.take_while(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+' | '_'));
         let hex = word.strip_prefix("0x").and_then(|digits| i64::from_str_radix(digits, 16).ok());
         let number = match hex.or_else(|| word.parse().ok()) {
+            _ if self.is_verbatim() && verbatim::has_radix(word) => {
+                let number = go::parse_int(word).ok();
+                if word.parse().is_ok_and(|decimal| Some(decimal) != number) {
+                    self.surprises.octal.get_or_insert_with(|| key.to_owned());
+                }
+                number.map(Number::from)
+            }
             Some(integer) => Some(Number::from(integer)),
             None => word.parse().ok().and_then(Number::from_f64),
         };
@@ -229,6 +283,9 @@ impl<'a> Parser<'a> {
 
     /// Parses a quoted string; `key` is for error messages.
     fn string(&mut self, key: &str) -> Result<String, String> {
+        if self.is_verbatim() {
+            return self.verbatim_string();
+        }
         let start = self.at;
         self.take("\"");
         let mut out = String::new();
@@ -237,7 +294,11 @@ impl<'a> Parser<'a> {
                 self.at = start;
                 return self.wrong("missing closing quote for the string that starts");
             };
-            if matches!(c, '$' | '%') && !self.is_verbatim {
+            if let Some(text) = self.escaped_character() {
+                out.push_str(&text);
+                continue;
+            }
+            if matches!(c, '$' | '%') {
                 out.push_str(self.template(key)?);
                 continue;
             }
@@ -248,6 +309,20 @@ impl<'a> Parser<'a> {
                 c => out.push(c),
             }
         }
+    }
+
+    /// Parses escaped bytes that form one character in UTF-8, as in `\xc3\xbc`. Other `\x` escapes are Latin-1.
+    fn escaped_character(&mut self) -> Option<String> {
+        let (start, mut bytes) = (self.at, Vec::new());
+        while bytes.len() < 4 && self.take("\\") {
+            let Some(byte) = self.escaped_byte() else { break };
+            bytes.push(byte);
+            if let Ok(text) = str::from_utf8(&bytes) {
+                return Some(text.to_owned());
+            }
+        }
+        self.at = start;
+        None
     }
 
     /// Parses `$` or `%`. `$${` is an escaped `${`, which would start an expression; likewise for `%`.
@@ -300,6 +375,9 @@ impl<'a> Parser<'a> {
         if word.is_empty() || !self.take("\n") {
             return self.wrong(format!("'{key}': expected a heredoc delimiter and a newline after '<<'"));
         }
+        if let Some(text) = self.is_verbatim().then(|| self.verbatim_heredoc(word, is_indented)).flatten() {
+            return Ok(text);
+        }
         let mut lines = Vec::new();
         loop {
             if self.peek().is_none() {
@@ -317,7 +395,7 @@ impl<'a> Parser<'a> {
         let common = if is_indented { filled.map(indent).min().unwrap_or(0) } else { 0 };
         let text: String =
             lines.iter().map(|line| format!("{}\n", line.get(common..).unwrap_or_default())).collect();
-        if self.is_verbatim {
+        if self.is_verbatim() {
             return Ok(text);
         }
         if text.replace("$${", "").contains("${") {
@@ -361,118 +439,4 @@ fn computed(key: &str) -> String {
         "expressions are not supported (use a literal value, and escape ${{ as $${{ in strings): found an expression \
          in '{key}'"
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use quickcheck::quickcheck;
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn hcl_is_read_as_the_equivalent_json() {
-        let text = r#"
-            # As in the documentation of Consul.
-            node_name  = "web-1"
-            start_join = ["10.0.0.1", "10.0.0.2"]
-            tags       = { role = "web", "a b" = "" }
-            protocol   = 5
-            ui         = true
-            service {
-              name = "web"
-              port = 80
-              check {
-                http     = "http://localhost/$${x}"
-                interval = "10s"
-              }
-            }
-            service { name = "db" }
-        "#;
-        let expected = json!({
-            "node_name": "web-1",
-            "start_join": ["10.0.0.1", "10.0.0.2"],
-            "tags": { "role": "web", "a b": "" },
-            "protocol": 5,
-            "ui": true,
-            "service": [
-                { "name": "web", "port": 80, "check": { "http": "http://localhost/${x}", "interval": "10s" } },
-                { "name": "db" },
-            ],
-        });
-        assert_eq!(parse(text), Ok(expected));
-    }
-
-    #[test]
-    fn all_that_people_write_for_consul_is_read() {
-        for (text, expected) in [
-            // Version 1 needs no line ends.
-            (r#"service { name = "web" port = 80 }"#, json!({"service": {"name": "web", "port": 80}})),
-            (r#""service" = { "name" = "web" }"#, json!({"service": {"name": "web"}})),
-            (r#"service_ttl { "*" = "5s" }"#, json!({"service_ttl": {"*": "5s"}})),
-            (r#"{"bind": "127.0.0.1"}"#, json!({"bind": "127.0.0.1"})),
-            (r#"service "web" { port = 80 }"#, json!({"service": {"web": {"port": 80}}})),
-            (
-                "a = [\n  1,\n  2, # two\n]\nb = [{x = 1}, {x = 2}]",
-                json!({"a": [1, 2], "b": [{"x": 1}, {"x": 2}]}),
-            ),
-            ("a = -1.5e1 /* and */ b = 0x1f, c = null // end", json!({"a": -15.0, "b": 31, "c": null})),
-            (
-                "a = <<EOF\n  one\ntwo\nEOF\nb = <<-END\n    one\n      two\n    END\n",
-                json!({"a": "  one\ntwo\n", "b": "one\n  two\n"}),
-            ),
-            ("a = \"\\\"\\t\\u00fc 100% $5 %%{\"\r\n", json!({"a": "\"\t\u{fc} 100% $5 %{"})),
-            ("", json!({})),
-        ] {
-            assert_eq!(parse(text), Ok(expected), "{text}");
-        }
-    }
-
-    #[test]
-    fn what_is_no_hcl_or_would_have_to_be_computed_is_refused() {
-        for (text, expected) in [
-            ("node_name = ", "'node_name' needs a value at line 1 column 13"),
-            ("a = \"x\"\na = \"y\"", "duplicate key 'a'"),
-            ("port = var.port", "found an expression in 'port'"),
-            ("bind = \"${ip}\"", "found an expression in 'bind'"),
-            ("service {\n  name = \"web\"\n", "missing '}' at line 3"),
-            ("a = [1 2]", "missing ',' in the list 'a' at line 1 column 8"),
-            ("a = \"x\nb = 1", "missing closing quote for the string that starts at line 1 column 5"),
-            ("a = \u{201c}x\u{201d}", "typographic"),
-            ("a = 12ab", "'12ab' is not a number"),
-            ("hash = 6f1c1a52-8d0e-4c7b-9a55-0b1f6e2d3c4a", "the value is not a number"),
-            ("a b", "expected '=' or '{' after 'a'"),
-        ] {
-            let error = parse(text).unwrap_err();
-            assert!(error.contains(expected), "{text}: {error}");
-        }
-        assert!(parse(&"a = [".repeat(100_000)).is_err());
-    }
-
-    #[test]
-    fn labels_count_toward_the_nesting_limit() {
-        let block = |labels: usize, body: &str| format!("a {}{{ {body} }}", "b ".repeat(labels));
-        assert!(parse(&block(63, "").repeat(3)).is_ok());
-        assert!(parse(&block(64, "")).unwrap_err().contains("nested more than 64 levels"));
-        assert!(parse(&block(40, &block(40, ""))).unwrap_err().contains("nested more than 64 levels"));
-        // The column shows that the parser stopped at the first label over the limit.
-        let error = parse(&block(6000, "")).unwrap_err();
-        assert_eq!(error, "the block 'a' has more than 64 labels at line 1 column 131");
-    }
-
-    quickcheck! {
-        fn any_text_is_read_or_refused(text: String) -> bool {
-            let _ = parse(&text);
-            let _ = parse(&format!("a = \"{text}"));
-            true
-        }
-    }
-
-    #[test]
-    fn the_line_ends_of_all_systems_mean_the_same() {
-        for end in ["\n", "\r\n", "\r"] {
-            let text = ["# ours", "a = 1 // one", "b = <<EOT", "cd /", "ls", "EOT", ""].join(end);
-            assert_eq!(parse(&text), Ok(json!({ "a": 1, "b": "cd /\nls\n" })), "{end:?}");
-        }
-    }
 }
