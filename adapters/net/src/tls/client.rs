@@ -44,7 +44,7 @@ pub struct Identity<'a> {
 /// The TLS settings of a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Security {
-    /// PEM file of the authorities to trust; `None`: the system's.
+    /// PEM file of the authorities to trust, or a directory of such files; `None`: the system's.
     pub ca: Option<PathBuf>,
     /// PEM files with the client certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
@@ -205,11 +205,24 @@ fn installed_roots() -> Result<RootCertStore, String> {
 
 fn roots(path: &Path) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
-    let found = certificates(path).map_err(|error| format!("tls: {error}"))?;
+    let found = match std::fs::read_dir(path) {
+        // Keys and other files may share a directory with the certificates.
+        Ok(files) => files
+            .flatten()
+            .filter(|it| it.path().is_file())
+            .flat_map(|it| certificates(&it.path()))
+            .flatten()
+            .collect(),
+        Err(_) => certificates(path).map_err(|error| format!("tls: {error}"))?,
+    };
     // System bundles hold old certificates that cannot be parsed any more.
     let (good, _) = store.add_parsable_certificates(found);
     if good == 0 {
-        Err(format!("tls: {}: the file contains no usable CA certificate", path.display()))
+        Err(format!(
+            "tls: {}: the {} contains no usable CA certificate",
+            path.display(),
+            if path.is_dir() { "directory" } else { "file" }
+        ))
     } else {
         Ok(store)
     }

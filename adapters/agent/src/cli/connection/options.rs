@@ -40,7 +40,7 @@ pub(super) struct CommonOptions {
     pub(super) http_addr: Option<String>,
 
     /// PEM file of CA certificates to trust for TLS
-    /// [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system CAs]
+    /// [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT, the directory $CONSUL_CAPATH or the system CAs]
     #[arg(long, value_name = "FILE")]
     http_ca_file: Option<PathBuf>,
 
@@ -165,7 +165,10 @@ impl CommonOptions {
                 server.addr
             )));
         }
-        let ca = own_ca.or_else(|| of_environment("CONSUL_CACERT"));
+        // A CA that was chosen for this command or program is always used.
+        let skips_verification = server.uses_tls && own_ca.is_none() && !verifies(terminal)?;
+        let ca =
+            own_ca.or_else(|| of_environment("CONSUL_CACERT")).or_else(|| of_environment("CONSUL_CAPATH"));
         // Commands that retry would otherwise wait for the file forever.
         if let Some((path, Err(error))) =
             ca.as_ref().filter(|_| server.uses_tls).map(|path| (path, fs::File::open(path)))
@@ -175,6 +178,9 @@ impl CommonOptions {
         let security =
             if server.uses_tls { Some(Security { ca, identity: self.identity(terminal)? }) } else { None };
         let mut client = Client::new(server.addr, security, response_max);
+        if skips_verification {
+            client = client.without_verification();
+        }
         if let Some(name) = self.flag_or_variable(SERVER_NAME_VARIABLES, terminal) {
             client = client.with_server_name(&name);
         }
@@ -256,6 +262,13 @@ impl CommonOptions {
     pub(super) fn has_http_flag(&self) -> bool {
         self.http_addr.is_some() || self.ca_flag().is_some() || self.has_tls_flag()
     }
+}
+
+/// Whether `CONSUL_HTTP_SSL_VERIFY` lets the client verify the agent's certificate.
+fn verifies(terminal: &Terminal<'_>) -> Result<bool, Failure> {
+    let Some(text) = terminal.variable(&["CONSUL_HTTP_SSL_VERIFY"]) else { return Ok(true) };
+    go::parse_bool(&text)
+        .ok_or_else(|| Failure::Line("Error: CONSUL_HTTP_SSL_VERIFY must be true or false".to_owned()))
 }
 
 /// The token that a variable contains. Warns if it overrides a token file, which Consul's commands would prefer.

@@ -33,6 +33,11 @@ pub(super) const ENVIRONMENT: [(&str, &str); 12] = [
         "TIDINGS_HTTP_CA_FILE, CONSUL_CACERT",
         "PEM file of CA certificates to trust for the agent's HTTP API. Overridden by -http-ca-file.",
     ),
+    ("CONSUL_CAPATH", "Directory of CA certificates to trust, if no CA file is set."),
+    (
+        "CONSUL_HTTP_SSL_VERIFY",
+        "If false, the agent's certificate is not verified, unless -http-ca-file or TIDINGS_HTTP_CA_FILE is set.",
+    ),
     ("TIDINGS_CLIENT_CERT, CONSUL_CLIENT_CERT", "Client certificate for TLS. Overridden by -client-cert."),
     ("TIDINGS_CLIENT_KEY, CONSUL_CLIENT_KEY", "Private key of that certificate. Overridden by -client-key."),
     (
