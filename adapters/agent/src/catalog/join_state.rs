@@ -24,6 +24,8 @@ pub(crate) enum JoinMethod {
     StartJoin,
     Snapshot,
     Mdns,
+    /// An agent in Consul mode that cannot be a cluster by itself waits for any join, even without seeds.
+    Any,
     /// A client's request. It does not affect readiness, or a typo would take a single-node cluster out of service.
     Command,
 }
@@ -159,6 +161,7 @@ impl JoinState {
             (JoinMethod::Command, Attempt::Pending(_)) => false,
             (JoinMethod::Command, Attempt::Failed(_)) => at.elapsed() < COMMAND_MEMORY,
             (_, Attempt::Pending(_)) if state.has_joined => false,
+            (JoinMethod::Any, _) => state.attempts.len() == 1,
             _ => state.is_awaited(method, view),
         };
         let current =

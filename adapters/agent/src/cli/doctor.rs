@@ -39,6 +39,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let answer =
         examine(&client).await.map_err(|error| Failure::because("Error examining the cluster", error))?;
     format.print(terminal, &answer, || text(&answer))?;
+    for what in &answer.unchecked {
+        let _ = writeln!(terminal.stderr, "Not checked: {}.", EscapedText(what));
+    }
     Ok(u8::from(answer.findings.iter().any(|finding| !finding.past)))
 }
 

@@ -53,6 +53,8 @@ pub struct Defined {
     written: Vec<Definition>,
     /// What the stanzas ask for in vain, each with its file and key.
     unsupported: Vec<(String, Unsupported)>,
+    /// One warning for each ID that a later stanza has taken over.
+    redefined: Vec<String>,
 }
 
 impl Defined {
@@ -61,6 +63,16 @@ impl Defined {
     /// # Errors
     /// The first invalid stanza, with its file, its key and the allowed values.
     pub fn read(definitions: &[Definition], allowed: Allowed) -> Result<Defined, ConfigError> {
+        Defined::read_with(definitions, allowed, false)
+    }
+
+    /// If `may_redefine`, a stanza replaces an earlier one with its ID, as in Consul. A replaced service keeps its
+    /// checks, and a replaced check its initial status.
+    pub(super) fn read_with(
+        definitions: &[Definition],
+        allowed: Allowed,
+        may_redefine: bool,
+    ) -> Result<Defined, ConfigError> {
         let mut defined = Defined::default();
         // Where each ID comes from.
         let mut seen: BTreeMap<(DefinitionKind, Text), String> = BTreeMap::new();
@@ -73,13 +85,22 @@ impl Defined {
             for (kind, id) in ids.chain(checks.iter().map(|spec| (DefinitionKind::Check, &spec.id))) {
                 if let Some(other) = seen.insert((kind, id.clone()), at.clone()) {
                     let what = if kind == DefinitionKind::Service { "service" } else { "check" };
-                    return Err(wrong(format!(
+                    let problem = format!(
                         "the ID \"{id}\" is already used by another {what} ({other}); give each a unique 'id'"
-                    )));
+                    );
+                    if !may_redefine {
+                        return Err(wrong(problem));
+                    }
+                    defined
+                        .redefined
+                        .push(format!("{at}: {problem}. Until then, this one replaces the other"));
                 }
             }
             defined.services.extend(service);
-            defined.checks.extend(checks.into_iter().map(|spec| (spec.id.clone(), spec)));
+            for spec in checks {
+                let status = defined.checks.get(&spec.id).map_or(spec.status, |earlier| earlier.status);
+                defined.checks.insert(spec.id.clone(), CheckSpec { status, ..spec });
+            }
             defined.written.push(definition.clone());
             defined.unsupported.extend(unsupported.into_iter().map(|it| (at.clone(), it)));
         }
@@ -89,7 +110,9 @@ impl Defined {
     /// Warnings about unsupported input, and about instances that DNS cannot serve.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let unsupported = self.unsupported.iter().map(|(place, it)| format!("{place}: {}", it.in_a_file()));
-        unsupported.chain(self.services.values().flat_map(catalog::warnings))
+        unsupported
+            .chain(self.redefined.iter().cloned())
+            .chain(self.services.values().flat_map(catalog::warnings))
     }
 
     /// Why the HTTP API would reject one of the stanzas, although a configuration file may contain it.

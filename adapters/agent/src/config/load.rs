@@ -1,18 +1,15 @@
 //! Loads the keyring file and the tags file into a resolved configuration.
 
-use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
+use super::consul::state::KEYRING;
 use super::error::ConfigError;
 use super::resolve::AgentConfig;
-use super::settings::sections::ConsulMode;
 use super::{keys, tags};
 use crate::log::Level;
 use crate::util::errors::FileError;
-use crate::util::files;
 
 impl AgentConfig {
     /// Reads the keyring and tags files into the configuration. Log lines about it go to `log`.
@@ -68,32 +65,36 @@ impl AgentConfig {
         Ok(())
     }
 
-    /// Marks the data directory of a translated configuration. As in Consul, the gossip key only seeds a keyring file there,
-    /// so that a rotation survives restarts. Returns that key.
+    /// In a translated configuration, the keyring file in the data directory. As in Consul, it outlasts `encrypt`, so that
+    /// a rotation survives restarts.
+    fn consul_keyring(&self) -> Option<PathBuf> {
+        let mode = &self.registry.consul;
+        let dir = self.registry.data_dir.as_ref();
+        dir.filter(|_| mode.is_on && mode.saves_keyring && self.keyring_file.is_none())
+            .map(|dir| dir.join(KEYRING))
+    }
+
+    /// Switches to that file if it exists, and otherwise to the keys that will seed it. Returns the key that is replaced.
+    fn use_consul_keyring(&mut self) -> Option<Bytes> {
+        let (path, security) = (self.consul_keyring()?, &mut self.core.security);
+        let seed_keys = &self.registry.consul.seed_keys;
+        if path.exists() {
+            (self.keyring_file, security.persist_keyring) = (Some(path), true);
+            security.keys.pop()
+        } else if seed_keys.is_empty() {
+            None
+        } else {
+            std::mem::replace(&mut security.keys, seed_keys.clone()).pop()
+        }
+    }
+
+    /// Prepares the data directory of a translated configuration. Returns the configured key, if a keyring replaces it.
     fn prepare_consul_data_dir(&mut self) -> Result<Option<Bytes>, FileError> {
-        let (mode, security) = (&self.registry.consul, &mut self.core.security);
+        let mode = &self.registry.consul;
         let Some(dir) = self.registry.data_dir.as_ref().filter(|_| mode.is_on) else { return Ok(None) };
-        let (marker, keyring) = (dir.join(ConsulMode::MARKER), dir.join("keyring"));
-        if !marker.exists() {
-            DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(dir)
-                .map_err(|error| FileError::new("mkdir", dir, error))?;
-            files::replace_now(&marker, b"")?;
-        }
-        if !mode.saves_keyring || self.keyring_file.is_some() {
-            return Ok(None);
-        }
-        if !keyring.exists() {
-            // An invalid key is reported later. Saving it would keep a corrected one from taking effect.
-            if !security.keys.first().is_some_and(|key| matches!(key.len(), 16 | 24 | 32)) {
-                return Ok(None);
-            }
-            files::replace_now(&keyring, keys::render_keyring(&security.keys).as_bytes())?;
-        }
-        (self.keyring_file, security.persist_keyring) = (Some(keyring), true);
-        Ok(security.keys.pop())
+        let first_keys = if mode.seed_keys.is_empty() { &self.core.security.keys } else { &mode.seed_keys };
+        mode.prepare(dir, if self.consul_keyring().is_some() { first_keys } else { &[] })?;
+        Ok(self.use_consul_keyring())
     }
 
     /// Validates the files that [`load_files`](Self::load_files) reads, without changing them.
@@ -112,6 +113,7 @@ impl AgentConfig {
                 Err(reason) => problems.push(ConfigError::Setting { key: "tags_file", reason }),
             }
         }
+        self.use_consul_keyring();
         problems.extend(self.check_keyring_alone().err());
         if let Some(path) = &self.keyring_file {
             match keys::read_keyring(path) {

@@ -303,7 +303,7 @@ impl ReloadableConfig {
             dns: DnsConfig::new(settings)?,
             leave_on_terminate: settings.leave_on_terminate,
             skip_leave_on_interrupt: settings.skip_leave_on_interrupt,
-            defined: Arc::new(Defined::read(&settings.definitions, allowed)?),
+            defined: Arc::new(Defined::read_with(&settings.definitions, allowed, settings.consul.is_on)?),
         })
     }
 }

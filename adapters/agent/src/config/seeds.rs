@@ -89,6 +89,10 @@ pub(crate) fn host_and_port(text: &str) -> Option<(&str, Option<u16>)> {
     Some((host.trim_matches(['[', ']']), port))
 }
 
+pub(super) fn is_auto_join(seed: &str) -> bool {
+    !seed.starts_with(EXEC) && seed.to_ascii_lowercase().contains("provider=")
+}
+
 fn parse(seed: &str) -> Result<SeedHost<'_>, InvalidSeed> {
     if seed.starts_with(EXEC) {
         return Err(InvalidSeed::Command);
@@ -102,7 +106,7 @@ fn parse(seed: &str) -> Result<SeedHost<'_>, InvalidSeed> {
     // A node name may be any text. But a secret may contain a slash, and what follows it may look like a host name.
     match host {
         Ok(SeedHost::Ip(_)) => host,
-        _ if seed.to_ascii_lowercase().contains("provider=") => Err(InvalidSeed::AutoJoin),
+        _ if is_auto_join(seed) => Err(InvalidSeed::AutoJoin),
         Ok(SeedHost::Name(_)) if node.contains('=') => Err(InvalidSeed::Host),
         Ok(_) => host,
         Err(_) if seed.is_empty() => Err(InvalidSeed::Empty),

@@ -17,7 +17,7 @@ use std::net::IpAddr;
 use tidings_client::socket_path;
 
 pub(crate) use self::error::TemplateError;
-pub(super) use self::host::{HostAddress, is_link_local};
+pub(super) use self::host::{HostAddress, Up, is_link_local};
 use self::parse::Pipeline;
 use crate::util::errors::reason;
 
@@ -30,7 +30,13 @@ pub(crate) fn expand(text: &str) -> Result<Cow<'_, str>, TemplateError> {
     if !text.contains("{{") || text.starts_with("unix:/") {
         return Ok(Cow::Borrowed(text));
     }
-    Template::parse(text)?.evaluate(&host_addresses()?).map(Cow::Owned)
+    let template = Template::parse(text)?;
+    // An idle bridge must not take the place of a working interface, but a template may name it.
+    let selected = match template.evaluate(&host_addresses(Up::WithCarrier)?) {
+        Err(TemplateError::NoAddress { .. }) => template.evaluate(&host_addresses(Up::ByFlag)?),
+        selected => selected,
+    };
+    selected.map(Cow::Owned)
 }
 
 /// Expands a space-separated list, such as `127.0.0.1 {{ GetPrivateIPs }}`, into distinct entries in the forms that
@@ -39,13 +45,13 @@ pub(crate) fn expand(text: &str) -> Result<Cow<'_, str>, TemplateError> {
 ///
 /// # Errors
 /// A template is not supported, or the list has only templates that select nothing.
-pub(crate) fn expand_all(text: &str) -> Result<Vec<String>, TemplateError> {
-    let addresses = if text.contains("{{") { host_addresses()? } else { Vec::new() };
+pub(super) fn expand_all(text: &str, up: Up) -> Result<Vec<String>, TemplateError> {
+    let addresses = if text.contains("{{") { host_addresses(up)? } else { Vec::new() };
     evaluate_list(text, &addresses)
 }
 
-fn host_addresses() -> Result<Vec<HostAddress>, TemplateError> {
-    host::addresses().map_err(|error| TemplateError::Interfaces(reason(&error).to_string()))
+fn host_addresses(up: Up) -> Result<Vec<HostAddress>, TemplateError> {
+    host::addresses(up).map_err(|error| TemplateError::Interfaces(reason(&error).to_string()))
 }
 
 fn evaluate_list(text: &str, addresses: &[HostAddress]) -> Result<Vec<String>, TemplateError> {

@@ -46,6 +46,7 @@ use crate::handlers::Handlers;
 use crate::joining::lookup::SeedLookup;
 use crate::joining::rejoin;
 use crate::log::Log;
+use crate::operations::examine::consul::ConsulState;
 use crate::operations::examine::local::LocalState;
 use crate::operations::examine::store::RecentFinding;
 use crate::operations::{Operator, Process, ReloadRequest};
@@ -65,6 +66,7 @@ pub struct Agent {
     server: Server,
     process: Process,
     local: Arc<LocalState>,
+    consul: Arc<ConsulState>,
     reloads: Mutex<mpsc::Receiver<ReloadRequest>>,
     parts: Parts,
     federation: Federation,
@@ -160,6 +162,7 @@ impl Agent {
         let datacenter = &config.registry.datacenter;
         let federation =
             Federation::new(&node, parts.gateway.take(), datacenter, config.registry.wan.translates);
+        let consul = Arc::new(ConsulState::new(&config.registry));
         let operator = Operator {
             control: control.clone(),
             handlers: Arc::clone(&handlers),
@@ -169,6 +172,7 @@ impl Agent {
             federation: federation.clone(),
             store_finding: RecentFinding::default(),
             local: Arc::default(),
+            consul: Arc::clone(&consul),
             blued: Arc::default(),
             caller: Caller::default(),
         };
@@ -212,6 +216,7 @@ impl Agent {
             server,
             process,
             local,
+            consul,
             reloads,
             parts,
             federation,
@@ -310,6 +315,9 @@ fn expect_joins(state: &JoinState, config: &AgentConfig, members: &SnapshotMembe
         }
         if config.mdns.is_some() {
             state.begin(JoinMethod::Mdns, []);
+        }
+        if config.registry.consul.expects_members {
+            state.begin(JoinMethod::Any, []);
         }
     }
     if !members.known.is_empty() {

@@ -80,6 +80,9 @@ impl MainLoop<'_> {
                 unapplied.ignored.push(error.clone());
             }
         }
+        if let Err(error) = agent.consul.reload(&settings.consul).await {
+            unapplied.ignored.push(format!("Failed to keep a copy of Consul's saved tokens: {error}"));
+        }
         *lock(&agent.local.unapplied) = unapplied;
         agent.handlers.replace(Arc::clone(&live.handlers));
         self.live = live;

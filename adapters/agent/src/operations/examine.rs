@@ -1,6 +1,7 @@
 //! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
 mod access;
+pub(crate) mod consul;
 pub(crate) mod divergence;
 pub(crate) mod finding;
 pub(crate) mod join;
@@ -38,6 +39,8 @@ pub(crate) struct DoctorReport {
     pub(crate) untried: Vec<String>,
     /// Improvements that need the operator's consent. They are not problems, so they do not affect the exit status.
     pub(crate) suggestions: Vec<Finding>,
+    /// What this diagnosis could not check.
+    pub(crate) unchecked: Vec<String>,
 }
 
 pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorReport, OperationError> {
@@ -50,6 +53,13 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             answer.findings.iter_mut().for_each(|it| other_stores::advise_on_former_name(control, it));
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
             answer.findings.extend(of_configuration(&operator).chain(border));
+            let own_name = &control.node().config().name;
+            operator.consul.add_to(&mut answer, own_name).await;
+            if answer.members > 1 {
+                let text =
+                    format!("certificates, handlers, recursors and reloads on members other than {own_name}");
+                answer.unchecked.push(text);
+            }
             answer.findings.sort_by_key(|finding| finding.past);
             answer.suggestions.extend(store::suggestions(control));
             Ok(answer)

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
+use super::examine::consul::ConsulState;
 use super::examine::local::LocalState;
 use super::examine::store::RecentFinding;
 use super::process::Process;
@@ -28,6 +29,7 @@ pub(crate) struct Operator {
     pub(crate) federation: Federation,
     pub(crate) store_finding: RecentFinding,
     pub(crate) local: Arc<LocalState>,
+    pub(crate) consul: Arc<ConsulState>,
     /// Set once the REST API for apps has started.
     pub(crate) blued: Arc<OnceLock<Blued>>,
     /// The client for which an operation runs. The servers set it for each request.

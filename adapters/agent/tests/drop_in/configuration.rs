@@ -1,75 +1,14 @@
 //! Consul's flags, files and variables: their translation, and agents that run it.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
+use super::site::{KEY, OTHER_KEY, Site, call};
 use super::{STORED, copy_stored};
 use crate::routine::dns_status;
-use crate::support::web::{Response, request};
-use crate::support::{Process, many_ips_or_skip, own_ip, skipped, until};
-
-const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
-const OTHER_KEY: &str = "EBESExQVFhcYGRobHB0eHw==";
-
-/// A directory in which the program is named `consul`.
-struct Site(TempDir);
-
-impl Site {
-    fn new() -> Site {
-        let dir = tempfile::tempdir().unwrap();
-        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_tidings"), dir.path().join("consul")).unwrap();
-        Site(dir)
-    }
-
-    fn write(&self, name: &str, text: &str) {
-        let path = self.0.path().join(name);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
-    }
-
-    fn shell(&self, line: &str) -> Command {
-        let mut command = Command::new("/bin/sh");
-        command.args(["-c", line]).env_clear().env("PATH", self.0.path()).current_dir(self.0.path());
-        command
-    }
-
-    /// Returns stdout, or everything that a failed command printed.
-    fn run(&self, line: &str) -> Result<String, String> {
-        let output = self.shell(line).output().unwrap();
-        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        if output.status.success() { Ok(stdout) } else { Err(stdout + &stderr) }
-    }
-
-    fn translate(&self, consul: &str, overlay: &str) -> Result<Value, String> {
-        self.write("consul.hcl", consul);
-        self.write("overlay.hcl", overlay);
-        let text = self.run(
-            "consul migrate config -data-dir=data -config-file=consul.hcl -consul-overlay=overlay.hcl",
-        )?;
-        Ok(serde_json::from_str(&text).unwrap())
-    }
-
-    fn start(&self, ip: Ipv4Addr, flags: &str) -> Process {
-        let name = ip.to_bits();
-        let line = format!("exec consul agent -node=n{name} -data-dir={ip} -bind={ip} -client={ip} {flags}");
-        let agent = Process::spawn(&mut self.shell(&line));
-        agent.wait_for("Log data will now stream", 1);
-        agent
-    }
-}
-
-fn call(ip: Ipv4Addr, method: &str, path: &str) -> Response {
-    request(
-        SocketAddr::from((ip, 8500)),
-        method,
-        &format!("/v1/{path}"),
-        if method == "PUT" { "value" } else { "" },
-    )
-}
+use crate::support::{many_ips_or_skip, own_ip, skipped, until};
 
 #[test]
 fn settings_are_translated() {
@@ -189,7 +128,7 @@ fn what_cannot_be_honored_stops_the_start() {
 #[test]
 fn sources_merge_as_in_consul_and_the_output_is_a_valid_file() {
     let site = Site::new();
-    site.write("d/1.json", r#"{"ui": true, "node_name": "a", "log_file": "f", "service": {"name": "web"}}"#);
+    site.write("d/1.json", r#"{"ui": true, "node_name": "a", "ui_dir": "f", "service": {"name": "web"}}"#);
     site.write("d/2.hcl", "ui = false connect { enabled = true }");
     let printed = site.run(
         r#"CONSUL_CONFIG_DIR=d CONSUL_DATA_DIR=data CONSUL_LOCAL_CONFIG='{"datacenter": "x", "domain": "x"}' \
@@ -197,7 +136,7 @@ fn sources_merge_as_in_consul_and_the_output_is_a_valid_file() {
     );
     assert_eq!(
         printed.unwrap(),
-        "Warning: these Consul settings have no effect in Tidings: connect, log_file\n"
+        "Warning: these Consul settings have no effect in Tidings: connect, ui_dir\n"
     );
     let file: Value = serde_json::from_slice(&fs::read(site.0.path().join("out.json")).unwrap()).unwrap();
     let values = ["ui", "node_name", "datacenter", "domain", "services"].map(|key| &file[key]);

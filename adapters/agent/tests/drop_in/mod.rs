@@ -8,7 +8,11 @@ mod listeners;
 mod log_file;
 mod migrate;
 mod reload;
+mod saved_state;
+mod site;
+mod sources;
 mod supervisor;
+mod upgrade;
 mod watches;
 
 use std::fs;

@@ -159,7 +159,10 @@ touch data/lock; chmod 600 data/lock /etc/tidings/a.hcl; check 'left by root'
     assert_has(case("no data directory"), &[&warning("tidings"), "status 0"]);
     assert_has(case("another owner"), &[&warning("other"), "status 0"]);
     assert_has(case("keyring"), &["==> As user 'tidings', which runs the agent: stat keyring", "status 1"]);
-    assert_eq!(case("supplementary group"), "==> The configuration is valid\nstatus 0");
+    assert_eq!(
+        case("supplementary group"),
+        "==> The configuration is valid\nNot checked: whether the ports will be free, and whether the addresses to join respond\nstatus 0"
+    );
     assert_has(
         case("left by root"),
         &["open data/lock: permission denied", "a.hcl: permission denied", "status 1"],

@@ -1,189 +1,250 @@
-//! Reads Consul's flags, files and container variables.
+//! Reads Consul's files, flags and variables, and merges them in Consul's order.
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use serde_json::json;
+use serde_json::Value;
 
-use super::table::{self, Type};
+use super::arguments::{Arguments, Format};
+use super::files::{Entry, File};
 use super::values::Values;
+use super::{lenient, versions};
 use crate::config::error::ConfigError;
-use crate::config::input::{file, hcl, sources};
+use crate::config::input::hcl::{self, Surprises};
+use crate::config::input::{file, sources};
 use crate::config::net;
 use crate::config::settings::values::Settings;
-use crate::util::go;
-
-/// The directories that the entrypoint of Consul's image passes to the agent.
-const IMAGE_DATA: &str = "/consul/data";
-const IMAGE_CONFIG: &str = "/consul/config";
-
-/// Consul's command line and environment. The files are read again at each reload.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Arguments {
-    pub(super) is_dev: bool,
-    /// Consul accepts a file or a directory for either of its flags.
-    pub(super) paths: Vec<PathBuf>,
-    pub(super) overlays: Vec<PathBuf>,
-    /// With `-config-format`, every file is read, whatever its name.
-    reads_all_files: bool,
-    fragments: Vec<String>,
-    flags: Values,
-    local_config: Option<String>,
-    /// Keys, each with the network interface whose address is its value.
-    interfaces: Vec<(&'static str, String)>,
-    default_data_dir: Option<String>,
-    pub(super) has_container_variables: bool,
-}
+use crate::util::quote::EscapedText;
 
 /// Everything that Consul would run with.
 #[derive(Debug, Default)]
 pub(super) struct Input {
+    /// Merged by the keys as they were written, as in Consul 1.8.
     pub(super) values: Values,
+    /// Merged after each source's old keys were renamed, as in current versions.
+    pub(super) renamed: Values,
+    /// As Tidings 0.4.0 merged them. An upgrade must not undo what an agent ran with.
+    pub(super) released: Values,
     /// Services and checks, which keep their file names for error messages, and the files that were skipped.
     pub(super) located: Settings,
-    /// A file has a key that the agent accepts only in translation.
-    pub(super) has_consul_keys: bool,
+    /// Input that Consul would not use as it was evidently meant. It stops a new agent, but 0.4.0 accepted it.
+    pub(super) doubts: Vec<String>,
+    /// A key whose number is octal, which 0.4.0 read as decimal.
+    pub(super) octal: Option<String>,
     pub(super) problems: Vec<ConfigError>,
+    /// What 0.4.0 found in the sources, from which it decided whether to translate them.
+    pub(super) signs: Signs,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Signs {
+    /// A key that the agent accepts only in translation.
+    pub(super) has_consul_keys: bool,
+    /// A key or value that Consul would not accept.
+    pub(super) has_problems: bool,
+}
+
+/// One file, fragment or variable, without its services and checks.
+#[derive(Clone, Default)]
+pub(super) struct Source {
+    values: Values,
+    signs: Signs,
 }
 
 impl Arguments {
-    /// Whether a flag is a switch. `None`: Consul has no such flag.
-    pub(crate) fn is_switch(name: &str) -> Option<bool> {
-        match name {
-            "dev" => Some(true),
-            "config-file" | "config-dir" | "config-format" | "hcl" | "consul-overlay" => Some(false),
-            _ => table::find_flag(name).map(|row| row.kind == Type::Bool),
-        }
-    }
-
-    /// # Errors
-    /// What the value must be.
-    pub(crate) fn set_flag(&mut self, name: &str, text: &str) -> Result<(), &'static str> {
-        let boolean = || go::parse_bool(text).ok_or("true or false");
-        match name {
-            "dev" => self.is_dev = boolean()?,
-            "config-file" | "config-dir" => self.paths.push(text.into()),
-            "consul-overlay" => self.overlays.push(text.into()),
-            "config-format" if matches!(text, "hcl" | "json") => self.reads_all_files = true,
-            "config-format" => return Err("hcl or json"),
-            "hcl" => self.fragments.push(text.to_owned()),
-            _ => {}
-        }
-        let Some(row) = table::find_flag(name) else { return Ok(()) };
-        let value = match row.kind {
-            Type::Bool => boolean()?.into(),
-            Type::Int => go::parse_int(text).map_err(|_| "an integer")?.into(),
-            Type::List => json!([text]),
-            Type::Map => {
-                let (key, value) = text.split_once(':').ok_or("KEY:VALUE")?;
-                json!({ key: value })
-            }
-            Type::Text | Type::Blocks | Type::Any => text.into(),
-        };
-        self.flags.merge(row.key, value);
-        Ok(())
-    }
-
-    /// Applies the variables of Consul's container image, and the one that names an overlay. Call it after the flags.
-    pub(crate) fn set_variables(&mut self, variable: &dyn Fn(&str) -> Option<String>) {
-        let variable = |name| variable(name).filter(|text| !text.trim().is_empty());
-        if self.overlays.is_empty() {
-            self.overlays.extend(variable("TIDINGS_CONSUL_OVERLAY").map(PathBuf::from));
-        }
-        self.local_config = variable("CONSUL_LOCAL_CONFIG");
-        for (name, key) in
-            [("CONSUL_BIND_INTERFACE", "bind_addr"), ("CONSUL_CLIENT_INTERFACE", "client_addr")]
-        {
-            self.interfaces.extend(variable(name).map(|interface| (key, interface)));
-        }
-        self.has_container_variables = self.local_config.is_some() || !self.interfaces.is_empty();
-        let in_image = |dir: &str| Path::new(dir).is_dir().then(|| dir.to_owned());
-        self.default_data_dir = variable("CONSUL_DATA_DIR").or_else(|| in_image(IMAGE_DATA));
-        if let Some(dir) = variable("CONSUL_CONFIG_DIR").or_else(|| in_image(IMAGE_CONFIG))
-            && !self.paths.iter().any(|path| path.starts_with(&dir))
-        {
-            self.paths.insert(0, dir.into());
-        }
-    }
-
-    pub(crate) fn has_overlay(&self) -> bool {
-        !self.overlays.is_empty()
-    }
-
-    /// Merges the files, `CONSUL_LOCAL_CONFIG`, `-hcl`, the other variables and the flags, in that order.
+    /// Merges the lists in flags, then the files, the other flags and `-hcl`. The image's variables count as the first
+    /// flags, and its directory as the first `-config-dir`.
     pub(super) fn read(&self) -> Input {
-        let (mut input, mut local_config) = (Input::default(), self.local_config.as_deref());
-        for path in self.files(&mut input) {
-            match file::read_text(&path) {
-                Ok(text) => {
-                    // The image's entrypoint may have written the variable to this file.
-                    local_config.take_if(|it| it.trim() == text.trim());
-                    input.add(&path, &text);
-                }
-                Err(reason) => input.problems.push(ConfigError::read(&path, reason)),
-            }
-        }
-        local_config.iter().for_each(|text| input.add("$CONSUL_LOCAL_CONFIG".as_ref(), text));
-        self.fragments.iter().for_each(|text| input.add("-hcl".as_ref(), text));
-        for (key, interface) in &self.interfaces {
+        let mut input = Input::default();
+        let mut interfaces = Values::default();
+        for (key, interface) in &self.image.interfaces {
             match net::interface_address(interface, None) {
-                Ok(ip) => input.values.set(key, ip.to_string()),
-                Err(reason) => input
-                    .problems
-                    .push(ConfigError::Interface { reason, hint: net::interface_hint(interface) }),
+                Ok(ip) => interfaces.set(key, ip.to_string()),
+                Err(_) if self.image.flags.0.contains_key(*key) => {}
+                Err(reason) => {
+                    input
+                        .problems
+                        .push(ConfigError::Interface { reason, hint: net::interface_hint(interface) });
+                    input.signs.has_problems = true;
+                }
             }
         }
-        input.values.merge_all(self.flags.clone());
-        self.default_data_dir.iter().for_each(|dir| input.values.set_default("data_dir", dir.as_str()));
+        for name in &self.image.invalid {
+            input.doubts.push(format!(
+                "{name} must contain flags, as in {name}=-{}=10.0.0.1",
+                name[7..].to_lowercase()
+            ));
+        }
+        let mut flags = interfaces.clone();
+        self.image.data_dir.iter().for_each(|dir| flags.set("data_dir", dir.as_str()));
+        flags.merge_all(self.image.flags.clone());
+        flags.merge_all(self.flags.clone());
+
+        input.merge(flags.take_lists());
+        self.read_files(&mut input);
+        input.merge(flags);
+        for text in &self.fragments {
+            let source = input.parse("-hcl".as_ref(), text, Format::Hcl);
+            input.merge_released(&source);
+            input.merge(source.values);
+        }
+        input.released.merge_all(interfaces);
+        input.released.merge_all(self.flags.clone());
+        self.image.data_dir.iter().for_each(|dir| input.released.set_default("data_dir", dir.as_str()));
         input
     }
 
-    fn files(&self, input: &mut Input) -> Vec<PathBuf> {
-        let mut files = Vec::new();
-        for path in &self.paths {
-            match path.is_dir().then(|| sources::list(path)) {
-                None => files.push(path.clone()),
-                Some(Ok(mut listed)) => {
-                    if self.reads_all_files {
-                        listed.configuration.append(&mut listed.others);
-                        listed.configuration.sort();
-                    }
-                    files.extend(listed.configuration);
-                    // Certificates and `consul.env` usually share the directory.
-                    let is_expected = |it: &Path| {
-                        ["pem", "crt", "key", "env"].iter().any(|end| file::has_extension(it, end))
-                    };
-                    input.located.unread.extend(listed.others.into_iter().filter(|it| !is_expected(it)));
-                }
-                Some(Err(reason)) => input.problems.push(ConfigError::read(path, reason)),
+    fn read_files(&self, input: &mut Input) {
+        let files = self.files();
+        input.signs.has_problems |= !files.problems.is_empty();
+        input.problems.extend(files.problems);
+        input.located.unread = files.unread;
+        // A file can be named several times, and a pipe can be read only once.
+        let mut texts = BTreeMap::new();
+        for entry in &files.entries {
+            if let Entry::File(File { path, .. }) = entry {
+                texts.entry(identity(path)).or_insert_with(|| file::read_text(path));
             }
         }
-        files
+        // An entrypoint may have written the variable to a file already.
+        let is_written = |text: &str| texts.values().flatten().any(|it| it.trim() == text.trim());
+        let local_text = self.image.local_config.as_deref().filter(|text| !is_written(text));
+        let (mut parsed, mut local_config) = (BTreeMap::<PathBuf, Source>::new(), Source::default());
+        for entry in files.entries {
+            let file = match entry {
+                Entry::File(file) => file,
+                Entry::LocalConfig => {
+                    if let Some(text) = local_text {
+                        local_config = input.parse("$CONSUL_LOCAL_CONFIG".as_ref(), text, Format::Json);
+                        input.merge(local_config.values.clone());
+                    }
+                    continue;
+                }
+            };
+            let (path, id) = (&file.path, identity(&file.path));
+            let is_repeated = parsed.contains_key(&id);
+            let is_replaced = file.is_replaced && local_text.is_some();
+            let mut source = match (parsed.get(&id), &texts[&id]) {
+                (Some(source), _) => source.clone(),
+                (None, Ok(text)) if is_replaced => {
+                    let warning = format!("Warning: CONSUL_LOCAL_CONFIG replaces '{}'", path.display());
+                    input.located.file_warnings.push(warning);
+                    Input::default().parse(path, text, Format::Json)
+                }
+                (None, Ok(text)) => {
+                    input.doubts.extend(file.format.is_none().then(|| skipped_by_consul(path)));
+                    input.parse(path, text, file.format.unwrap_or(Format::Hcl))
+                }
+                (None, Err(reason)) => {
+                    input.problems.push(ConfigError::read(path, reason.clone()));
+                    Source::default()
+                }
+            };
+            parsed.insert(id, source.clone());
+            if file.was_read {
+                input.merge_released(&source);
+            }
+            if is_replaced {
+                source = local_config.clone();
+            }
+            // Its values win again, as in Consul, but its watches and other lists are not doubled.
+            if is_repeated || is_replaced {
+                source.values.take_lists();
+            }
+            input.merge(source.values);
+        }
+        input.merge_released(&local_config);
     }
 }
 
+fn identity(path: &Path) -> PathBuf {
+    fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
+}
+
+fn skipped_by_consul(path: &Path) -> String {
+    format!(
+        "Consul would skip '{}', because its name or the target of the link does not end in .hcl or .json. Rename or \
+         remove the file, or pass -config-format",
+        path.display()
+    )
+}
+
 impl Input {
-    pub(super) fn add(&mut self, path: &Path, text: &str) {
-        let invalid = |reason| ConfigError::Decode { path: path.to_owned(), reason, hint: None };
-        let content = match hcl::parse_verbatim(text) {
-            Ok(content) => content,
-            Err(reason) => return self.problems.push(invalid(reason)),
-        };
+    pub(super) fn merge(&mut self, values: Values) {
+        self.renamed.merge_all(versions::renamed(values.clone()));
+        self.values.merge_all(values);
+    }
+
+    fn merge_released(&mut self, source: &Source) {
+        self.released.merge_all(source.values.clone());
+        self.signs.has_consul_keys |= source.signs.has_consul_keys;
+        self.signs.has_problems |= source.signs.has_problems;
+    }
+
+    /// Records the services, checks, warnings and problems of a text, and returns its other values.
+    fn parse(&mut self, path: &Path, text: &str, format: Format) -> Source {
+        let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+        let content = self.content_of(text, format, &mut warnings).map_err(|reason| problems.push(reason));
+        let mut values = content.map(|content| Values::of(&content, &mut problems)).unwrap_or_default();
         if text.trim().is_empty() {
             self.located.file_warnings.push(sources::empty_file_warning(path));
         }
-        let mut problems = Vec::new();
-        let mut values = Values::of(&content, &mut problems);
-        self.has_consul_keys |= values.0.keys().any(|key| self.located.slot(key).is_none());
-        for key in ["service", "services", "check", "checks"] {
+        let has_consul_keys = values.0.keys().any(|key| self.located.slot(key).is_none());
+        for key in ["services", "service", "checks", "check"] {
             let Some(blocks) = values.0.remove(key) else { continue };
             let all = &mut self.located.definitions;
             let before = all.len();
             file::fill_definitions(key, all, &blocks, &mut problems);
-            all[before..].iter_mut().for_each(|definition| definition.file = path.to_owned());
+            for definition in &mut all[before..] {
+                definition.file = path.to_owned();
+                warnings.extend(lenient::complete(definition));
+            }
         }
-        self.values.merge_all(values);
+        let in_file = |warning| format!("Warning: '{}': {warning}", path.display());
+        self.located.file_warnings.extend(warnings.into_iter().map(in_file));
         if !problems.is_empty() {
-            self.problems.push(invalid(problems.join("; ")));
+            self.problems.push(ConfigError::Decode {
+                path: path.to_owned(),
+                reason: problems.join("; "),
+                hint: None,
+            });
         }
+        Source { values, signs: Signs { has_consul_keys, has_problems: !problems.is_empty() } }
+    }
+
+    /// As in Consul, a key may be repeated. Its last value wins, except that HCL joins lists.
+    fn content_of(
+        &mut self,
+        text: &str,
+        format: Format,
+        warnings: &mut Vec<String>,
+    ) -> Result<Value, String> {
+        match hcl::parse_repeated(text) {
+            Ok((content, Surprises { repeated, octal })) => {
+                let repeated = repeated.map(|key| format!("'{}' is set more than once", EscapedText(&key)));
+                let is_octal = |key: &String| {
+                    format!("'{}' has a leading zero, so it is read as octal", EscapedText(key))
+                };
+                warnings.extend(repeated.into_iter().chain(octal.as_ref().map(is_octal)));
+                self.octal = self.octal.take().or(octal);
+                Ok(content)
+            }
+            Err(reason) => match serde_json::from_str(text) {
+                Ok(content @ Value::Object(_)) if format == Format::Json => {
+                    warnings.push(format!("{reason}. Only its last value takes effect"));
+                    Ok(content)
+                }
+                _ => Err(reason),
+            },
+        }
+    }
+
+    /// The input of a single HCL file.
+    pub(super) fn of_text(path: &Path, text: &str) -> Input {
+        let mut input = Input::default();
+        let source = input.parse(path, text, Format::Hcl);
+        input.merge(source.values);
+        input
     }
 }

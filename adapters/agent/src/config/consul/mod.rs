@@ -3,21 +3,32 @@
 //! `input` reads and merges what Consul would, `table` says what each key means, and the steps of the `Translator`
 //! produce the content of one of our configuration files.
 
+mod acls;
 mod addresses;
+mod arguments;
 mod data_dir;
+mod files;
 mod input;
+mod lenient;
 mod security;
+pub(super) mod state;
 mod storage;
 pub(super) mod table;
 mod translator;
+mod upgrade;
 mod values;
+mod versions;
 
+use std::mem::take;
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-pub(crate) use self::input::Arguments;
-use self::input::Input;
+pub(crate) use self::arguments::Arguments;
+use self::data_dir::Directories;
+use self::input::{Input, Signs};
 use self::translator::{Overlay, Translator};
 use self::values::Values;
 use super::definitions::{Defined, Definition, DefinitionKind};
@@ -52,7 +63,12 @@ impl Arguments {
     /// # Errors
     /// A file is invalid, or settings cannot be translated. The error lists all such settings.
     pub(crate) fn translate(&self) -> Result<Translation, ConfigError> {
-        translate(self.read(), self.is_dev, Overlay::read(&self.overlays)?)
+        let (input, overlay) = (self.read(), Overlay::read(&self.overlays)?);
+        let directories = match self.is_dev {
+            true => Directories::default(),
+            false => Directories::choose(&input, &overlay, self.image.is_data_dir_guessed),
+        };
+        translate(input, &directories, self.is_dev, overlay)
     }
 
     /// Whether the arguments were written for Consul, although they use only flags that the agent has too. A setup that
@@ -62,25 +78,41 @@ impl Arguments {
         if !self.paths.iter().all(|path| path.is_file() || path.is_dir()) {
             return false;
         }
-        let Input { values, has_consul_keys, problems, .. } = self.read();
+        let Input { released: values, signs: Signs { has_consul_keys, has_problems }, .. } = self.read();
         let has_port = ["bind_addr", "advertise_addr"]
             .iter()
             .filter_map(|key| values.text(key))
             .any(addresses::has_port);
-        if has_consul_keys || has_port || !problems.is_empty() {
+        if has_consul_keys || has_port || has_problems {
             return has_consul_keys;
         }
         match values.text("data_dir").map(Path::new).filter(|_| !self.is_dev) {
             Some(dir) => dir.join(ConsulMode::MARKER).exists() || !dir.join("registrations.log").exists(),
-            None => self.has_container_variables,
+            None => self.image.has_variables(),
         }
     }
 }
 
-fn translate(input: Input, is_dev: bool, overlay: Overlay) -> Result<Translation, ConfigError> {
-    let Input { values: consul, mut located, problems, .. } = input;
-    problems.into_iter().try_for_each(Err)?;
-    let mut translator = Translator::new(&consul, is_dev, overlay);
+fn translate(
+    mut input: Input,
+    directories: &Directories,
+    is_dev: bool,
+    overlay: Overlay,
+) -> Result<Translation, ConfigError> {
+    take(&mut input.problems).into_iter().try_for_each(Err)?;
+    let mut located = take(&mut input.located);
+    let held_back = if directories.is_upgraded {
+        upgrade::hold_back(&mut input.values, &input.released)
+    } else {
+        Vec::new()
+    };
+    let (consul, mut translator) = (&input.values, Translator::new(&input, directories, is_dev, overlay));
+    held_back.into_iter().for_each(|key| translator.keep_as_before(key));
+    input.doubts.iter().for_each(|doubt| translator.reject_if_new(doubt.clone()));
+    if let Some(key) = input.octal.as_ref().filter(|_| directories.is_upgraded) {
+        let text = "has a leading zero. Consul reads it as octal, but it was decimal before the upgrade. Remove the zero";
+        translator.problems.push(format!("'{}' {text}", EscapedText(key)));
+    }
     translator.plain_settings();
     translator.gossip_addresses();
     translator.client_addresses();
@@ -90,6 +122,8 @@ fn translate(input: Input, is_dev: bool, overlay: Overlay) -> Result<Translation
     translator.traffic_between_agents();
     translator.acls();
     translator.http_access();
+    translator.local_scripts(&located.definitions);
+    translator.fit_ranges();
     let mode = mode(&mut translator);
     let Translator { mut ours, mut overlay, unused, mut warnings, problems, .. } = translator;
     if !problems.is_empty() {
@@ -111,13 +145,21 @@ fn translate(input: Input, is_dev: bool, overlay: Overlay) -> Result<Translation
         ConfigError::Setting { key: "", reason: format!("Invalid Consul configuration: {error}") }
     })?;
     settings.file_warnings.extend(warnings.iter().map(|warning| format!("Warning: {warning}")));
-    for mut part in [located, std::mem::take(&mut overlay.settings)] {
+    for mut part in [located, take(&mut overlay.settings)] {
         settings.file_warnings.append(&mut part.file_warnings);
         settings.unread.append(&mut part.unread);
         settings.merge(part);
     }
-    settings.consul = mode;
+    // Consul loads checks after all services, so a check replaces a service's check with the same ID.
+    settings.definitions.sort_by_key(|definition| definition.kind);
     ours.merge_all(overlay.values);
+    // The printed translation must not bring back a key that the keyring has replaced.
+    let own_keyring = directories.own.as_ref().filter(|_| mode.consul_keyring.is_some());
+    let saved = own_keyring.and_then(|dir| state::read_keyring(&dir.join(state::KEYRING)).ok()?);
+    if let Some(primary) = saved.as_ref().unwrap_or(&mode.seed_keys).first() {
+        ours.set("encrypt_key", STANDARD.encode(primary));
+    }
+    settings.consul = mode;
     Ok(Translation { settings, values: ours })
 }
 
@@ -132,6 +174,8 @@ fn mode(translator: &mut Translator<'_>) -> ConsulMode {
         saves_keyring: !translator.consul.is_on("disable_keyring_file"),
         accepts_gossip_encryption: translator.overlay.settings.consul.accepts_gossip_encryption,
         node_id,
+        expects_members: translator.expects_members(),
+        ..take(&mut translator.mode)
     }
 }
 
@@ -148,10 +192,9 @@ fn consul_service(port: i64) -> Definition {
 
 /// Translates any text. The printed translation must be a valid configuration file.
 pub(super) fn fuzz(text: &str) {
-    let mut input = Input::default();
-    input.add("fuzzed.hcl".as_ref(), text);
-    input.values.set("data_dir", "/dev/null");
-    if let Ok(translation) = translate(input, false, Overlay::default()) {
+    let input = Input::of_text("fuzzed.hcl".as_ref(), text);
+    let directories = Directories { own: Some("/dev/null".into()), ..Directories::default() };
+    if let Ok(translation) = translate(input, &directories, false, Overlay::default()) {
         assert_eq!(
             file::decode(&translation.render()).err().filter(|it| !it.contains("recursion limit")),
             None

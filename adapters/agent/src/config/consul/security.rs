@@ -1,14 +1,13 @@
-//! Translates TLS and ACLs. A protection is either kept, or stops the start.
+//! Translates TLS, gossip keys and the restrictions of the HTTP API. A protection is either kept, or stops the start.
 
 use std::net::SocketAddr;
-use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::state;
 use super::translator::Translator;
-use super::values::{Values, items};
-use crate::access::{GLOBAL_MANAGEMENT, Proof, SECRET_MAX};
-use crate::config::net;
+use super::versions::{self, Https};
+use crate::config::{keys, net};
 
 /// Each of these asks for TLS between agents.
 const AGENT_TLS: [&str; 12] = [
@@ -25,15 +24,17 @@ const AGENT_TLS: [&str; 12] = [
     "auto_encrypt.tls",
     "auto_encrypt.allow_tls",
 ];
-const MANAGEMENT_TOKEN: [&str; 3] =
-    ["acl.tokens.initial_management", "acl.tokens.master", "acl_master_token"];
-const DEFAULT_TOKEN: [&str; 2] = ["acl.tokens.default", "acl_token"];
-const DEFAULT_POLICY: [&str; 2] = ["acl.default_policy", "acl_default_policy"];
 
-/// A TLS setting of HTTPS, in the newer or the older form.
-fn https_setting<'a>(consul: &'a Values, name: &str) -> Option<&'a str> {
-    consul.first_text(&[&format!("tls.https.{name}"), &format!("tls.defaults.{name}"), name])
-}
+/// Routes that Consul lacks, each with the routes of Consul's that have the same data.
+const OWN_ROUTES: [(&str, &[&str]); 7] = [
+    ("/metrics", &["/v1/agent/metrics"]),
+    ("/v1/agent/overview", &["/v1/catalog/", "/v1/health/", "/v1/agent/members"]),
+    ("/v1/agent/problems", &["/v1/agent/members", "/v1/agent/self"]),
+    ("/v1/health/services", &["/v1/catalog/services", "/v1/health/"]),
+    ("/v1/session/locks", &["/v1/kv/", "/v1/session/list", "/v1/session/info/"]),
+    ("/v1/status/replica", &["/v1/operator/raft/configuration", "/v1/operator/autopilot/health"]),
+    ("/v1/status/redundancy", &["/v1/operator/autopilot/health"]),
+];
 
 impl Translator<'_> {
     pub(super) fn https(&mut self) {
@@ -48,19 +49,28 @@ impl Translator<'_> {
                 "verify_incoming_https",
             ]);
         }
-        for name in ["cert_file", "key_file"] {
-            https_setting(consul, name).iter().for_each(|file| self.ours.set(&format!("http_{name}"), *file));
+        let (old, current) = (Https::of(consul), Https::of(self.renamed));
+        let mut https = if versions::has_tls_block(consul) { current.clone() } else { old };
+        if https.verifies_clients != current.verifies_clients {
+            let conflict = "HTTPS needs client certificates if 'verify_incoming' is true and 'verify_incoming_https' is false";
+            self.versions_disagree(conflict, true);
         }
-        let verifies = consul.switch("tls.https.verify_incoming").unwrap_or_else(|| {
-            ["verify_incoming_https", "tls.defaults.verify_incoming", "verify_incoming"]
-                .iter()
-                .any(|key| consul.is_on(key))
-        });
+        if let Some(before) = self.released.map(Https::of).filter(|it| it.verifies_clients) {
+            if !https.verifies_clients {
+                self.keep_as_before("verify_incoming_https");
+                (https.verifies_clients, https.ca_file) = (true, before.ca_file);
+            } else if https.ca_file != before.ca_file && !self.overlay.has("http_client_ca_file") {
+                self.differs_from_before("CA for client certificates", "http_client_ca_file");
+            }
+        }
+        let Https { verifies_clients: verifies, ca_file, cert_file, key_file, min_version, cipher_suites } =
+            https;
+        for (key, file) in [("http_cert_file", cert_file), ("http_key_file", key_file)] {
+            file.into_iter().for_each(|file| self.ours.set(key, file));
+        }
         if verifies {
             self.ours.set("http_require_client_cert", true);
-            https_setting(consul, "ca_file")
-                .iter()
-                .for_each(|file| self.ours.set("http_client_ca_file", *file));
+            ca_file.into_iter().for_each(|file| self.ours.set("http_client_ca_file", file));
             if self.effective("http_client_ca_file").is_none() {
                 let reason = "it needs the CAs in one PEM file. Set 'ca_file', or 'http_client_ca_file' in the overlay";
                 self.cannot_honor("verify_incoming", reason);
@@ -79,36 +89,49 @@ impl Translator<'_> {
         let is_met = |version| {
             ["tls10", "tls11", "tls12", "TLSv1_0", "TLSv1_1", "TLSv1_2", "TLS_AUTO"].contains(&version)
         };
-        if !https_setting(consul, "tls_min_version").is_none_or(is_met) {
+        if !min_version.as_deref().is_none_or(is_met) {
             self.cannot_honor(
                 "tls_min_version",
                 "HTTPS always accepts TLS 1.2. If you can accept that, remove the setting",
             );
         }
-        if https_setting(consul, "tls_cipher_suites").is_some() {
+        if cipher_suites.is_some() {
             let reason = "HTTPS always offers the ECDHE suites with AES-GCM and ChaCha20-Poly1305. If you can accept that, \
                           remove the setting";
             self.cannot_honor("tls_cipher_suites", reason);
         }
     }
 
-    pub(super) fn traffic_between_agents(&mut self) {
+    /// As in Consul, a keyring file wins over `encrypt`: ours if there is one, and otherwise Consul's. Returns whether
+    /// gossip has a key.
+    fn gossip_keys(&mut self) -> bool {
         if self.overlay.has("keyring_file") {
             self.ours.0.remove("encrypt_key");
+            return true;
         }
-        let has_key = self.effective("encrypt_key").or(self.effective("keyring_file")).is_some();
-        // Consul needs `encrypt` only at its first start.
-        if !has_key
-            && self
-                .consul
-                .text("data_dir")
-                .is_some_and(|dir| Path::new(dir).join("serf/local.keyring").exists())
-        {
-            self.cannot_honor(
-                "encrypt",
-                "Consul's gossip key is only in its data directory. Set 'encrypt_key' in the overlay",
-            );
+        let is_configured = self.effective("encrypt_key").is_some();
+        let Some(own) = self.directories.own.as_ref().filter(|_| !self.consul.is_on("disable_keyring_file"))
+        else {
+            return is_configured;
+        };
+        self.mode.consul_keyring = self.directories.consul.as_ref().map(|dir| dir.join("serf/local.keyring"));
+        self.mode.configured_key = self.consul.text("encrypt").and_then(|key| keys::decode_key(key).ok());
+        if own.join(state::KEYRING).exists() {
+            return true;
         }
+        let theirs = self.mode.consul_keyring.as_ref().filter(|_| !self.overlay.has("encrypt_key"));
+        match theirs.map_or(Ok(None), |path| state::read_keyring(path)) {
+            Ok(keys) => self.mode.seed_keys = keys.unwrap_or_default(),
+            Err(error) => {
+                let advice = "Run the agent as Consul's user, or set 'encrypt_key' in the overlay";
+                self.cannot_honor("encrypt", &format!("cannot read Consul's gossip keys: {error}. {advice}"));
+            }
+        }
+        is_configured || !self.mode.seed_keys.is_empty()
+    }
+
+    pub(super) fn traffic_between_agents(&mut self) {
+        let has_key = self.gossip_keys();
         let Some(key) = AGENT_TLS.into_iter().find(|key| self.consul.is_on(key)) else { return };
         let is_off = |key| self.effective(key) == Some(&Value::Bool(false));
         let is_replica =
@@ -129,59 +152,17 @@ impl Translator<'_> {
         );
     }
 
-    pub(super) fn acls(&mut self) {
-        let consul = self.consul;
-        if !consul.switch("acl.enabled").unwrap_or_else(|| consul.text("acl_datacenter").is_some()) {
-            // Consul's servers enforce ACLs even for a client that has not enabled them. Here each agent has the catalog.
-            let mentions_acls = consul.0.iter().any(|(key, value)| {
-                key.starts_with("acl")
-                    && key.contains("token")
-                    && value.as_str().is_some_and(|it| !it.is_empty())
-            });
-            if self.is_server() || !mentions_acls || consul.switch("acl.enabled") == Some(false) {
-                return self.mark_unused(&[&MANAGEMENT_TOKEN[..], &DEFAULT_TOKEN, &DEFAULT_POLICY].concat());
-            }
-        }
-        consul.first_text(&DEFAULT_TOKEN).iter().for_each(|token| self.ours.set("default_token", *token));
-        let denies = match consul.first_text(&DEFAULT_POLICY) {
-            Some("deny") => true,
-            None | Some("allow") => false,
-            Some(_) => {
-                return self.problems.push("'acl.default_policy' must be \"allow\" or \"deny\"".to_owned());
-            }
-        };
-        match consul.first_text(&MANAGEMENT_TOKEN).filter(|secret| denies && secret.len() <= SECRET_MAX) {
-            _ if self.overlay.has("access") => {
-                // The token may have been revoked long ago. If not, it was imported with the others.
-                self.mark_unused(&MANAGEMENT_TOKEN);
-                if !denies {
-                    let text = "Consul's default ACL policy is \"allow\", but Tidings denies whatever no rule allows";
-                    self.warnings.push(text.to_owned());
-                }
-            }
-            Some(secret) => {
-                let token = json!({"hash": Proof::of(secret).hash().render(), "policies": [GLOBAL_MANAGEMENT]});
-                self.ours.set("access", json!({"token": {"initial-management": token}}));
-            }
-            None => self.cannot_honor(
-                "acl",
-                "Consul keeps its policies and tokens on its servers. Export them with `tidings migrate acls`, and pass \
-                 the file to -consul-overlay. For a new cluster, write that file with `tidings token create`",
-            ),
-        }
-        let blocks = self.overlay.values.0.get("access").into_iter().flat_map(items);
-        let has_dns_token =
-            blocks.flat_map(|block| items(&block["token"])).any(|tokens| tokens.get("dns").is_some());
-        if consul.text("acl.tokens.dns").is_some() && !has_dns_token {
-            self.cannot_honor("acl.tokens.dns", "give its policies to a token named \"dns\" in the overlay");
-        }
-    }
-
     /// Gives clients the access that they had in Consul, and no way around its restrictions.
     pub(super) fn http_access(&mut self) {
-        if !self.consul.texts("http_config.block_endpoints").is_empty() {
+        let blocked = self.consul.texts("http_config.block_endpoints");
+        if !blocked.is_empty() {
             // It has other paths for the same operations.
             self.ours.set("http_control", false);
+        }
+        let is_blocked =
+            |route: &&str| blocked.iter().any(|it| route.starts_with(it) || it.starts_with(route));
+        for (route, _) in OWN_ROUTES.iter().filter(|(_, theirs)| theirs.iter().any(is_blocked)) {
+            self.ours.merge("http_config.block_endpoints", json!([route]));
         }
         let addresses = |key| net::split_addresses(self.ours.text(key).unwrap_or_default());
         let is_exposed = |key| {

@@ -50,7 +50,7 @@ const NO_KEY_LISTS: Effect = Unsafe("a token that may read a KV key may also lis
 const ROWS: &[(&str, Type, Effect)] = &[
     ("node_name=node datacenter=datacenter domain=domain alt_domain=alt-domain log_level=log-level syslog_facility \
       pid_file=pid-file data_dir=data-dir retry_interval=retry-interval reconnect_timeout dns_config.node_ttl \
-      dns_config.recursor_timeout", Text, Same),
+      dns_config.recursor_timeout log_file=log-file log_rotate_duration=log-rotate-duration", Text, Same),
     ("ui=ui log_json=log-json enable_syslog=syslog rejoin_after_leave=rejoin leave_on_terminate skip_leave_on_interrupt \
       enable_script_checks=enable-script-checks enable_local_script_checks=enable-local-script-checks \
       discard_check_output disable_coordinates encrypt_verify_incoming encrypt_verify_outgoing translate_wan_addrs \
@@ -58,8 +58,8 @@ const ROWS: &[(&str, Type, Effect)] = &[
       dns_config.enable_additional_node_meta_txt", Bool, Same),
     ("check_output_max_size=check_output_max_size limits.http_max_conns_per_client dns_config.udp_answer_limit \
       dns_config.a_record_limit dns_config.soa.refresh dns_config.soa.retry dns_config.soa.expire \
-      dns_config.soa.min_ttl", Int, Same),
-    ("start_join=join retry_join=retry-join recursors=recursor http_config.block_endpoints \
+      dns_config.soa.min_ttl log_rotate_bytes=log-rotate-bytes log_rotate_max_files=log-rotate-max-files", Int, Same),
+    ("retry_join=retry-join recursors=recursor http_config.block_endpoints \
       http_config.allow_write_http_from=allow-write-http-from", List, Same),
     ("node_meta=node-meta dns_config.service_ttl http_config.response_headers", Map, Same),
     ("service services check checks watches", Blocks, Same),
@@ -86,6 +86,7 @@ const ROWS: &[(&str, Type, Effect)] = &[
       ports.serf_wan=serf-wan-port", Int,
         Derived("give each port in its address: `http_addr`, `https_addr`, `dns_addr`, `bind` or `wan_bind`")),
     ("ports.https=https-port", Int, Derived("use `https_addr`=HOST:PORT with `http_cert_file` and `http_key_file`")),
+    ("start_join=join", List, Derived("use `retry_join`")),
     ("serf_wan=serf-wan-bind", Text, Derived("use `wan_bind`")),
     ("retry_join_wan=retry-join-wan start_join_wan=join-wan", List, Derived("use `wan_join`")),
     ("server=server bootstrap=bootstrap non_voting_server=non-voting-server read_replica=read-replica", Bool, SERVERS),
@@ -94,7 +95,7 @@ const ROWS: &[(&str, Type, Effect)] = &[
     ("disable_keyring_file=disable-keyring-file", Bool,
         Derived("remove it; gossip keys are written to disk only if `keyring_file` is set")),
     ("unix_sockets.user unix_sockets.group", Text, Derived("remove it; a socket belongs to the agent's user and group")),
-    ("acl.enabled", Bool, ACLS),
+    ("acl.enabled acl.enable_token_persistence", Bool, ACLS),
     ("acl_datacenter acl.default_policy acl_default_policy acl.tokens.initial_management acl.tokens.master \
       acl_master_token acl.tokens.dns", Text, ACLS),
     ("acl.tokens.default acl_token", Text, Derived("use `default_token`")),
@@ -121,17 +122,15 @@ const ROWS: &[(&str, Type, Effect)] = &[
     ("segment=segment segments partition", Any, Unsafe("Tidings has no network segments or admin partitions")),
 
     ("raft_protocol=raft-protocol raft_* autopilot performance protocol=protocol server_rejoin_age_max", Any, NO_RAFT),
-    ("connect config_entries enable_central_service_config peering xds ports.grpc=grpc-port \
+    ("connect config_entries default_intention_policy federation_state_anti_entropy_sync_interval \
+      enable_central_service_config peering xds ports.grpc=grpc-port \
       ports.grpc_tls=grpc-tls-port ports.proxy_* ports.sidecar_* ports.expose_* addresses.grpc* tls.grpc", Any, NO_MESH),
-    ("log_file=log-file log_rotate_bytes=log-rotate-bytes log_rotate_duration=log-rotate-duration \
-      log_rotate_max_files=log-rotate-max-files", Any,
-        Unused("the agent logs to stdout, and to syslog if `enable_syslog` is set")),
     ("primary_datacenter primary_gateways=primary-gateway primary_gateways_interval", Any,
         Unused("there is no primary datacenter. To connect datacenters, set `wan_bind` on their gateways")),
     ("auto_reload_config=auto-reload-config", Bool, Unused("apply changes with `tidings reload` or SIGHUP")),
     ("acl.tokens.agent acl.tokens.agent_master acl.tokens.agent_recovery acl.tokens.replication \
       acl.tokens.config_file_service_registration acl.tokens.managed_service_provider acl.down_policy acl.policy_ttl \
-      acl.role_ttl acl.token_ttl acl.disabled_ttl acl.enable_token_persistence acl.enable_token_replication \
+      acl.role_ttl acl.token_ttl acl.disabled_ttl acl.enable_token_replication \
       acl.msp_disable_bootstrap acl_agent_token acl_agent_master_token acl_replication_token acl_down_policy acl_ttl \
       acl_enforce_version_8 enable_acl_replication", Any,
         Unused("each agent reads all tokens from its own `access` block")),
@@ -147,7 +146,8 @@ const ROWS: &[(&str, Type, Effect)] = &[
       ui_content_path=ui-content-path ui_config.* telemetry.* limits.rpc_* limits.https_handshake_timeout \
       limits.kv_max_value_size limits.txn_max_req_len limits.request_limits http_config.use_cache \
       http_config.max_header_bytes dns_config.recursor_strategy dns_config.prefer_namespace dns_config.allow_stale \
-      dns_config.max_stale dns_config.use_cache dns_config.cache_max_age", Any, NO_EQUIVALENT),
+      dns_config.max_stale dns_config.use_cache dns_config.cache_max_age disable_kv_key_validation \
+      http_config.read_timeout http_config.read_header_timeout http_config.write_timeout http_config.idle_timeout", Any, NO_EQUIVALENT),
 ];
 
 #[derive(Clone, Copy, Debug)]

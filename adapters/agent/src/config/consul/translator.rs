@@ -2,14 +2,21 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::slice;
 
 use serde_json::Value;
+use tidings_replica::File;
 
+use super::data_dir::Directories;
+use super::input::Input;
 use super::table::{self, Effect};
 use super::values::{Values, items};
+use crate::catalog::Allowed;
+use crate::config::definitions::{Defined, Definition};
 use crate::config::error::ConfigError;
 use crate::config::input::file;
 use crate::config::input::sources::{self, Source};
+use crate::config::settings::sections::ConsulMode;
 use crate::config::settings::values::Settings;
 
 /// A label on all gossip. Consul's agents have none, so they and ours drop each other's packets and streams.
@@ -54,10 +61,16 @@ impl Overlay {
 
 pub(super) struct Translator<'a> {
     pub(super) consul: &'a Values,
+    /// The same, as current versions of Consul merge them.
+    pub(super) renamed: &'a Values,
+    /// What the agent ran with in 0.4.0, if its data directory is from that version.
+    pub(super) released: Option<&'a Values>,
+    pub(super) directories: &'a Directories,
     pub(super) is_dev: bool,
     pub(super) overlay: Overlay,
     /// The translated settings, by our keys.
     pub(super) ours: Values,
+    pub(super) mode: ConsulMode,
     /// Consul's keys that have no effect.
     pub(super) unused: BTreeSet<&'a str>,
     pub(super) warnings: Vec<String>,
@@ -66,9 +79,33 @@ pub(super) struct Translator<'a> {
 }
 
 impl<'a> Translator<'a> {
-    pub(super) fn new(consul: &'a Values, is_dev: bool, overlay: Overlay) -> Self {
-        let (ours, unused, warnings, problems) = Default::default();
-        Translator { consul, is_dev, overlay, ours, unused, warnings, problems }
+    pub(super) fn new(
+        input: &'a Input,
+        directories: &'a Directories,
+        is_dev: bool,
+        overlay: Overlay,
+    ) -> Self {
+        let (consul, renamed) = (&input.values, &input.renamed);
+        let released = directories.is_upgraded.then_some(&input.released);
+        let (ours, mode, unused, warnings, problems) = Default::default();
+        Translator {
+            consul,
+            renamed,
+            released,
+            directories,
+            is_dev,
+            overlay,
+            ours,
+            mode,
+            unused,
+            warnings,
+            problems,
+        }
+    }
+
+    /// Stops a new agent. One that ran in 0.4.0 goes on with a warning.
+    pub(super) fn reject_if_new(&mut self, text: String) {
+        if self.released.is_some() { &mut self.warnings } else { &mut self.problems }.push(text);
     }
 
     pub(super) fn is_server(&self) -> bool {
@@ -87,6 +124,38 @@ impl<'a> Translator<'a> {
 
     pub(super) fn cannot_honor(&mut self, key: &str, reason: &str) {
         self.problems.push(format!("Cannot honor the security setting '{key}': {reason}"));
+    }
+
+    /// Whether Consul would have no leader until it has joined other agents.
+    pub(super) fn expects_members(&self) -> bool {
+        let has = |file: File| {
+            self.data_dir().is_some_and(|dir| dir.join(file.name()).metadata().is_ok_and(|it| it.len() > 0))
+        };
+        let may_lead = self.consul.is_on("bootstrap")
+            || self.consul.number("bootstrap_expect") == Some(1)
+            || has(File::Store)
+            || has(File::Log);
+        !(self.is_dev
+            || self.overlay.has("store")
+            || self.overlay.has("store.endpoints")
+            || self.is_server() && may_lead)
+    }
+
+    /// In our format, `enable_script_checks` always covers the files too.
+    pub(super) fn local_scripts(&mut self, definitions: &[Definition]) {
+        let read = |it: &Definition, scripts| {
+            Defined::read(slice::from_ref(it), Allowed { scripts, ..Allowed::ALL })
+        };
+        if self.consul.is_on("enable_script_checks")
+            && self.consul.switch("enable_local_script_checks") == Some(false)
+            && let Some(script) =
+                definitions.iter().find(|it| read(it, true).is_ok() && read(it, false).is_err())
+        {
+            self.cannot_honor(
+                "enable_local_script_checks",
+                &format!("it is false, but {} has a script", script.place()),
+            );
+        }
     }
 
     pub(super) fn plain_settings(&mut self) {

@@ -57,7 +57,12 @@ impl Values {
             Type::Bool => value.as_bool().ok_or("must be true or false")?.into(),
             Type::Int => value.as_number().and_then(text::integer).ok_or("must be an integer")?.into(),
             Type::Text => text::trimmed(value.as_str().ok_or("must be a string")?).into(),
-            Type::List if value.is_array() && items(value).iter().all(Value::is_string) => value.clone(),
+            // As in Go, `null` is an empty string.
+            Type::List
+                if value.is_array() && items(value).iter().all(|it| it.is_string() || it.is_null()) =>
+            {
+                items(value).iter().map(|it| it.as_str().unwrap_or_default()).collect()
+            }
             Type::List => return Err("must be a list of strings"),
             Type::Map | Type::Blocks if !items(value).iter().all(Value::is_object) => {
                 return Err("must be an object");
@@ -87,6 +92,14 @@ impl Values {
 
     pub(super) fn merge_all(&mut self, later: Values) {
         later.0.into_iter().for_each(|(key, value)| self.merge(&key, value));
+    }
+
+    /// Removes the lists, and returns them.
+    pub(super) fn take_lists(&mut self) -> Values {
+        let (lists, others) =
+            std::mem::take(&mut self.0).into_iter().partition(|(_, value)| value.is_array());
+        self.0 = others;
+        Values(lists)
     }
 
     pub(super) fn set(&mut self, key: &str, value: impl Into<Value>) {

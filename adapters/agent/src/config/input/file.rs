@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -44,11 +45,17 @@ pub(crate) fn read_text(path: &Path) -> Result<String, String> {
 
 pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     let failed = |error: io::Error| FileError::new("open", path, error).to_string();
-    let size = fs::metadata(path).map_err(failed)?.len();
+    let file = fs::File::open(path).map_err(failed)?;
+    let size = file.metadata().map_err(failed)?.len();
     if size > FILE_BYTES_MAX {
-        return Err(format!("the file is too large: {} bytes (the limit is {FILE_BYTES_MAX})", size));
+        return Err(format!("the file is too large: {size} bytes (the limit is {FILE_BYTES_MAX})"));
     }
-    fs::read(path).map_err(failed)
+    // A pipe or a device has no size.
+    let mut bytes = Vec::new();
+    if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(failed)? as u64 > FILE_BYTES_MAX {
+        return Err(format!("the file is too large (the limit is {FILE_BYTES_MAX} bytes)"));
+    }
+    Ok(bytes)
 }
 
 pub(crate) fn decode(text: &str) -> Result<Settings, String> {

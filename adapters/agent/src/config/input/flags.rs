@@ -279,6 +279,15 @@ impl Flags {
         (settings, problems)
     }
 
+    /// Whether there is any configuration file to read.
+    pub(crate) fn has_files(&self) -> bool {
+        let has_files = |source: &Source| match source {
+            Source::File(_) => true,
+            Source::Dir(dir) => sources::list(dir).is_ok_and(|it| !it.configuration.is_empty()),
+        };
+        self.sources.iter().any(has_files) || self.consul.as_ref().is_some_and(Arguments::has_files)
+    }
+
     /// Whether a configuration file or directory is in `dir`.
     pub(crate) fn reads_from(&self, dir: &str) -> bool {
         self.sources.iter().any(|(Source::File(path) | Source::Dir(path))| path.starts_with(dir))

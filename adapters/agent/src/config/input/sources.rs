@@ -126,22 +126,34 @@ pub(crate) struct ConfigFiles {
     pub(crate) configuration: Vec<PathBuf>,
     /// Skipped files that a user may expect to be read.
     pub(crate) others: Vec<PathBuf>,
+    /// Other hidden files, except those that editors and macOS create next to a configuration file.
+    pub(crate) hidden: Vec<PathBuf>,
+}
+
+pub(crate) fn is_hidden(path: &Path) -> bool {
+    name_starts_with(path, ".")
+}
+
+fn name_starts_with(path: &Path, start: &str) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(start.as_bytes()))
 }
 
 pub(crate) fn list(dir: &Path) -> Result<ConfigFiles, String> {
     let failed = |error: io::Error| FileError::new("open", dir, error).to_string();
     let mut listed = ConfigFiles::default();
     for entry in fs::read_dir(dir).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let path = entry.path();
-        // Editors and container runtimes create hidden files of their own.
-        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        // Archives and shares written by macOS have a binary `._NAME` beside each file.
-        let is_apple_double = entry.file_name().as_encoded_bytes().starts_with(b"._");
-        if (has_extension(&path, "json") || has_extension(&path, "hcl")) && path.is_file() && !is_apple_double
-        {
+        let path = entry.map_err(failed)?.path();
+        // macOS writes a binary `._NAME` beside each file of an archive or share. `.#NAME` is a lock of Emacs.
+        if path.is_dir() || name_starts_with(&path, "._") || name_starts_with(&path, ".#") {
+            continue;
+        }
+        // A link whose target is missing may be the ACLs on a volume that is not mounted yet. Reading it reports that.
+        let is_readable = path.is_file() || !path.exists();
+        if (has_extension(&path, "json") || has_extension(&path, "hcl")) && is_readable {
             listed.configuration.push(path);
-        } else if !path.is_dir() && !is_hidden {
+        } else if is_hidden(&path) {
+            listed.hidden.push(path);
+        } else {
             listed.others.push(path);
         }
     }

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use serde_json::Value;
+
+use crate::config::consul::state::SavedTokens;
 
 /// Access control settings as given; empty and `None` mean unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,9 +92,27 @@ pub struct ConsulMode {
     pub(crate) saves_keyring: bool,
     pub(crate) accepts_gossip_encryption: bool,
     pub(crate) node_id: Option<String>,
+    /// The agent cannot be a cluster by itself, so it serves no lookups until it has joined one.
+    pub(crate) expects_members: bool,
+    /// Consul's `serf/local.keyring`, whether or not it exists.
+    pub(crate) consul_keyring: Option<PathBuf>,
+    /// The keys of that file, as long as the agent has no keyring of its own.
+    pub(crate) seed_keys: Vec<Bytes>,
+    /// Consul's `encrypt`.
+    pub(crate) configured_key: Option<Bytes>,
+    pub(crate) saved_tokens: Option<SavedTokens>,
+    /// What the upgrade from 0.4.0 has left unchanged.
+    pub(crate) suggestions: Vec<Suggestion>,
+}
+
+/// A change that needs the operator's consent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Suggestion {
+    pub(crate) seen: String,
+    pub(crate) advice: String,
 }
 
 impl ConsulMode {
-    /// An empty file in the data directory of an agent that has run Consul's configuration.
+    /// A file in the data directory of an agent that has run Consul's configuration.
     pub(crate) const MARKER: &str = "consul-mode";
 }

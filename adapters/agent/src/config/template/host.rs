@@ -1,9 +1,12 @@
 //! The host's addresses, and the blocks that they belong to.
 
+use std::collections::HashSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use if_addrs::IfAddr;
+use nix::ifaddrs::getifaddrs;
+use nix::net::if_::InterfaceFlags;
 
 use crate::os;
 use crate::web::network::Network;
@@ -29,8 +32,18 @@ impl HostAddress {
     }
 }
 
+/// Which interfaces count as up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Up {
+    /// All that are enabled, as in Consul. That includes a bridge such as `docker0` before its first container starts.
+    ByFlag,
+    WithCarrier,
+}
+
 /// The addresses in Go's order, which is by interface. IPv6 link-local addresses are left out.
-pub(super) fn addresses() -> io::Result<Vec<HostAddress>> {
+pub(super) fn addresses(up: Up) -> io::Result<Vec<HostAddress>> {
+    let enabled = getifaddrs()?.filter(|it| up == Up::ByFlag && it.flags.contains(InterfaceFlags::IFF_UP));
+    let enabled: HashSet<String> = enabled.map(|it| it.interface_name).collect();
     let mut all = if_addrs::get_if_addrs()?;
     all.sort_by_key(|entry| entry.index);
     let default = os::default_route_interface();
@@ -44,7 +57,7 @@ pub(super) fn addresses() -> io::Result<Vec<HostAddress>> {
                 IfAddr::V4(addr) => addr.prefixlen,
                 IfAddr::V6(addr) => addr.prefixlen,
             },
-            is_up: entry.is_oper_up(),
+            is_up: entry.is_oper_up() || enabled.contains(&entry.name),
             has_default_route: default.as_deref() == Some(interface),
         }
     };

@@ -15,6 +15,11 @@ pub(crate) fn finding(control: &Control) -> Option<Finding> {
     if attempts.is_empty() {
         return None;
     }
+    if attempts.iter().all(|(method, _)| *method == JoinMethod::Any) {
+        let seen = "This agent has not joined a cluster, and knows no other agent's address.";
+        let advice = "Set `retry_join`, or run `tidings join`. To serve its own services alone, set `serve_before_join` in the overlay.";
+        return Some(Finding::new("join", vec![node.config().name.clone()], seen, advice));
+    }
     let results: Vec<String> = attempts.iter().map(|(method, attempt)| describe(*method, attempt)).collect();
     let seen = format!("This agent has not joined a cluster. {}", results.join(" "));
     let mut advice =
@@ -37,7 +42,7 @@ fn describe(method: JoinMethod, attempt: &Attempt) -> String {
         JoinMethod::StartJoin => "start_join",
         JoinMethod::Snapshot => "Rejoin from snapshot",
         JoinMethod::Mdns => "mDNS",
-        JoinMethod::Command => "Last join request",
+        JoinMethod::Command | JoinMethod::Any => "Last join request",
     };
     match attempt {
         Attempt::Pending(addresses) if addresses.is_empty() => {

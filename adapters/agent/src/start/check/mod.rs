@@ -34,6 +34,11 @@ pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
         1 => out.headline("Found 1 problem"),
         count => out.headline(&format!("Found {count} problems")),
     }
+    if problems.is_empty() {
+        outputs
+            .errors
+            .plain("Not checked: whether the ports will be free, and whether the addresses to join respond");
+    }
     u8::from(!problems.is_empty())
 }
 
@@ -41,6 +46,9 @@ fn examine(flags: &Flags) -> Findings {
     let mut found = Findings::default();
     let (mut settings, unread) = flags.read_all();
     unread.iter().for_each(|error| found.add_setting(error));
+    if !flags.has_files() && unread.is_empty() {
+        found.warn("Warning: no configuration file was read, so only flags and defaults were checked");
+    }
     let Some(mut config) = resolved(&mut settings, &mut found) else { return found };
     // A setting that was skipped has its default now, so a missing address would only be a consequence.
     if found.problems.is_empty() {

@@ -11,7 +11,7 @@ use tidings_core::registry::check::{Action, Probe};
 use super::findings::Findings;
 use crate::catalog::base_action;
 use crate::checks::http;
-use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
+use crate::config::{AgentConfig, ConsulMode, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::start::address::{self, IpVersions};
 use crate::start::{Interface, StartError, check_start_join};
 use crate::util::errors::reason;
@@ -20,7 +20,17 @@ use crate::util::listen::{self, overlap};
 /// Checks the addresses of the servers, but not that their ports are free: the agent being replaced may still hold them.
 pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {
     let listeners = listeners(config, found);
+    // Before the first start in Consul mode, it is probably Consul that has a port, and it may be meant to keep it.
+    let registry = &config.registry;
+    let is_first_start = registry.consul.is_on
+        && registry.data_dir.as_ref().is_some_and(|dir| !dir.join(ConsulMode::MARKER).exists());
     for (index, &(key, addr)) in listeners.iter().enumerate() {
+        if is_first_start && bind_error(addr) == Some(ErrorKind::AddrInUse) {
+            found.warn(&format!(
+                "Warning: another program listens on {addr}, so the agent cannot start now. To run next to Consul, set \
+                 '{key}' in the overlay"
+            ));
+        }
         if is_foreign(addr) {
             found.add(&format!("'{key}' is {addr}, but {} is not an address of this host", addr.ip()), None);
         }
@@ -80,10 +90,16 @@ fn listeners(config: &AgentConfig, found: &mut Findings) -> Vec<(&'static str, S
 fn is_foreign(addr: SocketAddr) -> bool {
     let mut any_port = addr;
     any_port.set_port(0);
+    bind_error(any_port) == Some(ErrorKind::AddrNotAvailable)
+}
+
+/// The socket never listens, so it keeps no other program from binding the address.
+fn bind_error(addr: SocketAddr) -> Option<ErrorKind> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None);
     socket
-        .and_then(|socket| socket.bind(&any_port.into()))
-        .is_err_and(|it| it.kind() == ErrorKind::AddrNotAvailable)
+        .and_then(|it| it.set_reuse_address(true).and_then(|()| it.bind(&addr.into())))
+        .err()
+        .map(|it| it.kind())
 }
 
 /// Resolves remote host names. A failure is only a warning if the agent could still start.
