@@ -63,8 +63,8 @@ fn a_handler_that_could_not_be_started_is_repeated() {
 
 #[test]
 fn only_so_many_handlers_run_at_once() {
-    // Each one blocks until it has read a line from a pipe.
-    let script = "exec 3<> gate; echo >> started; read -r _ <&3; echo >> ended";
+    // Each one blocks until it has read a line from a pipe, or the test has closed it.
+    let script = "exec 3< gate; echo >> started; read -r _ <&3; echo >> ended";
     let site = Site::start(&json!({ "watches": { "type": "nodes", "args": ["mkfifo", "gate"] } }));
     let gate = site.dir.path().join("gate");
     until("the pipe exists", || gate.exists());
